@@ -64,9 +64,10 @@ def describe(
     request: S3Request | None = None,
     protocols: Protocols = PLAIN[1],
 ) -> RequestLog | None:
-    """Return the logger for one request to a bucket with access logging, or None if the server cannot store logs.
+    """Return the `RequestLog` for a request to a bucket with access logging, or None if the server cannot store logs.
 
-    `request` supplies details that the headers lack. It is None if the request was rejected before it was fully parsed.
+    The parameter `request` supplies details that are not in the headers. It is None if the request was rejected before
+    it was fully parsed.
     """
     spool = None if store is None else store.access_logs
     return None if spool is None else RequestLog(spool, bucket, raw_target, headers, request, protocols)
@@ -147,7 +148,10 @@ class RequestLog:
         )
 
     def _turn_around_ms(self, outcome: HandledOutcome) -> int | None:
-        """Return the time from the end of the request to the first response byte, or None if the request had a body."""
+        """Return the log's turn-around time: the milliseconds from the end of the request to the first response byte.
+
+        Return None if the request had a body, or if the response was never started.
+        """
         if self._first_byte_s is None or outcome.bytes_in:
             return None
         return round((self._first_byte_s - outcome.started) * 1_000)
@@ -165,7 +169,7 @@ def _without_secrets(raw_target: str) -> str:
 
 
 class Client(NamedTuple):
-    """The sender of a request, with the headers and target that carry the signature."""
+    """The sender of a request, for the access log. The headers and the request URL show how the request was signed."""
 
     address: str
     principal: Principal
@@ -233,7 +237,10 @@ def _log_source(request: S3Request, found: Lookup, key: str, version_id: str | N
 
 
 def _additional_record(request: S3Request, bucket: Bucket, name: str) -> Record:
-    """Return the common fields of a request's additional records: a copy's source read, or a batch's deletions."""
+    """Return the base for an access log record that a request produces in addition to its main record.
+
+    A copy has an additional record for reading its source. DeleteObjects has one for each object key.
+    """
     path, query = request.target.raw_path, request.target.raw_query
     client = Client(request.remote_address, request.principal, request.request_id, request.headers, f"{path}?{query}")
     return _record(bucket, name, request.store.now_ms(), client, request.protocols)
@@ -275,13 +282,13 @@ def _parameters(raw_target: str) -> Collection[str]:
 
 
 def _resource(names: Collection[str], special_names: dict[str, str]) -> str:
-    """Return the name in AWS's logs for the request's sub-resource, or an empty string if it has none."""
+    """Return the name that AWS access logs use for the request's sub-resource, or "" if there is no sub-resource."""
     found = next((name for name in names if name in BUCKET_SUBRESOURCES), "")
     return special_names.get(found) or found.replace("-", "_").upper()
 
 
 def _signature(headers: Headers, raw_target: str) -> tuple[str | None, str | None]:
-    """Return the log's signature version and authentication type, or (None, None) for an unsigned request."""
+    """Return the signature version and authentication type for the access log, or (None, None) if unsigned."""
     authorization = headers.get("authorization") or ""
     if authorization:
         return "SigV4" if authorization.startswith("AWS4-") else "SigV2", "AuthHeader"

@@ -44,14 +44,20 @@ _MISROUTED_ADMIN_ERRORS = (NoSuchBucket, MethodNotAllowed)
 
 
 class ErrorResponder:
-    """Turns errors into responses. `failures` counts failed authentication attempts and may limit them."""
+    """Turns S3 errors into responses.
+
+    The optional `FailureLimit` counts failed authentication attempts, and may replace the error with SlowDown.
+    """
 
     def __init__(self, store: Store, failures: FailureLimit | None) -> None:
         self._store = store
         self._failures = failures
 
     def respond(self, error: S3Error, incoming: Incoming, outcome: HandledOutcome, api: Api | None) -> S3Response:
-        """Record an error in `outcome` and return its response, in the format of `api` (S3's format if None)."""
+        """Record an error in `outcome` and return the error response.
+
+        The response uses the error format of `api`, or S3's format if `api` is None.
+        """
         record_signer(error, outcome)
         if self._failures is not None:
             error = self._failures.judge(error, outcome.remote_address)
@@ -63,16 +69,17 @@ class ErrorResponder:
         return render_error(error, incoming, outcome.request_id, region)
 
     def _region(self, error: S3Error, outcome: HandledOutcome, incoming: Incoming) -> str:
-        """Return the region that clients must sign for if the request's bucket exists, otherwise an empty string.
+        """Return the region to report in an error response, or "" if the request's bucket is not known to exist.
 
-        A client that is configured for the wrong region learns the right one from any error response.
+        This is the region that clients must sign for. A client that is configured for the wrong region can therefore
+        learn the right one from any error response.
         """
         if not outcome.bucket or isinstance(error, NoSuchBucket) or outcome.method == "OPTIONS":
             return ""
         if outcome.has_bucket and self._store.region:
             return self._store.region
         if error.status >= 500:
-            return ""  # skip the lookup, because the store itself may have failed
+            return ""  # skip the bucket lookup, because the metadata engine may be what failed
         try:
             bucket = lookup.bucket(self._store, outcome.bucket)
         except S3Error:
@@ -88,7 +95,10 @@ class ErrorResponder:
 
 
 def with_admin_hint(error: S3Error, incoming: Incoming) -> S3Error:
-    """Return `error`, or a hint on how to sign if the request was probably meant for MinIO's admin API."""
+    """Replace `error` with advice on signing if the request was probably meant for MinIO's admin API.
+
+    Any other error is returned unchanged.
+    """
     if isinstance(error, _MISROUTED_ADMIN_ERRORS) and _targets_minio_admin(incoming):
         return InvalidRequest(NOT_SIGNED_FOR_MINIO_ADMIN)
     return error

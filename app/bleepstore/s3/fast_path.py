@@ -1,8 +1,8 @@
 """The fast path, which passes frequent requests from the server directly to the pipeline, bypassing WSGI and Flask.
 
-Both paths use the same pipeline, so routing, authentication, authorisation, views, metrics and log events are
-identical. The server also serialises their responses identically. Requests that the fast path does not accept take the
-WSGI path unchanged. The setting `server.short_way` enables the fast path.
+Requests that the fast path does not accept go through WSGI and Flask unchanged. Both paths use the same pipeline, so
+routing, authentication, authorisation, views, metrics and log events are identical. The server also serialises their
+responses identically. The setting `server.short_way` enables the fast path.
 """
 
 from __future__ import annotations
@@ -37,7 +37,10 @@ class FastPath:
         self._pipeline = pipeline
 
     def route(self, method: str, raw_target: str, headers: Headers) -> Routed | None:
-        """Parse and route a request for the other methods. Return None if it is invalid or is not an S3 request."""
+        """Parse and route a request. Return None if it is invalid or is not an S3 request.
+
+        Pass the result to the other methods of this class.
+        """
         if (
             raw_target[:1] != "/"
             or raw_target.startswith(SERVICE_PREFIX)
@@ -47,18 +50,22 @@ class FastPath:
         return self._pipeline.route(method, raw_target, headers)
 
     def takes(self, routed: Routed) -> bool:
-        """Return whether the fast path handles this request. If not, use the WSGI path instead of `respond`."""
+        """Return whether the fast path handles this request. If it does not, the server must use the WSGI path."""
         return routed.rule.operation in HOT_OPERATIONS
 
     def prove(self, routed: Routed, headers: Headers) -> Routed | None:
-        """Return `routed` with its parsed signature, so that a byte-identical request can skip parsing.
+        """Return a copy of `routed` that includes the parsed signature, or None if the parsed request cannot be reused.
 
-        Return None if the parsed request cannot be reused. The signature is still verified for every request.
+        The server can reuse the result for a byte-identical request and skip parsing. The signature is still verified
+        for every request.
         """
         return self._pipeline.prove(routed, headers)
 
     def alike(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
-        """Return a router for reads similar to this one, or None if it is not signed in the Authorization header."""
+        """Return a `TemplateRouter` that quickly routes later reads with nearly the same headers as this request.
+
+        Return None if this request is not signed in the Authorization header.
+        """
         return self._pipeline.alike(routed, headers)
 
     def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | None:

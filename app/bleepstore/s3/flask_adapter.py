@@ -1,7 +1,8 @@
 """Connects Flask to the S3 pipeline. No other S3 module uses Flask's objects.
 
-`S3Flask` uses our router instead of Werkzeug's for every path except the service paths, which are ordinary Flask
-blueprints. All S3 endpoints share one view function: environ -> Incoming -> pipeline -> WSGI body.
+`S3Flask` routes S3 requests with the S3 router instead of Werkzeug's. Only the service paths, such as metrics and docs,
+are ordinary Flask blueprints. All S3 endpoints share one view function, which converts the WSGI environ to an
+`Incoming`, runs the pipeline and returns a WSGI body.
 """
 
 from __future__ import annotations
@@ -26,14 +27,17 @@ _S3_RULE.provide_automatic_options = False  # type: ignore[attr-defined]
 
 
 class KeyConverter(BaseConverter):
-    """The `<key:key>` converter: any string, including slashes. It only documents routes, which our router matches."""
+    """The URL converter for `<key:key>`, which accepts any string, including slashes.
+
+    It exists only so that Flask can list the S3 routes. The S3 router does the actual matching.
+    """
 
     part_isolating = False
     regex = ".+"
 
 
 class _S3Match:
-    """Replaces Flask's bound URL map for S3 requests."""
+    """A stand-in for Flask's URL adapter that matches every request to the single S3 endpoint."""
 
     def match(self, return_rule: bool = False) -> tuple[FlaskRule, dict[str, Any]]:
         return _S3_RULE, {}
@@ -43,7 +47,7 @@ class _S3Match:
 
 
 class S3Flask(flask.Flask):
-    """A Flask application that passes every path except the service paths to the S3 pipeline."""
+    """A Flask application that sends requests to the S3 pipeline, except those for service paths such as /metrics."""
 
     def __init__(self, pipeline: Pipeline, domains: Iterable[str], blueprints: Iterable[S3Blueprint]) -> None:
         super().__init__("app", static_folder=None, template_folder=None)
@@ -99,7 +103,10 @@ def _view(pipeline: Pipeline) -> Callable[..., Any]:
 
 
 class _WsgiResponse:
-    """An S3 response as a WSGI application. Werkzeug's `Response` would alter the headers and HEAD responses."""
+    """Wraps an S3 response as a WSGI application.
+
+    Werkzeug's `Response` is not used, because it would alter the headers and the responses to HEAD requests.
+    """
 
     def __init__(self, response: S3Response, tracker: RequestTracker) -> None:
         self._response = response

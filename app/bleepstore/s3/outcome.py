@@ -12,7 +12,7 @@ from bleepstore.domain.types import Described
 
 
 class Protocols(NamedTuple):
-    """The HTTP and TLS protocols of a request. Without TLS, `tls_version` and `cipher_suite` are None."""
+    """The HTTP version, TLS version and cipher suite of a request. The last two are None without TLS."""
 
     http: str = "HTTP/1.1"
     tls_version: str | None = None
@@ -23,7 +23,10 @@ PLAIN: Final = (Protocols("HTTP/1.0"), Protocols())  # without TLS; indexed by t
 
 
 def over_tls(version: str | None, cipher: tuple[str, str, int] | None) -> tuple[Protocols, Protocols]:
-    """Return the TLS equivalent of `PLAIN`, given the results of `SSLSocket.version()` and `SSLSocket.cipher()`."""
+    """Return the `Protocols` for HTTP/1.0 and for HTTP/1.1 on a TLS connection, in that order.
+
+    The arguments are the results of `SSLSocket.version()` and `SSLSocket.cipher()`.
+    """
     suite = None if cipher is None else cipher[0]
     return Protocols("HTTP/1.0", version, suite), Protocols("HTTP/1.1", version, suite)
 
@@ -89,8 +92,9 @@ class Counts(Protocol):
 class RequestTracker:
     """Updates metrics and logs when a response starts and when it ends.
 
-    Call `begin` before sending the first byte, and call the instance itself when sending has ended. A request is then
-    always counted before its client can see it complete. If `counts` is None, no metrics are collected.
+    Call `begin` before sending the first byte, and call the tracker itself when sending has ended. This order ensures
+    that a request appears in the metrics before its client has the complete response. If `counts` is None, no metrics
+    are collected.
     """
 
     __slots__ = ("_counts", "_is_begun", "_offset", "_record", "outcome")

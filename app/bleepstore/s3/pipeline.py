@@ -3,8 +3,9 @@
 The steps are: parse, route, authenticate, look up the bucket and version, authorise, and call the view. An S3 error at
 any step becomes the response.
 
-The pipeline does not read the body or send "100 Continue" until the caller is authorised. The exception is a small body
-whose hash the client signed but did not send (s3/parsing/unhashed_body.py).
+The pipeline does not read the body or send "100 Continue" until the caller is authorised. There is one exception: if a
+signed request omits x-amz-content-sha256, its body must be hashed before the signature can be verified. Only small
+bodies are accepted in that case (s3/parsing/unhashed_body.py).
 """
 
 from __future__ import annotations
@@ -105,7 +106,11 @@ class Settings:
 
 
 class Pipeline:
-    """Handles S3 requests: `handle` serves any request, and `repeat` serves cached responses to plain reads."""
+    """Runs S3 requests through routing, authentication, authorisation and their views.
+
+    The `handle` method serves any request. The `repeat` method is a shortcut that serves cached responses to simple
+    reads.
+    """
 
     _values: memoryview[float]  # the metric values; set when the first response is cached
 
@@ -123,8 +128,8 @@ class Pipeline:
     ) -> None:
         """Create a pipeline that serves S3 and the additional `apis`.
 
-        `record` is called with the outcome of each request. `counts` collects request metrics and is None if metrics
-        are disabled. `limits` is None if request rates are unlimited.
+        The callback `record` receives the outcome of each request. `counts` is the collector of request metrics, or
+        None if metrics are disabled. `limits` is the rate limiter, or None if request rates are unlimited.
         """
         self._apis = (_CONTROL, *apis)
         self.router = router
@@ -175,9 +180,9 @@ class Pipeline:
         return Routed(target, query, rule, None if self._settings.traces else form_of(rule, query, headers))
 
     def prove(self, routed: Routed, headers: Headers) -> Routed | None:
-        """Return `routed` with its parsed signature, so that a byte-identical request can skip parsing.
+        """Return a copy of `routed` that includes the parsed signature, or None if the parsed request cannot be reused.
 
-        Return None if the parsed request cannot be reused.
+        The server can reuse the result for a byte-identical request and skip parsing.
         """
         if not routed.query.is_plain:
             return None
@@ -189,7 +194,10 @@ class Pipeline:
         return routed._replace(proof=proof)
 
     def alike(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
-        """Return a router for reads similar to this one, or None if it is not signed in the Authorization header."""
+        """Return a `TemplateRouter` that quickly routes later reads with nearly the same headers as this request.
+
+        Return None if this request is not signed in the Authorization header.
+        """
         method = routed.rule.method
         try:
             proof = self._authenticator.proof(method, routed.target.raw_path, "", headers.values)
@@ -202,10 +210,11 @@ class Pipeline:
         return TemplateRouter(signed, partial(self.route, method, headers=headers), read_target)
 
     def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | None:
-        """Return the cached response to a plain read (see `Routed.form`), or None. Never blocks.
+        """Return the cached response to a read of a whole object or its tags, or None. This method never blocks.
 
-        The caller is authenticated and authorised as in `handle`. If the result is None, call `handle`, which serves
-        any request and produces the error response for a rejected one.
+        Only requests for which `Routed.form` is set can have a cached response. The caller is authenticated and
+        authorised as in `handle`. The result is None both on a cache miss and if the request is rejected. Call `handle`
+        in either case, to get the response or the error.
         """
         target, _, rule, form, proof, _ = routed
         if form is None:
@@ -249,8 +258,8 @@ class Pipeline:
     def handle(self, incoming: Incoming, routed: Routed | None = None) -> tuple[S3Response, RequestTracker]:
         """Handle a request and return the response with its `RequestTracker`.
 
-        The caller must notify the tracker when sending begins and ends. `routed` is the result of `route` or `prove`
-        for this request, if either was called.
+        The server must notify the tracker when sending begins and ends. If it has already called `route` or `prove` for
+        this request, it passes the result as `routed`.
         """
         remote_address = incoming.remote_address
         if self._proxies is not None:
@@ -281,7 +290,7 @@ class Pipeline:
                 response = self._errors.respond(
                     with_admin_hint(error, incoming) if api is None else error, incoming, outcome, api
                 )
-            if page is not None and response.status < 500:  # after a 5xx error, the store itself may be down
+            if page is not None and response.status < 500:  # after a 5xx error, the metadata engine may be down
                 page.find_bucket(self._store, outcome.bucket)
         except Exception:
             _log.exception("request.failed", extra={"request_id": outcome.request_id})
@@ -412,7 +421,11 @@ class Pipeline:
     def _cache_response(
         self, request: S3Request, form: str | None, response: S3Response, outcome: HandledOutcome
     ) -> None:
-        """Cache a response's headers for `repeat`, if the metadata engine has cached the underlying lookup."""
+        """Cache a response's headers, so that `repeat` can serve the next such request.
+
+        The headers are attached to the metadata engine's cache entry for the object. If the engine has no such entry,
+        nothing is cached.
+        """
         found = request.looked_up
         if form is None or found is None or (found.described is not None and form in found.described):
             return
@@ -442,7 +455,10 @@ class Pipeline:
         proof: ParsedSignature | None,
         services: Collection[str] = (),
     ) -> Authenticated:
-        """Authenticate the caller. If `proof` fails verification, run the full check to raise the specific error."""
+        """Authenticate the caller, using the already parsed signature `proof` if there is one.
+
+        If `proof` fails verification, the request is parsed and checked in full, which raises the specific error.
+        """
         authenticated = None if proof is None else self._authenticator.verify(proof)
         if authenticated is not None:
             return authenticated

@@ -50,10 +50,10 @@ _OPTIONAL = frozenset({"x-amz-acl", "x-amz-storage-class", "x-amz-tagging"})
 
 
 class HeaderNames(NamedTuple):
-    """A request's header names, in lower case and in the order received, with facts derived from them.
+    """A request's header names, in lower case and in the order received, with precomputed properties of those names.
 
-    Clients send the same names repeatedly with different values, so many requests share one instance. `by_beginning`
-    caches the results of `Headers.beginning_with`.
+    Clients send the same names repeatedly with different values, so many requests share one instance. The field
+    `by_beginning` caches the results of `Headers.beginning_with`.
     """
 
     names: tuple[str, ...]
@@ -76,10 +76,10 @@ class HeaderNames(NamedTuple):
 
 
 class Headers:
-    """Request headers in the order received, with names in lower case and values decoded as latin-1 and stripped.
+    """Request headers in the order received. Names are in lower case, and values are decoded as latin-1 and stripped.
 
-    `values` maps each name to its value; the values of a repeated name are joined with a comma, as HTTP defines it.
-    `get` is `values.get`.
+    The attribute `values` maps each name to its value. If a name is repeated, its values are joined with commas, as
+    HTTP specifies. The attribute `get` is a shortcut for `values.get`.
     """
 
     __slots__ = ("_given", "_names", "get", "values")
@@ -128,7 +128,10 @@ class Headers:
         return zip(self._names.names, self._given, strict=True)
 
     def beginning_with(self, prefixes: str | tuple[str, ...]) -> tuple[str, ...]:
-        """Return the distinct names that begin with any of these prefixes. Pass only constants: results are cached."""
+        """Return the distinct header names that begin with any of `prefixes`.
+
+        Results are cached for each value of `prefixes`, so pass only constants.
+        """
         found = self._names.by_beginning.get(prefixes)
         if found is None:
             found = tuple([name for name in self.values if name.startswith(prefixes)])
@@ -148,7 +151,10 @@ class Headers:
         return Headers([*self, *((name, value) for name, value in items if name.lower() not in self.values)])
 
     def without_unset(self) -> Headers:
-        """Return the headers without empty ACL, grant, tagging and storage class headers, which count as absent."""
+        """Return a copy without any ACL, grant, tagging or storage class header whose value is empty.
+
+        An empty value in one of these headers is treated as if the header had not been sent.
+        """
         if "" not in self._given:
             return self
         return Headers(
@@ -157,10 +163,12 @@ class Headers:
 
 
 class Query:
-    """Decoded query parameters. A parameter without "=" has the value "". A repeated one keeps its first value.
+    """The decoded query parameters of a request.
 
-    `is_plain` is true if the query has only signature parameters, or none. `in_headers` holds the (name, value) pairs
-    that replace x-amz-* headers in a presigned URL.
+    A parameter without "=" has the value "". If a parameter is repeated, its first value is used.
+
+    `is_plain` is true if the query is empty or has only signature parameters. A presigned URL can carry x-amz-* headers
+    as query parameters, and `in_headers` holds those as (name, value) pairs.
     """
 
     __slots__ = ("_values", "get", "in_headers", "is_plain")
@@ -197,9 +205,10 @@ class Query:
 
 
 def _headers_in(values: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Yield the x-amz-* parameters that replace headers in a presigned URL, with lower-case names.
+    """Yield the x-amz-* headers that a presigned URL carries as query parameters, with lower-case names.
 
-    Checksums are skipped, because the JavaScript SDK v3 presigns URLs with the CRC of an empty body.
+    Checksum parameters are skipped. The JavaScript SDK v3 puts the CRC of an empty body in presigned URLs, which would
+    not match the uploaded data.
     """
     for name, value in values.items():
         lower = name.lower()
@@ -227,7 +236,10 @@ class Target(NamedTuple):
 
 @dataclass(slots=True)
 class S3Request:
-    """An authenticated and authorised request. `looked_up` holds the bucket and version that `rule.needs` asks for."""
+    """An authenticated and authorised request, as passed to a view.
+
+    `looked_up` holds the bucket and object version that the pipeline looked up, as specified by `rule.needs`.
+    """
 
     method: str
     target: Target
@@ -286,7 +298,10 @@ class S3Request:
 
     @property
     def version(self) -> Version | None:
-        """The version that the key and `versionId` select, possibly a delete marker. Set only if the rule needs it."""
+        """The object version that the request addresses, which may be a delete marker.
+
+        None if the version does not exist, or if the routing rule does not ask the pipeline to look it up.
+        """
         return None if self.looked_up is None else self.looked_up.version
 
     @property
@@ -298,8 +313,8 @@ class S3Request:
 class S3Response:
     """A view's response. `headers` are (name, value) pairs in sending order, and values must be encodable as latin-1.
 
-    Set `content_length` if the body is an iterator, and for HEAD if the length of the GET response is known. Otherwise
-    it is derived from the body.
+    `content_length` is normally derived from the body. A view must set it in two cases: if the body is an iterator, and
+    in a response to HEAD if the length that GET would return is known.
     """
 
     status: int = 200

@@ -1,4 +1,4 @@
-"""Completes responses and converts them to the form that the server sends, on the fast path and the WSGI path."""
+"""Adds the final headers to responses and prepares them for sending, on both the fast path and the WSGI path."""
 
 from __future__ import annotations
 
@@ -31,13 +31,15 @@ _STATUS_LINES = {status.value: f"{status.value} {status.phrase}" for status in H
 
 
 class SentBody:
-    """A response body as a WSGI iterable. It calls `finish` exactly once, when it is closed.
+    """A response body as a WSGI iterable. When it is closed, it calls the `finish` callback exactly once.
 
-    `length` is the response's Content-Length, which for HEAD describes a body that is not sent.
+    `length` is the response's Content-Length. For HEAD, this is the length of a body that is not sent.
 
-    Instead of iterating, a server may send the file range `span` itself, or the bytes in `whole` at once. It must then
-    set `sent` and call `begin` before sending the first byte. The argument of `begin` is the body's size if it is sent
-    at once, otherwise None.
+    A server can bypass iteration in two ways: by sending the file range in `span` directly, or by sending the bytes in
+    `whole` in one write. Such a server must:
+
+    * call `begin` before the first byte, with the body's size if it is sent in one write, and otherwise with None
+    * set `sent` to the number of body bytes sent
     """
 
     __slots__ = ("_body", "_finish", "begin", "length", "sent", "span", "whole")
@@ -106,10 +108,12 @@ def finalise(response: S3Response, method: str, request_id: str) -> None:
 
 
 def describe(response: S3Response, place: int, *, has_document: bool = False) -> Described | None:
-    """Serialise the headers of a 200 response for caching. With `has_document`, include its XML body.
+    """Serialise the headers of a 200 response for the response cache. With `has_document`, include its XML body.
 
-    `place` is the index of the metric value that counts these responses. Return None if the status is not 200, the
-    length is unknown, a header has characters that cannot be sent, or the XML body is too long.
+    `place` is the index of the metric value that counts these responses.
+
+    Return None if the response cannot be cached: the status is not 200, the length is unknown, a header has characters
+    that cannot be sent, or the XML body is too long.
     """
     document = response.body if has_document else None
     if document is not None and not (isinstance(document, bytes) and len(document) <= DOCUMENT_MAX_BYTES):

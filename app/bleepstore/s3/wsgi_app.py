@@ -1,8 +1,8 @@
 """The server's WSGI application, which loads Flask only when a request needs it.
 
-Flask and its dependencies account for a fifth of an idle server's memory. Frequent requests take the fast path and this
-module serves health probes itself, so a single worker may never load Flask. With several workers, the master calls
-`load` so that they share that memory.
+Flask and its dependencies account for a fifth of an idle server's memory. Frequent requests take the fast path, and
+this module serves health probes itself, so a server with one worker may never need to load Flask. If there are several
+workers, the master process calls `load`, so that the workers share Flask's memory.
 """
 
 from __future__ import annotations
@@ -47,7 +47,8 @@ class _LazyApp:
 
     def get(self) -> S3Flask:
         """Return the application. Concurrent callers wait until it has been created."""
-        # Loading takes about 0.1 s of Python execution. Run it in a thread so that other requests proceed (I8).
+        # Loading takes about 0.1 s of Python execution. Run it in a thread so that other requests can proceed
+        # (invariant I8 in app/DESIGN.md).
         return self._app or runtime.offload_scan(self._create_once)
 
     def _create_once(self) -> S3Flask:
@@ -61,8 +62,9 @@ class _LazyApp:
 class WsgiApp:
     """The WSGI application. It dispatches to websites, health probes, the admin API and the Flask application.
 
-    The worker uses `lifecycle` (see `bleepstore.Lifecycle`). `health` is None if probes are disabled. `elsewhere` lists
-    the service paths that are served by another listener and not on the S3 port.
+    * `lifecycle`: kept here for the worker process to use (see `bleepstore.Lifecycle`).
+    * `health`: the health checks, or None if probes are disabled.
+    * `elsewhere`: the service paths that another listener serves, and that the S3 port therefore does not.
     """
 
     def __init__(
@@ -80,11 +82,11 @@ class WsgiApp:
     ) -> None:
         """Create the application without loading Flask.
 
-        `count` counts requests for service paths, whereas the pipeline counts S3 requests. With `greets_browsers`, a
-        browser that opens "/" is redirected to the start page. `websites` is None if no website domain or port is
-        configured.
-
-        The admin API is a separate application, because its code takes megabytes of memory and few servers need it.
+        * `count`: a callback that records metrics for requests to service paths. The pipeline counts S3 requests.
+        * `greets_browsers`: if true, a browser that opens "/" is redirected to the start page.
+        * `websites`: None if no website domain or port is configured.
+        * `make_administration`: creates the admin API on first use. It is a separate Flask application, because its
+          code takes megabytes of memory and few servers need it.
         """
         self.lifecycle = lifecycle
         self._flask = _LazyApp(make_flask)
@@ -149,7 +151,10 @@ class WsgiApp:
         return self._greets_browsers and is_browser_at_root(environ, self._domains)
 
     def _is_hidden(self, environ: Environ) -> bool:
-        """Return whether a request for a path in `elsewhere` arrived on the S3 port and is not meant for a bucket."""
+        """Return whether a request for a service path arrived on the S3 port and is not addressed to a bucket.
+
+        If another listener serves that path, the S3 port responds to such a request with 404.
+        """
         return not environ.get(LISTENER) and asks_service(environ, self._domains)
 
 

@@ -20,9 +20,9 @@ DIRECTIVE: Final = "x-amz-object-annotation-directive"
 def with_annotations(
     request: S3Request, bucket: Bucket, source: Version, new: NewObject, source_key: bytes | None
 ) -> NewObject:
-    """Return `new` with the annotations of the copy source, unless the request excludes them.
+    """Return the object `new` with the copy source's annotations added, unless the request excludes annotations.
 
-    `bucket` is the source's bucket and `source_key` is the source's data key.
+    `bucket` is the source's bucket and `source_key` is the data key that encrypts the source.
     Raises: InvalidArgument (unknown directive), InvalidRequest (an SSE-C copy cannot have annotations), AccessDenied.
     """
     directive = request.headers.get(DIRECTIVE, "COPY")
@@ -47,7 +47,7 @@ def with_annotations(
 
 
 def require_movable(request: S3Request, source: Version) -> None:
-    """Check that the caller may move an object's annotations to the request's key. Raises: AccessDenied."""
+    """Check that the caller may move the annotations of `source` to its new name in a rename. Raises: AccessDenied."""
     if (
         request.enforces_access
         and not _may_copy(request, request.bucket, source, None)

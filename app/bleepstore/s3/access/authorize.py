@@ -30,7 +30,8 @@ if TYPE_CHECKING:
 _WRITES = frozenset({"PutObject", "PostObject", "CopyObject", "CreateMultipartUpload", "RenameObject"})
 # AWS rejects anonymous requests for these operations, even if a policy or an ACL allows them.
 SIGNED_ONLY = frozenset({"CreateMultipartUpload", "CopyObject", "UploadPartCopy", "SelectObjectContent"})
-# The initiator of an upload needs no other permission for these operations. The view identifies the initiator.
+# The user who started a multipart upload needs no other permission for these operations. The view checks whether the
+# caller is that user.
 _INITIATOR_OPERATIONS = frozenset({"AbortMultipartUpload", "ListParts"})
 # The additional action that each group of Object Lock headers requires.
 _LOCKING = (
@@ -45,7 +46,10 @@ _STATE_CONDITIONS = ("if-match", "x-amz-if-match-size", "x-amz-if-match-last-mod
 
 
 class PolicyContext:
-    """Provides a request's values for policy conditions. It imports `policy_context` only when a policy needs one."""
+    """Supplies the values of policy condition keys for one request.
+
+    The `policy_context` module computes the values. It is imported only when a policy first needs a value.
+    """
 
     __slots__ = ("_request",)
 
@@ -67,7 +71,7 @@ class PolicyContext:
 
 
 def look_up_target(request: S3Request) -> Lookup | None:
-    """Look up the bucket and version that the request's rule needs. Raises: InvalidArgument, NoSuchBucket."""
+    """Look up the bucket and object version that the routing rule asks for. Raises: InvalidArgument, NoSuchBucket."""
     needs, target = request.rule.needs, request.target
     version_id = request.version_id
     if target.key is not None and version_id is not None and not is_version_id(version_id):
@@ -83,8 +87,10 @@ def look_up_target(request: S3Request) -> Lookup | None:
 def authorise(request: S3Request) -> None:
     """Check that the caller is permitted to perform the request.
 
-    Raises: AccessDenied. NoSuchKey or NoSuchVersion if the object does not exist and the caller may know that.
-    MethodNotAllowed if a policy grants the caller an action that is reserved for the bucket owner.
+    Raises:
+    * AccessDenied if the caller is not permitted.
+    * NoSuchKey or NoSuchVersion if the object does not exist and the caller is allowed to know that.
+    * MethodNotAllowed if a policy grants the caller an action that is reserved for the bucket owner.
     """
     if request.rule.judges:
         return
@@ -97,14 +103,14 @@ def authorise(request: S3Request) -> None:
         return
     operation = request.rule.operation
     if operation == "PostObject" and request.target.key is None and is_form(request.headers.get("content-type")):
-        return  # the signer and key are form fields, so the view authorises the request after reading them
+        return  # the form names the signer and the object key, so the view authorises after reading it
     if bucket is not None and access.REQUEST_PAYMENT_DOCUMENT in bucket.documents:
         _require_payment(request, bucket)
     if operation in SIGNED_ONLY and request.principal.is_anonymous:
         raise AccessDenied("Anonymous callers cannot do this. Sign the request.")
     version = request.version
     if version is not None and version.is_delete_marker and bucket is not None:
-        # Callers who may list the bucket may learn that the object is deleted. The view raises that error.
+        # Callers who may list the bucket may learn that the object is deleted. The view reports the delete marker.
         if access.may_list(request.principal, bucket, request.key, PolicyContext(request)):
             return
         raise AccessDenied
@@ -119,7 +125,10 @@ def authorise(request: S3Request) -> None:
 
 
 def _is_owner(expected: str, bucket: Bucket) -> bool:
-    """Return whether `expected` is the bucket owner's canonical id, or the account id that STS reports to all users."""
+    """Return whether `expected`, the value of an expected-bucket-owner header, identifies the bucket's owner.
+
+    The value may be the owner's canonical id, or the single account id that STS reports to every user.
+    """
     return expected in (bucket.owner_id, ACCOUNT_ID)
 
 
@@ -156,14 +165,18 @@ def _denial(request: S3Request, action: str, bucket: Bucket | None) -> S3Error:
 
 
 def _is_left_to_view(request: S3Request, action: str, bucket: Bucket | None) -> bool:
-    """Return whether to defer authorisation to the view, which knows the keys in the body or an upload's initiator."""
+    """Return whether a request that failed the general permission check should still reach its view.
+
+    Some decisions need information that only the view has, such as the object keys in the request body or the initiator
+    of a multipart upload. The view then authorises the request itself.
+    """
     if bucket is None:
         return request.rule.operation == "ListBuckets" and request.principal.member is not None
     if request.rule.operation == "DeleteObjects":
         return any(access.might_permit(request.principal, each, bucket) for each in (action, f"{action}Version"))
     if request.rule.operation == "DownloadListedObjects":
-        # The view checks each key after reading the body. Do not read it for callers who can neither list the bucket
-        # nor read any object by policy.
+        # The view checks each object key after reading the body. If the caller can neither list the bucket nor read any
+        # object through a policy, reject the request here, so that the body is never read.
         return any(access.might_permit(request.principal, each, bucket) for each in (action, "s3:ListBucket"))
     if request.rule.operation in _INITIATOR_OPERATIONS and not request.principal.is_anonymous:
         return access.initiator_may(request.principal, action, bucket, request.key, PolicyContext(request))
@@ -205,7 +218,8 @@ def _check_bucket_headers(request: S3Request) -> None:
 def require_for_new_bucket(request: S3Request, action: str) -> None:
     """Check that the caller may perform `action` on the bucket that they are creating. Raises: AccessDenied.
 
-    Only users and roles are checked. The account itself has every permission on its new bucket.
+    Only IAM identities (users and roles) are checked. A caller who is an account, such as the root user, has every
+    permission on a bucket that they create.
     """
     principal = request.principal
     if not request.enforces_access or principal.member is None:
@@ -225,10 +239,10 @@ def _has_state_condition(request: S3Request) -> bool:
 
 
 def may_compare(request: S3Request, key: str) -> bool:
-    """Return whether the caller may learn the object's ETag, size and date, which conditional writes reveal.
+    """Return whether the caller may use a precondition on the ETag, size or date of the object at `key`.
 
-    This requires s3:GetObject. The bucket owner is allowed unless the policy denies it, because listings show the same
-    values.
+    The result of a conditional write reveals these values, so the caller needs s3:GetObject. The bucket owner can see
+    the same values in listings, and is therefore allowed unless the bucket policy denies s3:GetObject.
     Source: "Enforce conditional deletes on Amazon S3 buckets" and "Enforce conditional writes on Amazon S3 buckets",
     AWS S3 user guide.
     """
@@ -293,8 +307,9 @@ def _sets_tags(request: S3Request) -> bool:
 
 
 def _grants_only_to_owners(canned: str | None, granted: list[tuple[str, str]], owner_id: str) -> bool:
-    """Return whether an ACL grants access only to the writer and the bucket owner, which needs only s3:PutObject.
+    """Return whether an ACL grants access only to the writer and the bucket owner.
 
+    A write that sets such an ACL needs only s3:PutObject, not s3:PutObjectAcl.
     Source: "Policy examples for ACLs", AWS S3 user guide.
     """
     grantees = [text.strip() for _, value in granted for text in value.split(",")]
@@ -359,7 +374,10 @@ def require_tags_of_source(request: S3Request, bucket: Bucket, source: Version) 
 
 
 def _may_read(request: S3Request, action: str, bucket: Bucket, source: Version, version_id: str | None) -> bool:
-    """Return whether the caller may perform `action` on a copy source. `version_id` is the requested one, if any."""
+    """Return whether the caller may perform `action` on the source object of a copy.
+
+    `version_id` is the version id in x-amz-copy-source, or None if the header has none.
+    """
     if version_id is not None:
         action = action.replace("Object", "ObjectVersion")
     about = access.ContextOverride(
@@ -369,9 +387,9 @@ def _may_read(request: S3Request, action: str, bucket: Bucket, source: Version, 
 
 
 def may(request: S3Request, action: str, key: str | None = None, version: Version | None = None) -> bool:
-    """Return whether the caller may perform an additional action on the request's bucket, or on `key` in it.
+    """Return whether the caller may perform `action` on the request's bucket, or on the object `key` in that bucket.
 
-    Pass `version` for actions on an existing object.
+    Views use this for actions other than the request's own. Pass `version` if the action is on an existing object.
     """
     return not request.enforces_access or access.permits(
         request.principal, action, request.bucket, version, key, PolicyContext(request)
@@ -379,7 +397,11 @@ def may(request: S3Request, action: str, key: str | None = None, version: Versio
 
 
 def may_on_keys(request: S3Request, action: str, late: tuple[str, ...] = ()) -> Callable[[str, Values], bool]:
-    """Return a check like `may` for many keys of the request's bucket. See `access.permits_on_keys`."""
+    """Return a function that checks whether the caller may perform `action` on an object key in the request's bucket.
+
+    Use this instead of `may` to check many object keys. `late` lists the condition keys whose values differ between
+    objects. See `access.permits_on_keys`.
+    """
     if not request.enforces_access:
         return lambda _key, _values: True
     return access.permits_on_keys(request.principal, action, request.bucket, PolicyContext(request), late)
@@ -391,6 +413,10 @@ def policies_apply(request: S3Request) -> bool:
 
 
 def reauthorise(request: S3Request) -> None:
-    """Authorise the request again once the view knows more values that policies test. Raises: as `authorise`."""
+    """Authorise the request again after the view has supplied more values for policy conditions.
+
+    For example, the new tags of an object are known only once the view has read the body.
+    Raises: the errors of `authorise`.
+    """
     if policies_apply(request):
         authorise(request)

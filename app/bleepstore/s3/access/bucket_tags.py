@@ -1,6 +1,6 @@
-"""Authorises and applies changes to a bucket's tags. S3 and S3 Control share this code, so the same rules apply.
+"""Authorises and applies changes to a bucket's tags.
 
-Source: specs/tagging.md.
+The S3 API and the S3 Control API both use this module, so they enforce the same rules. Source: specs/tagging.md.
 """
 
 from __future__ import annotations
@@ -16,7 +16,10 @@ from bleepstore.s3.request import S3Request
 
 
 def replace(request: S3Request, new: Tags) -> None:
-    """Replace all tags. Policies are evaluated against the added, changed and removed tags. Raises: as `change`."""
+    """Replace all of the bucket's tags with `new`.
+
+    Policy conditions see only the tags that are added, changed or removed. Raises: the errors of `change`.
+    """
 
     def edit(old: Tags) -> Tags:
         removed = dict.fromkeys(dict(old).keys() - dict(new).keys())
@@ -43,7 +46,11 @@ def change(request: S3Request, changes: Mapping[str, str | None]) -> None:
 
 
 def reject_if_denied(request: S3Request, action: str) -> None:
-    """Raise AccessDenied if a policy explicitly denies `action`, which has the same effect as the requested one."""
+    """Raise AccessDenied if a policy explicitly denies `action` on the bucket.
+
+    S3 and S3 Control have equivalent actions on a bucket's tags. This check stops a caller from evading a Deny on one
+    action by using its equivalent.
+    """
     if policies_apply(request) and access.denies(
         request.principal, action, request.bucket, None, PolicyContext(request)
     ):

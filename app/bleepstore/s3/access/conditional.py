@@ -1,4 +1,7 @@
-"""Reads the preconditions of writes and deletes, and checks that the caller may learn the values they reveal."""
+"""Parses and authorises the preconditions of writes and deletes, such as If-Match.
+
+The result of a precondition reveals the object's ETag, size or date, so the caller must be allowed to read those.
+"""
 
 from __future__ import annotations
 
@@ -33,15 +36,16 @@ def delete_condition(request: S3Request) -> Condition | None:
 
 
 def require_comparable(request: S3Request, condition: Condition | None) -> None:
-    """Raise AccessDenied if the precondition would reveal values of the object that the caller may not read."""
+    """Raise AccessDenied if the precondition tests the object's ETag, size or date and the caller may not read them."""
     if condition is not None and condition.compares and not may_compare(request, request.key):
         raise AccessDenied
 
 
 def may_compare_version(request: S3Request, key: str, version_id: str) -> bool:
-    """Return whether the caller may learn the ETag, size and date of a version, which a conditional delete reveals.
+    """Return whether the caller may use a precondition on the ETag, size or date of a specific version.
 
-    The bucket owner is allowed unless the policy denies it, because listings show the same values.
+    The result of a conditional delete reveals these values. The bucket owner can see the same values in listings, and
+    is therefore allowed unless the bucket policy denies s3:GetObjectVersion.
     """
     principal, bucket = request.principal, request.bucket
     if not request.enforces_access:
@@ -58,9 +62,9 @@ def may_compare_version(request: S3Request, key: str, version_id: str) -> bool:
 
 
 def _permit(request: S3Request, condition: Condition | None) -> None:
-    """Authorise If-None-Match with ETags, and If-Unmodified-Since. Raises: AccessDenied.
+    """Check that the caller may use If-Unmodified-Since, or If-None-Match with ETags. Raises: AccessDenied.
 
-    The pipeline has already authorised If-Match, and the size and date preconditions of a delete.
+    The pipeline has already authorised the other preconditions: If-Match, and the size and date headers of a delete.
     """
     if condition is None or not (condition.if_none_match or condition.if_unmodified_since_s is not None):
         return

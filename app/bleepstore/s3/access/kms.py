@@ -1,7 +1,7 @@
-"""Enforces explicit denials of `kms:` actions in the caller's identity policies for SSE-KMS objects.
+"""Rejects requests for SSE-KMS objects if the caller's identity policies explicitly deny the `kms:` action involved.
 
-No Allow is required. On AWS, S3 calls KMS on behalf of the caller. This server calls KMS with its own identity, so it
-evaluates the denials itself.
+On AWS, S3 calls KMS on behalf of the caller, so KMS enforces the caller's policies. This server calls KMS with its own
+identity, so it must evaluate the caller's Deny statements itself. The caller does not need an Allow statement.
 Source: "Using server-side encryption with AWS KMS keys (SSE-KMS)", AWS S3 user guide; specs/encryption.md.
 """
 
@@ -32,7 +32,10 @@ def require_kms(request: S3Request, stored: Version | Upload, *actions: str) -> 
 
 
 def require_kms_for_new(request: S3Request, described: Encryption | None, key: str) -> None:
-    """Raise AccessDenied if a policy denies generating a data key for a new object with this encryption."""
+    """Raise AccessDenied if a policy denies kms:GenerateDataKey for a new object.
+
+    `described` is the encryption that the object will have, and `key` is its object key.
+    """
     _require(request, GENERATE, described, request.bucket.name, key)
 
 
@@ -51,21 +54,25 @@ def _require(request: S3Request, action: str, described: Encryption | None, buck
 
 
 def _key_arn(key_id: str, region: str) -> str:
-    """Return the ARN that identifies a master key in policies. Keys outside AWS KMS get one built from their name."""
+    """Return the ARN by which policies refer to a master key.
+
+    A master key outside AWS KMS has no ARN of its own, so an ARN is built from its name.
+    """
     if key_id.startswith("arn:"):
         return key_id
     return f"arn:aws:kms:{region}:{ACCOUNT_ID}:key/{key_id.removeprefix(VAULT_MOUNT)}"
 
 
 def _values(request: S3Request, region: str, context: dict[str, str], object_arn: str) -> Values:
-    """Return the request's condition keys, plus those that AWS KMS adds to calls from S3."""
+    """Return the policy condition values of the request, plus the values that AWS KMS adds when S3 calls it."""
     added = {
         "aws:viaawsservice": ("true",),
         "kms:viaservice": (f"s3.{region}.amazonaws.com",),
         "kms:calleraccount": (ACCOUNT_ID,),
         "kms:encryptioncontextkeys": ("aws:s3:arn", *context),
         **{f"kms:encryptioncontext:{name.lower()}": (value,) for name, value in context.items()},
-        "kms:encryptioncontext:aws:s3:arn": (object_arn,),  # last, so that a client's context cannot replace it
+        # last, so that the client's encryption context cannot override it.
+        "kms:encryptioncontext:aws:s3:arn": (object_arn,),
     }
     return access.values_of(request.bucket, None, access.ContextOverride(PolicyContext(request), added))
 

@@ -22,9 +22,12 @@ _DELIVERY: Final = "logging.s3.amazonaws.com"
 
 
 def permit(request: S3Request, target: Bucket, example: Version) -> None:
-    """Check that the caller may write a log object like `example`, or that `target` allows AWS-style log delivery.
+    """Check that the caller may direct access logs to the bucket `target`. Raises: AccessDenied.
 
-    Allowing log delivery is not sufficient if the log objects have an ACL (TargetGrants). Raises: AccessDenied.
+    `example` is a sample log object. The check passes in either of these cases:
+
+    * The caller is allowed to write that object to `target`.
+    * `target` allows AWS's log delivery service to write, and the log objects have no ACL (TargetGrants).
     """
     write = replace(
         request,
@@ -52,7 +55,10 @@ def permit(request: S3Request, target: Bucket, example: Version) -> None:
 
 
 def _allows_log_delivery(write: S3Request, source: Bucket) -> bool:
-    """Return whether the target lets AWS's log delivery service write, and no policy denies the write to the caller."""
+    """Return whether the target bucket lets AWS's log delivery service write the log object.
+
+    The result is also False if a policy explicitly denies the caller that write.
+    """
     caller, target, key = write.principal, write.bucket, write.key
     account = Principal(target.owner_id, "account")
     service = replace(

@@ -27,7 +27,10 @@ def requested_lock(request: S3Request) -> Lock | None:
 
 
 def lock_headers(request: S3Request, version: Version) -> list[tuple[str, str]]:
-    """Return the response headers for a version's retention and legal hold, omitting any the caller may not read."""
+    """Return the response headers for a version's retention and legal hold.
+
+    Each header is included only if the caller has permission to read that setting.
+    """
     lock = version.lock
     if lock is None:
         return []

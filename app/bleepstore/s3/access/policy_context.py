@@ -44,7 +44,10 @@ _TAGGING_BUCKETS = frozenset(
 
 
 def value(request: S3Request, name: str, version: Version | None) -> tuple[str, ...] | None:
-    """Return the values of the condition key `name`, or None. Only a tag name within `name` is case-sensitive."""
+    """Return the request's values for the policy condition key `name`, or None if it has no value.
+
+    `name` is case-insensitive, except for the tag name in a key such as "s3:ExistingObjectTag/Owner".
+    """
     lower = name.lower()  # policy variables are not normalised to lower case beforehand
     principal = request.principal
     caller_values = principal.values if principal.member is None else principal.member.values
@@ -104,7 +107,7 @@ def _tags_of_header(header: str) -> Tags:
     try:
         return parse_tagging_header(header)
     except S3Error:
-        return ()  # the view rejects the request
+        return ()  # the view will reject the invalid header
 
 
 def _lock(request: S3Request) -> Lock:
@@ -112,7 +115,7 @@ def _lock(request: S3Request) -> Lock:
     try:
         return request.late_lock or lock_in_headers(request.policy_headers) or Lock()
     except S3Error:
-        return Lock()  # the view rejects the request
+        return Lock()  # the view will reject the invalid headers
 
 
 def _retained_until(request: S3Request) -> tuple[str, ...] | None:
@@ -187,7 +190,10 @@ def _creates_object(request: S3Request) -> tuple[str, ...]:
 
 
 def _if_none_match(request: S3Request) -> tuple[str, ...] | None:
-    """Return "*" or None. If-None-Match with an ETag can still overwrite an object, so it counts as absent."""
+    """Return the value of the condition key s3:if-none-match: "*" if the header is "*", otherwise None.
+
+    A write with an ETag in If-None-Match can still overwrite an object, so policies treat that header as absent.
+    """
     return ANY if parse_etags(request.headers.get("if-none-match") or "") == ANY else None
 
 
@@ -214,18 +220,21 @@ def _signature_age(request: S3Request) -> tuple[str, ...] | None:
 
 
 def _copy_source(request: S3Request) -> tuple[str, ...] | None:
-    """Return "bucket/key", decoded, without the leading slash or version that the header may have."""
+    """Return the value of the condition key s3:x-amz-copy-source, as a decoded "bucket/key".
+
+    Any leading slash or version id in the header is removed.
+    """
     if not (request.rule.copies or request.rule.operation == "RenameObject"):
         return None  # other operations ignore the header
     try:
         source = copy_source.read(request.policy_headers)
     except S3Error:
-        return None  # the view rejects the request
+        return None  # the view will reject the invalid header
     return (f"{source.bucket}/{source.key}",)
 
 
 def _metadata_directive(request: S3Request) -> tuple[str, ...] | None:
-    """Return the directive in upper case, because the view accepts it in any case."""
+    """Return x-amz-metadata-directive in upper case, because the view treats the value as case-insensitive."""
     directive = request.headers.get("x-amz-metadata-directive")
     return None if directive is None else (directive.upper(),)
 
@@ -236,9 +245,10 @@ def _master_key(request: S3Request) -> tuple[str, ...] | None:
 
 
 def _parameter(*names: str) -> Callable[[S3Request], tuple[str, ...] | None]:
-    """Return a function that reads the first of these query parameters that is present and valid for the operation.
+    """Return a function that reads the value of a condition key from one of the query parameters `names`.
 
-    GET and HEAD ignore parameters that the operation does not define, so those must not satisfy a condition.
+    The function uses the first of these parameters that the request has and that its operation defines. GET and HEAD
+    requests ignore undefined parameters, so a client must not be able to satisfy a policy condition by adding one.
     """
 
     def read(request: S3Request) -> tuple[str, ...] | None:

@@ -1,8 +1,9 @@
-"""A rate limiter for users or addresses, kept in memory that all workers share.
+"""A rate limiter for users or client addresses, kept in memory that all workers share.
 
-Each name has a slot with two numbers: the hash of the name and a timestamp. Each request advances the timestamp by the
-interval between requests at the allowed rate. Requests are rejected while the timestamp is too far ahead of the clock.
-Slots therefore need no timers, and an idle slot is effectively free.
+Each user or address is identified by a name and has a slot with two numbers: the hash of the name and a timestamp. Each
+request moves the timestamp forward by one interval, for example by 0.1 s at a limit of 10 requests per second. Requests
+are rejected while the timestamp is too far ahead of the clock. The clock catches up by itself, so slots need no timers,
+and an idle slot is effectively free.
 
 There are no locks. If two workers count the same name in the same microsecond, one count may be lost. If more names are
 active than there are slots, the name that has been idle longest loses its count. In both cases, a few extra requests
@@ -21,7 +22,10 @@ _BYTES: Final = 8  # the size of each hash and timestamp
 
 
 class RateCounter:
-    """One rate limit. Create it before forking, so that workers share its memory and Python's hash seed."""
+    """Enforces one rate limit separately for each user or address.
+
+    Create the counter before the workers are forked, so that they share its memory and Python's hash seed.
+    """
 
     def __init__(self, count: int, per_s: float) -> None:
         """Allow a burst of `count` requests, and a sustained rate of `count` requests every `per_s` seconds."""
@@ -32,9 +36,9 @@ class RateCounter:
         self._ahead_max_s = per_s - self._step_s / 2  # includes half a step of slack for rounding errors
 
     def take(self, name: str, now_s: float, count_max: int = 1) -> int:
-        """Count as many requests as the rate allows, up to `count_max`, and return the number counted.
+        """Reserve up to `count_max` requests for the user or address `name`, and return how many the rate allowed.
 
-        `now_s` is a reading of a monotonic clock.
+        A result of 0 means that `name` is over its limit. `now_s` is the current time on a monotonic clock.
         """
         slot = self._find(hash(name))
         until_s = max(self._times[slot], now_s)
@@ -50,7 +54,10 @@ class RateCounter:
         return max(0.0, self._times[self._find(hash(name))] - now_s - self._ahead_max_s)
 
     def _find(self, hashed: int) -> int:
-        """Return the slot for a name's hash. A new name takes over the candidate slot that has been idle longest."""
+        """Return the index of the slot for a name's hash.
+
+        If the name has no slot yet, it takes over the slot that has been idle longest among its NEIGHBOURS candidates.
+        """
         if self._hashes[hashed & _MASK] == hashed:
             return hashed & _MASK
         slots = [(hashed + step) & _MASK for step in range(NEIGHBOURS)]

@@ -20,7 +20,8 @@ Callback = Callable[[str], object]
 
 NETWORKS_CACHED_MAX: Final = 1_024
 SHARE: Final = 100  # a worker reserves 1/SHARE of a limit at a time
-SHARES_MAX: Final = 4_096  # the most access keys, and the most addresses, for which a worker keeps reservations
+# The maximum number of reservations that a worker keeps for access keys, and likewise for addresses.
+SHARES_MAX: Final = 4_096
 
 # Maps the error codes of failed authentication to the reasons reported in metrics.
 REASONS: Final[Mapping[str, str]] = {
@@ -37,12 +38,14 @@ _GUESSES: Final = frozenset({"unknown_key", "wrong_signature", "invalid_token"})
 
 
 class RequestLimits:
-    """Limits the requests per second of each user and each address. A limit of 0 means unlimited.
+    """Limits the requests per second of each user and each client address. A limit of 0 means unlimited.
 
-    Create it before forking. `on_rejection` is called with "user" or "address" when a request is rejected.
+    Create the instance before the workers are forked. When a request is rejected, `on_rejection` is called with "user"
+    or "address".
 
-    A cached response takes only a few microseconds, so counting each one in shared memory would add noticeable
-    overhead. Instead, a worker reserves a hundredth of the limit at a time and counts it down locally.
+    Serving a cached response takes only a few microseconds, so updating shared memory for each one would add noticeable
+    overhead. For cached responses, a worker therefore reserves a hundredth of the limit at a time and counts it down
+    locally.
     """
 
     def __init__(self, user_per_s: int, address_per_s: int, on_rejection: Callback) -> None:
@@ -54,8 +57,12 @@ class RequestLimits:
         self._on_rejection = on_rejection
 
     def admits(self, principal: Principal, address: str, now_s: float) -> bool:
-        """Count a request that has a cached response. If this returns False, the request must take the full checks."""
-        # Check the user first. A request rejected here is checked again, and must count only once against its address.
+        """Count a request that the response cache can serve, and return whether it is within the rate limits.
+
+        If the result is False, the request must go through the full pipeline, which checks the limits again.
+        """
+        # Check the user first. The full pipeline counts a rejected request again, so checking the address first could
+        # count one request twice against its address.
         if self._users is not None:
             left = self._reserved_by_key.get(principal.access_key)
             if left:
@@ -86,7 +93,10 @@ class RequestLimits:
     def authenticate_and_count(
         self, authenticate: Callable[[Mapping[str, str]], Principal], fields: Mapping[str, str]
     ) -> Principal:
-        """Authenticate a form, count the request against the signer, and return the signer. Raises: SlowDown."""
+        """Authenticate a POST upload form, count the request against the signer's rate limit, and return the signer.
+
+        Raises: SlowDown.
+        """
         principal = authenticate(fields)
         self.check_user(principal)
         return principal
@@ -101,13 +111,13 @@ class RequestLimits:
 
 
 class FailureLimit:
-    """Returns SlowDown for failed signatures once an address has sent too many of them.
+    """Limits failed authentication attempts per client address. Beyond the limit, further failures get SlowDown.
 
     Requests with a valid signature are never rejected by this limit, because a whole company may share one address.
     """
 
     def __init__(self, per_min: int, on_failure: Callback, on_rejection: Callback) -> None:
-        """Create the limit, which must happen before forking. A `per_min` of 0 means unlimited.
+        """Create the limit. Do this before the workers are forked. A `per_min` of 0 means unlimited.
 
         `on_failure` is called with the reason for each failure. `on_rejection` is called with "failures" whenever a
         failure is turned into SlowDown.
@@ -117,7 +127,10 @@ class FailureLimit:
         self._on_rejection = on_rejection
 
     def judge(self, error: S3Error, address: str) -> S3Error:
-        """Count `error` if it is an authentication failure. Return it, or SlowDown if the address is over its limit."""
+        """Count `error` if it is an authentication failure, and return the error to send to the client.
+
+        The result is SlowDown if the address has had too many failures, and otherwise `error` itself.
+        """
         reason = REASONS.get(error.code)
         if reason is None:
             return error
@@ -135,7 +148,10 @@ class FailureLimit:
 
 
 def _store_reservation(shares: dict[str, int], holder: str, taken: int) -> bool:
-    """Store the rest of a new reservation after using one request. Return False if nothing was reserved."""
+    """Use one of `taken` newly reserved requests, and store the remainder in `shares` under `holder`.
+
+    Return False if `taken` is 0, which means that the limit has been reached.
+    """
     if taken > 1:
         if len(shares) >= SHARES_MAX:
             shares.clear()
@@ -149,7 +165,10 @@ def _slow_down(message: str, rate: RateCounter, name: str, now_s: float) -> Slow
 
 
 def _name_of(principal: Principal) -> str:
-    """Return the name to count a caller under. A role's sessions share one, so a new session cannot evade the limit."""
+    """Return the name under which a caller's requests are counted for rate limiting.
+
+    All sessions of a role share one name, so that starting a new session does not evade the limit.
+    """
     member = principal.member
     if member is None or member.user:
         return principal.name
@@ -158,7 +177,11 @@ def _name_of(principal: Principal) -> str:
 
 @lru_cache(maxsize=NETWORKS_CACHED_MAX)
 def network_of(address: str) -> str:
-    """Return the name to count an address under: an IPv4 address, or an IPv6 /64, which a single host may own."""
+    """Return the name under which an address's requests are counted for rate limiting.
+
+    An IPv4 address is counted by itself. An IPv6 address is counted with its /64 network, because a single host may own
+    the whole network.
+    """
     if ":" not in address:
         return address
     try:

@@ -1,9 +1,11 @@
 """Authorises writes that take the object's properties from stored data: renames, appends and multipart upload parts.
 
-Policies test the headers of a write, for example to enforce encryption, but these writes do not send such headers. They
-are therefore authorised against the headers with which PutObject would create the same object. A default can be stated
-or omitted, so several sets of headers may be equivalent. The write is allowed if any one set is permitted. Source:
-specs/policies.md.
+Policies test the headers of a write, for example to enforce encryption, but these writes do not send such headers. This
+module therefore reconstructs the headers that a PutObject request would send to create the same object, and authorises
+the write against them.
+
+A request can either state a default value or omit it, so several sets of headers may describe the same object. The
+write is allowed if any one of the sets is permitted. Source: specs/policies.md.
 """
 
 from __future__ import annotations
@@ -39,10 +41,13 @@ _CANNED: Final = (
 def require(
     request: S3Request, stored: Version | Upload, check: Callable[[S3Request], None], *, or_none: bool = False
 ) -> None:
-    """Find headers that describe `stored` and pass `check`, and leave them in `request.described`.
+    """Authorise a write as if it carried the PutObject headers that would create the object or upload `stored`.
 
-    `check` must raise AccessDenied to reject a set of headers. With `or_none`, the request may also pass without any
-    describing headers, because the caller was already authorised against the original ones.
+    Several sets of headers may describe the same object. Each set in turn is placed in `request.described` and tested
+    with `check`, which must raise AccessDenied to reject it. The first set that passes stays in `request.described`.
+
+    With `or_none`, an empty set is tried first. Use it for the initiator of an upload, who was already authorised
+    against the real headers when the upload was created.
     Raises: AccessDenied if no set passes.
     """
     others = [item for item in request.policy_headers if not item[0].startswith(OBJECT_PROPERTY_PREFIXES)]
@@ -55,7 +60,7 @@ def require(
 
 
 def _descriptions(request: S3Request, stored: Version | Upload) -> Iterator[Items]:
-    """Yield each set of headers that describes `stored`, the shortest first."""
+    """Yield each set of PutObject headers that would create the object or upload `stored`, the shortest set first."""
     attributes = stored.attributes
     always: Items = []
     if stored.tags:
@@ -71,7 +76,10 @@ def _descriptions(request: S3Request, stored: Version | Upload) -> Iterator[Item
 
 
 def _acls(request: S3Request, stored: Version | Upload) -> list[Items]:
-    """Return the equivalent sets of ACL headers. With ACLs disabled, every object is private to the bucket owner."""
+    """Return the alternative sets of headers that would give a new object the ACL of `stored`.
+
+    If the bucket has ACLs disabled, the object is treated as private to the bucket owner.
+    """
     bucket = request.bucket
     is_enforced = access.is_enforced(bucket)
     owner_id = bucket.owner_id if is_enforced else stored.owner_id
@@ -109,9 +117,10 @@ def _encryptions(request: S3Request, stored: Version | Upload) -> list[Items]:
 
 
 def _retentions(request: S3Request, stored: Version | Upload) -> list[Items]:
-    """Return the equivalent sets of retention headers. They are optional if the bucket's default covers the lock.
+    """Return the alternative sets of headers that would give a new object the Object Lock retention of `stored`.
 
-    An expired retention period needs no headers.
+    The empty set is one alternative if the bucket's default retention has the same mode and lasts at least as long. It
+    is the only one if `stored` has no retention, or if its retention has expired.
     """
     lock, now_ms = stored.lock or Lock(), request.store.now_ms()
     if lock.mode is None or lock.until_ms is None or not lock.retains(now_ms):

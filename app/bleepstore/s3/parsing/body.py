@@ -33,7 +33,8 @@ TRAILER = "x-amz-trailer"
 LENGTH_DIGITS_MAX = 18
 HASHED_IN_PLACE_BYTES = 65_536
 _CHUNK_MAX_BYTES = 1 << 20
-DECODED_MAX_BYTES = 1 << 18  # per decoding step, so that the bytes are still in the CPU cache when they are copied
+# The maximum bytes decoded in one step. It is small enough that they are still in the CPU cache when they are copied.
+DECODED_MAX_BYTES = 1 << 18
 
 _CHECKSUM_PREFIX = "x-amz-checksum-"
 _CHECKSUM_HEADERS = (_CHECKSUM_PREFIX, ANNOUNCED_ALGORITHM, TRAILER)
@@ -59,9 +60,9 @@ class Wire(Protocol):
         """Wait on the gevent hub until bytes arrive. Return False at the end of the body. Raises: as `receive`."""
 
     def read_into(self, room: memoryview) -> int | None:
-        """Copy the available bytes into `room` and return their number, or None if no bytes are available.
+        """Copy the bytes that have already arrived into the buffer `room`, and return how many were copied.
 
-        Any thread may call this. Raises: as `receive`.
+        Return None if no bytes are available. Any thread may call this. Raises: the errors of `receive`.
         """
 
     def read(self, max_bytes: int) -> bytes:
@@ -81,7 +82,10 @@ class Wire(Protocol):
 
 
 class RequestPayload:
-    """The `Payload` of a request. It parses headers only when they are needed, because most requests have no body."""
+    """The body of an S3 request, as a `Payload`.
+
+    The headers that describe the body are parsed only on first use, because most requests have no body.
+    """
 
     __slots__ = (
         "_decoded",
@@ -108,7 +112,7 @@ class RequestPayload:
 
     @property
     def is_absent(self) -> bool:
-        """Whether the request has no body: neither Content-Length nor chunks. A body of length 0 is not absent."""
+        """Whether the request has neither Content-Length nor chunked encoding. False for "Content-Length: 0"."""
         return self._wire.length is None and not self._wire.is_chunked
 
     @property
@@ -143,9 +147,10 @@ class RequestPayload:
 
     @property
     def expected_of_message(self) -> Expected:
-        """Like `expected`, but without the checksum headers, for requests where those describe the object.
+        """The digests that the client declares for the body, ignoring the x-amz-checksum-* headers.
 
-        Raises: InvalidDigest.
+        Use this instead of `expected` if those headers describe the whole object and not the request body, as in
+        CompleteMultipartUpload. Raises: InvalidDigest.
         """
         return Expected(_content_md5(self._headers), self._mode.sha256)
 
@@ -202,7 +207,10 @@ class RequestPayload:
         return payload
 
     def finish(self) -> Mapping[str, str]:
-        """Check that all declared bytes arrived, without relying on the server (I10), and return the trailers."""
+        """Check that the body had its declared length, and return the trailers.
+
+        The length is checked here even if the HTTP server also checks it (invariant I10 in app/DESIGN.md).
+        """
         if self.is_absent:
             raise MissingContentLength
         length = self._wire.length
@@ -235,14 +243,18 @@ class RequestPayload:
 
 
 def expected_in(headers: Headers) -> Expected:
-    """Return the digests that headers declare for a body without framing. Raises: InvalidDigest, InvalidRequest."""
+    """Return the digests that `headers` declare for a body that does not use aws-chunked encoding.
+
+    Raises: InvalidDigest, InvalidRequest.
+    """
     return Expected(_content_md5(headers), None, *_read_checksum(headers, UNSIGNED))
 
 
 def read_all(payload: Payload, max_bytes: int, *, has_checksum: bool = True) -> bytes:
-    """Read and verify a small body, such as an XML document. An absent body counts as empty.
+    """Read a small body, such as an XML document, and verify its digests. An absent body counts as empty.
 
-    `has_checksum` is false for CompleteMultipartUpload, whose x-amz-checksum-* headers describe the object.
+    With `has_checksum` false, the x-amz-checksum-* headers are ignored. CompleteMultipartUpload needs this, because its
+    checksum headers describe the assembled object and not the request body.
     Raises: MaxMessageLengthExceeded (before reading, if the declared size is too large), IncompleteBody, BadDigest,
     XAmzContentSHA256Mismatch, and the errors of the payload.
     """
@@ -272,7 +284,10 @@ def read_all(payload: Payload, max_bytes: int, *, has_checksum: bool = True) -> 
 
 
 def require_client(payload: Payload) -> None:
-    """Raise IncompleteBody if the client has disconnected, to stop long work early. Call it after reading the body."""
+    """Raise IncompleteBody if the client has disconnected, so that a long operation can stop early.
+
+    Call this only after the request body has been read.
+    """
     if isinstance(payload, RequestPayload) and payload.is_abandoned:
         raise IncompleteBody("The client closed the connection before the request was finished.")
 

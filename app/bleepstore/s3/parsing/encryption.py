@@ -1,4 +1,4 @@
-"""Parses the server-side encryption headers of requests, including SSE-C keys, and builds those of responses."""
+"""Parses the server-side encryption headers of requests, including SSE-C keys, and builds the response headers."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ SOURCE_CUSTOMER: Final = "x-amz-copy-source-server-side-encryption-customer-"
 def data_key_for(request: S3Request, source_key: bytes | None = None) -> DataKey | None:
     """Return the data key for a new object or upload, or None if it will not be encrypted.
 
-    A copy of an encrypted object reuses the data key of its source, `source_key`.
+    For a copy of an encrypted object, pass the source's data key as `source_key`. The copy then reuses that data key.
     Raises: InvalidArgument, InvalidRequest, AccessDenied, S3NotImplemented, and the errors of `Keys.make`.
     """
     store, bucket = request.store, request.bucket
@@ -53,7 +53,10 @@ def data_key_for(request: S3Request, source_key: bytes | None = None) -> DataKey
 
 
 def with_bucket_key(request: S3Request, new: NewObject) -> NewObject:
-    """Flag a new SSE-KMS object as using a bucket key, according to the request header or the bucket's default."""
+    """Return `new`, marked as using an S3 Bucket Key if it is an SSE-KMS object and Bucket Keys are enabled for it.
+
+    The request header decides. If the header is absent, the bucket's default encryption decides.
+    """
     if new.data_key is None or new.data_key.encryption.kind != SSE_KMS:
         return new
     asked, default = request.headers.get(BUCKET_KEY), encryption.configuration(request.bucket)
@@ -66,7 +69,7 @@ def with_bucket_key(request: S3Request, new: NewObject) -> NewObject:
 def key_of(request: S3Request, stored: Version | Upload, prefix: str = CUSTOMER) -> bytes | None:
     """Return the data key of a stored object or upload, or None if it is not encrypted.
 
-    `prefix` selects the headers that carry the SSE-C key.
+    `prefix` is the name prefix of the SSE-C headers: CUSTOMER, or SOURCE_CUSTOMER for the source of a copy.
     Raises: InvalidRequest (the SSE-C key is missing or not applicable), AccessDenied (the SSE-C key is wrong, or a
     policy denies use of the master key), and the errors of `Keys.unwrap`.
     """
@@ -86,13 +89,16 @@ def key_of(request: S3Request, stored: Version | Upload, prefix: str = CUSTOMER)
     if described is None:
         return None
     require_kms(request, stored, DECRYPT)
-    if request.method == "PUT" and prefix == CUSTOMER:  # the key encrypts a part, an append or an annotation
+    if request.method == "PUT" and prefix == CUSTOMER:  # the data key will encrypt a part, an append or an annotation
         require_kms(request, stored, GENERATE)
     return request.store.keys.unwrap(described)
 
 
 def check_customer_key(request: S3Request, stored: Version | Upload) -> None:
-    """Verify the SSE-C key of a request whose response contains no object data. Raises: as `key_of`."""
+    """Verify the request's SSE-C key against `stored`, for operations that return no object data.
+
+    Raises: the errors of `key_of`.
+    """
     if (stored.encryption is not None and stored.encryption.kind == SSE_C) or f"{CUSTOMER}algorithm" in request.headers:
         key_of(request, stored)
 

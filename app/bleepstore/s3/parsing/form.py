@@ -92,7 +92,8 @@ class _Reader:
                 "POST requires exactly one file upload per request.", ArgumentName="file", ArgumentValue="0"
             )
         self._received_bytes += len(received)
-        # The last chunk may include the start of the file, so allow one extra. `_store_field` applies the exact limit.
+        # The last chunk received may include the start of the file, so allow one chunk more than the limit here.
+        # `_store_field` applies the exact limit.
         if self._received_bytes > 2 * FIELDS_MAX_BYTES:
             raise MaxPostPreDataLengthExceeded
         self._decoder.receive_data(self._payload.decode(received))
@@ -167,7 +168,10 @@ class FilePayload:
         return len(chunk)
 
     def finish(self) -> Mapping[str, str]:
-        """Check the end of the file. Raises: IncompleteBody (the form is truncated), EntityTooSmall."""
+        """Check that the whole file arrived and that it has at least the minimum size.
+
+        Raises: IncompleteBody (the form is truncated), EntityTooSmall.
+        """
         self._payload.finish()
         if not self._has_ended:
             raise IncompleteBody

@@ -32,8 +32,8 @@ USER_METADATA_MAX_BYTES = 2048  # names and values together
 WEBSITE_REDIRECT_MAX = 2048
 DEFAULT_CONTENT_TYPE = "binary/octet-stream"
 DEFAULT_STORAGE_CLASS = "STANDARD"
-# A storage class is only a label unless a backend is configured for it. Classes that AWS offers only for other bucket
-# types are not accepted.
+# The storage classes that S3 accepts for general purpose buckets. Classes that AWS offers only for other bucket types
+# are left out. A storage class is only a label unless a backend is configured for it.
 STORAGE_CLASSES = frozenset(
     {
         DEFAULT_STORAGE_CLASS,
@@ -76,8 +76,9 @@ _UNSENDABLE = re.compile("[\x00-\x08\x0a-\x1f\x7f]|[^\x00-\xff]")
 
 
 def read_attributes(headers: Headers, own_classes: Collection[str] = ()) -> Attributes:
-    """Return the object attributes in a write's headers. `own_classes` are storage classes in addition to S3's.
+    """Return the object attributes that a write's headers set, such as content type, user metadata and storage class.
 
+    `own_classes` lists the storage classes that this server accepts in addition to the standard S3 ones.
     Raises: InvalidArgument (a value is not valid in a response header), MetadataTooLarge, InvalidStorageClass.
     """
     if not headers.beginning_with(_DESCRIBING):
@@ -159,7 +160,7 @@ def requests_extraction(headers: Headers) -> bool:
 
 
 def reject_write_offset(headers: Headers) -> None:
-    """Reject the append header on an operation other than PutObject. Raises: S3NotImplemented."""
+    """Raise S3NotImplemented if the request has x-amz-write-offset-bytes. Only PutObject supports that header."""
     if WRITE_OFFSET in headers:
         raise S3NotImplemented(
             "A header you provided implies functionality that is not implemented", Header=WRITE_OFFSET
@@ -170,7 +171,10 @@ _CHECKSUM_OPTIONS = frozenset({"algorithm", "type", "mode"})  # x-amz-checksum-*
 
 
 def checksum_algorithm(headers: Headers) -> str | None:
-    """Return the algorithm that CopyObject or CreateMultipartUpload asks for, or None. Raises: InvalidRequest."""
+    """Return the checksum algorithm that a CopyObject or CreateMultipartUpload request asks for, or None.
+
+    Raises: InvalidRequest.
+    """
     for name, _ in headers.with_prefix("x-amz-checksum-"):
         if name not in _CHECKSUM_OPTIONS and not is_supported(name.upper()):
             raise InvalidRequest(f"The header x-amz-checksum-{name} names no checksum algorithm.")
@@ -244,8 +248,9 @@ def _grantee(text: str, header: str, users: KnownUsers) -> tuple[GranteeType, st
 
 
 def response_overrides(query: Query, *, is_signed: bool) -> list[tuple[str, str]]:
-    """Return the response headers that the response-* query parameters override, for `object_headers`.
+    """Return the response headers that the client sets with query parameters such as response-content-type.
 
+    Pass the result to `object_headers`.
     Raises: InvalidRequest (anonymous caller), InvalidArgument (a value is not valid in a header).
     """
     overrides: list[tuple[str, str]] = []
@@ -267,8 +272,8 @@ def object_headers(
 ) -> list[tuple[str, str]]:
     """Return a version's response headers for GET and HEAD, except those for length, range and checksum.
 
-    An override replaces the stored header, so that each name is sent once. `versioning` is the bucket's state. The
-    version id is omitted if versioning was never configured.
+    Each header in `overrides` replaces the stored header of the same name. `versioning` is the bucket's versioning
+    state. The version id is omitted if versioning was never configured.
     """
     attributes = version.attributes
     headers = [

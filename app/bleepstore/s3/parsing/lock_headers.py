@@ -33,7 +33,10 @@ def lock_in_headers(headers: Headers) -> Lock | None:
 
 
 def until_ms(text: str) -> int:
-    """Parse a retain-until date and return the last millisecond of that second. Raises: InvalidArgument."""
+    """Parse a retain-until date into a timestamp in milliseconds. Raises: InvalidArgument.
+
+    The result is the last millisecond of the second that the date names.
+    """
     moment_s = parse_date(text)
     if moment_s is None:
         raise _invalid(UNTIL, text, "The retain until date must be provided in ISO 8601 format")

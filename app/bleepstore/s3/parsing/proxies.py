@@ -1,4 +1,4 @@
-"""Determines a client's address and whether it uses TLS from the X-Forwarded-* headers of trusted proxies."""
+"""Reads the X-Forwarded-* headers of trusted proxies to find a client's address and whether the client uses TLS."""
 
 from __future__ import annotations
 
@@ -23,12 +23,19 @@ class TrustedProxies:
         self._find_cached = lru_cache(maxsize=CACHED_MAX)(self._find)
 
     def client(self, headers: Headers, peer: str) -> str:
-        """Return the address of the nearest hop that is not a trusted proxy, or `peer` without X-Forwarded-For."""
+        """Return the client's address. `peer` is the address that the connection comes from.
+
+        Starting at `peer`, follow X-Forwarded-For from right to left and return the first address that is not a trusted
+        proxy. If the request has no such header, return `peer`.
+        """
         forwarded = headers.get(HEADER)
         return peer if forwarded is None else self._find_cached(forwarded, peer)
 
     def is_secure(self, headers: Headers, peer: str, *, is_secure: bool) -> bool:
-        """Return whether the client's own connection uses TLS. `is_secure` describes the connection from `peer`."""
+        """Return whether the client uses TLS, taking X-Forwarded-Proto into account if `peer` is a trusted proxy.
+
+        The parameter `is_secure` says whether the direct connection from `peer` to this server uses TLS.
+        """
         forwarded = headers.get(PROTOCOL_HEADER)
         if not forwarded or not self._is_trusted(peer):
             return is_secure

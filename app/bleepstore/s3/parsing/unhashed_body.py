@@ -31,10 +31,10 @@ class UnhashedBodies:
 
     @contextmanager
     def received(self, wire: Wire) -> Iterator[tuple[Wire, str]]:
-        """Receive a body, and yield a `Wire` that replays it together with its SHA-256 in hexadecimal.
+        """Receive a whole body into memory, and yield a `Wire` that replays it and the body's SHA-256 in hexadecimal.
 
-        Raises: PayloadHashMissing (the body is too large), SlowDown (too many such bodies), RequestTimeout, and the
-        errors of `Wire.receive`.
+        Raises: PayloadHashMissing (the body is too large), SlowDown (too many bodies are being buffered),
+        RequestTimeout, and the errors of `Wire.receive`.
         """
         if (wire.length or 0) > BODY_MAX_BYTES:
             raise _too_large()
@@ -60,7 +60,7 @@ class UnhashedBodies:
 
 
 class ReceivedBody:
-    """A `Wire` whose bytes are in memory."""
+    """A request body that is already in memory. It implements the `Wire` interface."""
 
     awaits_continue = False
 

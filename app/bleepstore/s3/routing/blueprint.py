@@ -37,7 +37,11 @@ class S3Blueprint:
         listing: tuple[str, str] | None = None,
         name: str = "",
     ) -> Callable[[View], View]:
-        """Register a view. `needs` defaults to `Needs.BUCKET`, or to `Needs.NOTHING` for service-level operations."""
+        """Register a view for an S3 operation.
+
+        The parameter `needs` says what the pipeline looks up before it calls the view. The default is `Needs.BUCKET`,
+        or `Needs.NOTHING` for service-level operations.
+        """
         level = Level.OBJECT if "<key:" in path else Level.BUCKET if "<bucket>" in path else Level.SERVICE
 
         def register(view: View) -> View:

@@ -26,10 +26,10 @@ _BUCKET_ARN = re.compile(r"arn:[^:]+:s3:::([^:/]+)")
 
 
 def route(incoming: Incoming) -> Routed:
-    """Route an S3 Control request. The target's bucket comes from the ARN in the path. Raises: InvalidURI.
+    """Route an S3 Control request. The bucket name is taken from the ARN in the path. Raises: InvalidURI.
 
-    A request that matches no operation gets a rule whose view raises the error. Unauthenticated callers are therefore
-    rejected before they can see that error.
+    If the request matches no operation, the error is not raised here. Instead, the result has a rule whose view raises
+    it. Views run after authentication, so unauthenticated callers never see that error.
     """
     method = incoming.method
     raw_path, _, raw_query = incoming.raw_target.partition("?")

@@ -32,11 +32,14 @@ class Incoming(NamedTuple):
 
 
 class Routed(NamedTuple):
-    """A parsed request and its rule.
+    """A parsed request and the routing rule that it matched.
 
-    `form` is the cache key of the response variant. It is set only for plain reads, which request a whole object or its
-    tags without any options. Its value is the method, followed by " ENABLED" if the client requests the checksum, or by
-    " tagging" for the tags.
+    `form` is the key under which the response is cached for its object. It is set only for plain reads, which request a
+    whole object or its tags without any options. The values are:
+
+    * "GET" or "HEAD" for the object
+    * "GET ENABLED" or "HEAD ENABLED" if the client also requests the checksum
+    * "GET tagging" for the tags
 
     `proof` is the parsed signature, if it could be derived from an earlier request. `services` is set for APIs other
     than S3, and lists the service names that the signature may use.
@@ -51,7 +54,10 @@ class Routed(NamedTuple):
 
 
 class TemplateRouter:
-    """Routes reads that differ from an earlier one only in target, x-amz-date, invocation id and signature."""
+    """Routes a read quickly by using an earlier read as a template.
+
+    The two requests may differ only in their path and query, x-amz-date, SDK invocation id and signature.
+    """
 
     __slots__ = ("_object", "_read_target", "_route", "_signed")
 
@@ -61,16 +67,21 @@ class TemplateRouter:
         route: Callable[[str], Routed | None],
         read_target: Callable[[str], tuple[Target, Query]],
     ) -> None:
-        """Take `Pipeline.route` and `parse_target`, both bound to the method and headers of the earlier read."""
+        """Create a router from the signature template of an earlier read.
+
+        The parameters `route` and `read_target` are `Pipeline.route` and `parse_target`, with the method and headers of
+        that read already bound.
+        """
         self._signed = signed
         self._route = route
         self._read_target = read_target
-        self._object = route("/bucket/key")  # supplies the rule and form for all plain object reads
+        self._object = route("/bucket/key")  # supplies `rule` and `form` for every object read without a query
 
     def route(self, target: str, timestamp: str, invocation_id: str, signature: str) -> Routed | None:
-        """Return the routed request, or None if it needs a full parse. The target's path must be canonical.
+        """Return the routed request, or None if it needs a full parse. The path in `target` must be canonical.
 
-        The result includes the parsed signature, unless the request was sampled to measure authentication time.
+        The result normally includes the parsed signature. A sample of requests omits it, so that they go through full
+        authentication and its duration can be measured.
         """
         path, _, raw_query = target.partition("?")
         query = query_signed_in_header(raw_query) if raw_query else ""
@@ -94,7 +105,10 @@ class TemplateRouter:
 
 
 def form_of(rule: Rule, query: Query, headers: Headers) -> str | None:
-    """Return the value for `Routed.form`: the response variant of a plain read, or None for any other request."""
+    """Return the key under which the response to this request is cached (`Routed.form`), or None if it is not cached.
+
+    Only reads of a whole object or of its tags, without any options, are cached.
+    """
     is_tag_read = rule.operation == "GetObjectTagging" and tuple(query) == ("tagging",)
     if not (is_tag_read or (rule.operation in _PLAIN_READS and query.is_plain)) or not headers.asks_for_all:
         return None
@@ -118,7 +132,11 @@ class OtherApi(Protocol):
 
 
 class Api(NamedTuple):
-    """Another API on the S3 port. `matches` recognises its requests. `wire` is usually a lazily imported module."""
+    """An API other than S3 that is served on the S3 port.
+
+    The function `matches` recognises the API's requests. `wire` routes them and renders their errors, and is usually a
+    lazily imported module.
+    """
 
     matches: Callable[[Incoming], bool]
     wire: OtherApi

@@ -1,10 +1,11 @@
-"""Chooses exactly one rule for a request from its method, target and query parameters.
+"""Chooses exactly one routing rule for a request from its method, target and query parameters.
 
-A request with a known AWS sub-resource never falls back to the base operation, such as PutObject. If the sub-resource
-has no rule, the response is MethodNotAllowed.
+A sub-resource is a query parameter that selects an operation, such as `?tagging`. A request with a known AWS
+sub-resource never falls back to the base operation, such as PutObject. If the sub-resource has no rule, the response is
+MethodNotAllowed.
 
-Unknown parameters are ignored on GET and HEAD and rejected on other methods. Such a parameter could be a sub-resource
-that AWS adds later, and running the base operation instead could destroy data. Source: specs/routing.md.
+Unknown parameters are ignored on GET and HEAD and rejected on other methods. An unknown parameter could be a
+sub-resource that AWS adds later, and running the base operation instead could destroy data. Source: specs/routing.md.
 """
 
 from __future__ import annotations
@@ -92,9 +93,10 @@ def _subresource(method: str, level: Level, query: Query) -> str:
 
 
 def _multipart(method: str, query: Query) -> str:
-    """Return "uploadId" for an operation on a multipart upload, otherwise "".
+    """Return the sub-resource "uploadId" if the request addresses a multipart upload, otherwise "".
 
-    `uploadId` and `partNumber` select an operation as sub-resources do, although AWS's model lists them as parameters.
+    AWS's API model lists `uploadId` and `partNumber` as ordinary parameters. The router treats them like sub-resources,
+    because they select the operation.
     """
     has_upload, has_part = "uploadId" in query, "partNumber" in query
     if method == "PUT" and has_upload != has_part:

@@ -25,14 +25,15 @@ class Needs(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """One S3 operation.
+    """The routing rule for one S3 operation.
 
-    * `action`: the IAM action. `version_action` replaces it if the request has a `versionId`.
-    * `copies`: the rule matches only requests with x-amz-copy-source, and takes precedence for them.
+    * `action`: the IAM action that the caller needs.
+    * `version_action`: the IAM action that is needed instead if the request has a `versionId`.
+    * `copies`: if true, the rule matches only requests with x-amz-copy-source, and takes precedence for them.
     * `query`: a (name, value) parameter that the request must have.
     * `parameters`: the query parameters that the operation accepts in addition to its sub-resource.
-    * `listing`: (parameter, action). A request without the parameter is a listing, and requires this action instead.
-    * `judges`: the view authorises the request itself.
+    * `listing`: a (parameter, action) pair. A request without that parameter is a listing, and needs that action.
+    * `judges`: if true, the pipeline skips authorisation, because the view does it.
     """
 
     operation: str

@@ -20,7 +20,7 @@ HEALTH_PATHS = frozenset(
 # An unsigned GET or HEAD of exactly one of these paths is a service request. A signed request, or any other method,
 # addresses a bucket of that name.
 SERVICE_PATHS = METRICS_PATHS | HEALTH_PATHS | {"/openapi.json", "/docs"}
-SERVICE_PREFIX = "/.bleepstore/"  # no bucket can have this name
+SERVICE_PREFIX = "/.bleepstore/"  # no bucket can be called ".bleepstore"
 
 LISTENER = "bleepstore.listener"  # WSGI environ key for the listener's name, which is "" for S3
 WEBSITE = "website"  # name of the listener that serves only websites (s3/web/website.py)
@@ -41,9 +41,10 @@ LISTENER_PATHS: Mapping[str, frozenset[str]] = {
 
 
 def is_service(method: str, path: str, *, is_signed: bool, host: str, domains: Sequence[str]) -> bool:
-    """Return whether a request is for a service path. `path` is the raw path and `host` is the Host header.
+    """Return whether a request is for a service path, such as /health or /metrics, rather than for S3.
 
-    If the host names a bucket, every path outside SERVICE_PREFIX is an object key.
+    `path` is the raw path and `host` is the Host header. If the host names a bucket (virtual-hosted style), every path
+    outside SERVICE_PREFIX is an object key.
     """
     if path.startswith(SERVICE_PREFIX):
         return True
@@ -53,9 +54,10 @@ def is_service(method: str, path: str, *, is_signed: bool, host: str, domains: S
 
 
 def asks_service(environ: dict[str, Any], domains: Sequence[str]) -> bool:
-    """Return whether a WSGI request is for a service path rather than for S3.
+    """Return whether a WSGI request is for a service path, such as /health or /metrics, rather than for S3.
 
-    A bearer token does not count as a signature, because S3 does not use bearer tokens.
+    On the S3 port, a signed request for such a path addresses a bucket of that name. A bearer token does not count as a
+    signature, because S3 does not use bearer tokens.
     """
     if environ.get(LISTENER):
         return True
@@ -81,7 +83,10 @@ def is_browser_at_root(environ: dict[str, Any], domains: Sequence[str]) -> bool:
 
 
 def template_of(environ: dict[str, Any], domains: Sequence[str]) -> str | None:
-    """Return the path label for a service request's metrics, from a bounded set, or None for an S3 request."""
+    """Return the `path` label for the metrics of a service request, or None for an S3 request.
+
+    The label comes from a fixed set of values, so that clients cannot create an unlimited number of series.
+    """
     path = path_of(environ)
     if path.startswith(SERVICE_PREFIX):
         return SERVICE_PREFIX
@@ -103,7 +108,10 @@ def is_served_by_listener(environ: dict[str, Any]) -> bool:
 
 
 def is_for_admin(environ: dict[str, Any]) -> bool:
-    """Return whether a request is for the administration API. On the S3 port, /admin is a bucket."""
+    """Return whether a request is for the administration API, which only the admin listener serves.
+
+    On the S3 port, /admin is an ordinary bucket.
+    """
     return environ.get(LISTENER) == ADMIN and path_of(environ).startswith(ADMIN_PREFIX)
 
 

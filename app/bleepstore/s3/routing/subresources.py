@@ -1,9 +1,10 @@
-"""AWS's sub-resources: the query parameters that select an operation other than the base one.
+"""AWS's sub-resources: the query parameters that select an operation, such as `?tagging` or `?policy`.
 
-Buckets and objects share one set of names, so that a bucket's sub-resource never runs an object's base operation or
-vice versa. For example, `PUT key?policy` must not overwrite the object. A test compares the set with botocore's service
-model. `uploadId` and `partNumber` are ordinary parameters in that model, but they also select operations (see
-s3/routing/router.py).
+Buckets and objects share one set of names. A bucket sub-resource on an object URL is therefore rejected rather than
+ignored, and vice versa. For example, `PUT key?policy` must not run PutObject and overwrite the object.
+
+A test compares the set with botocore's service model. `uploadId` and `partNumber` are ordinary parameters in that
+model, but they also select operations (see s3/routing/router.py).
 """
 
 from __future__ import annotations

@@ -42,19 +42,21 @@ def parse_target(raw: str, host: str, domains: Sequence[str]) -> tuple[Target, Q
 
 
 def is_control(raw_target: str, headers: Headers) -> bool:
-    """Return whether a request is for S3 Control and not for a bucket called v20180820.
+    """Return whether a request is for the S3 Control API, whose paths start with /v20180820/.
 
-    Only S3 Control clients send x-amz-account-id. The header must be signed, so an attacker cannot add it to another
-    user's signed request or presigned URL.
+    A bucket could also be called v20180820, so the request must also have x-amz-account-id, which only S3 Control
+    clients send. The header must be signed, so an attacker cannot add it to another user's signed request or presigned
+    URL.
     """
     return ACCOUNT_ID in headers.values and raw_target.startswith(CONTROL_PREFIX)
 
 
 def parse_query(raw: str) -> Query:
-    """Parse a query string. Unlike in a path, "+" means a space. Raises: InvalidURI.
+    """Parse a query string, in which "+" means a space (unlike in a path). Raises: InvalidURI.
 
-    A trailing X-Amz-Signature may be dropped, because authentication reads it from the raw query. The rest is identical
-    in all URLs that a client presigns within one second, so it is parsed once and cached.
+    If the query ends with X-Amz-Signature, the result may omit that parameter. This is safe, because authentication
+    reads the signature from the raw query. Without the signature, the query is identical in all URLs that a client
+    presigns within one second, so it can be parsed once and cached.
     """
     if not raw:
         return _NO_QUERY
@@ -88,8 +90,9 @@ def query_items(raw: str) -> Iterator[tuple[str, str]]:
             yield decode(name.replace("+", " ")), decode(value.replace("+", " "))
 
 
-# Matches the usual query of a presigned URL without other parameters, up to the signature. The cache rarely helps with
-# many users or signing times, and this pattern is four times as fast as the general parser.
+# Matches the query of a typical presigned URL, up to the signature, if it has only signature parameters. This pattern
+# is four times as fast as the general parser. That matters when there are many users or signing times, because the
+# cache then rarely has a hit.
 _USUAL_QUERY = re.compile(
     r"X-Amz-Algorithm=([A-Z0-9-]++)&X-Amz-Credential=([A-Za-z0-9._~-]++(?:%2F[A-Za-z0-9._~-]++)*+)&X-Amz-Date=([0-9TZ]++)"
     r"&X-Amz-Expires=([0-9]++)&X-Amz-SignedHeaders=([a-z0-9-]++(?:%3B[a-z0-9-]++)*+)"

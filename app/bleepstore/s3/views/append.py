@@ -47,8 +47,9 @@ _PROPERTY_HEADERS = (
 
 
 def append_object(request: S3Request) -> S3Response:
-    """Append the body to the object. The offset must equal the object's size, or be 0 to create a missing object.
+    """Append the request body to the object.
 
+    The write offset must equal the object's current size. If the object does not exist, an offset of 0 creates it.
     Raises: InvalidWriteOffset, InvalidArgument, InvalidRequest, AccessDenied, and the errors of
     `appends.append_object`.
     """
@@ -111,7 +112,8 @@ def _create(request: S3Request, condition: Condition | None) -> S3Response:
 def _authorise_append(request: S3Request, version: Version) -> None:
     """Check that the caller would be allowed to write this object with PutObject. Raises: AccessDenied.
 
-    Properties that the append leaves unchanged need no separate permission.
+    The caller needs no separate permission for the object's existing properties, such as its tags or ACL, because an
+    append does not change them.
     """
     if policies_apply(request):
         stored_headers.require(request, version, _require_put)

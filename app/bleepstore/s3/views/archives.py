@@ -62,8 +62,8 @@ class _ObjectMapper:
         self._prefix = prefix
         self._ignores_folders = ignores_folders
         self.template = new_object(request)
-        # Only a policy can treat keys differently. Without one, a caller who may write the archive's key may write any
-        # key.
+        # Only a policy can give different permissions to different object keys. If no policy applies, a caller who may
+        # write the archive's key may write any key.
         self._authorises_each_key = policies_apply(request)
 
     def object_for(self, file: TarEntry) -> NewObject | None:
@@ -122,7 +122,10 @@ def _condition(request: S3Request) -> Condition | None:
 
 
 def _prefix(request: S3Request) -> str:
-    """Return the key prefix for extracted objects: the prefix header, or by default the folder of the archive's key."""
+    """Return the key prefix for extracted objects.
+
+    The request's prefix header sets it. The default is the archive's own key, up to and including its last slash.
+    """
     value = request.headers.get(PREFIX)
     if value is None:
         return request.key[: request.key.rfind("/") + 1]
@@ -144,7 +147,10 @@ def _content_type(name: str) -> str:
 
 @cache
 def _types() -> MimeTypes:
-    """Return Python's built-in MIME types. The host's mime.types files are ignored, so that all servers agree."""
+    """Return Python's built-in table of MIME types.
+
+    The host's mime.types files are ignored, so that every server assigns the same content type to a file.
+    """
     from mimetypes import MimeTypes
 
     return MimeTypes()

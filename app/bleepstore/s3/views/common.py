@@ -20,10 +20,14 @@ _INTEGER_MAX = 2_147_483_647
 
 
 def require_object(request: S3Request) -> Version:
-    """Return the requested version, which is never a delete marker. The view's routing rule must look up a version.
+    """Return the object version that the request addresses. The view's routing rule must look up a version.
 
-    Raises: NoSuchKey, with the id of the current delete marker if there is one; NoSuchVersion; MethodNotAllowed if the
-    requested version id is a delete marker. Source: specs/versioning.md.
+    The result is never a delete marker. Source: specs/versioning.md.
+
+    Raises:
+    * NoSuchKey if the key has no object. If the current version is a delete marker, the error includes its id.
+    * NoSuchVersion if the requested version does not exist.
+    * MethodNotAllowed if the requested version is a delete marker.
     """
     version, named = request.version, request.version_id
     if version is None:
@@ -67,9 +71,10 @@ def abort_headers(request: S3Request, upload: Upload) -> dict[str, str]:
 
 
 def limit_parameter(query: Query, name: str, maximum: int, *, minimum: int = 0, largest: int = _INTEGER_MAX) -> int:
-    """Return the page size from query parameter `name`, capped at `maximum`, which is also the default.
+    """Return the page size from the query parameter `name`, or `maximum` if the parameter is missing.
 
-    Raises: InvalidArgument unless the value is an integer from `minimum` to `largest`.
+    Any integer from `minimum` to `largest` is accepted, but the result is capped at `maximum`.
+    Raises: InvalidArgument for any other value.
     """
     text = query.get(name)
     if not text:
@@ -96,7 +101,10 @@ def encodes_urls(query: Query) -> bool:
 
 
 def encode_token(kind: str, after: str) -> str:
-    """Return a continuation token: url-safe base64 of "kind:after". Clients treat it as opaque."""
+    """Return a continuation token for a listing that resumes after the position `after`.
+
+    The token is the URL-safe base64 encoding of "kind:after". Clients treat it as opaque.
+    """
     return base64.urlsafe_b64encode(f"{kind}:{after}".encode()).rstrip(b"=").decode()
 
 

@@ -104,10 +104,10 @@ def _is_same_object(request: S3Request, found: Lookup, source: Version) -> bool:
 
 
 def _changes_object(request: S3Request, source: Version) -> bool:
-    """Return whether the copy sets a storage class, a website redirect or encryption.
+    """Return whether a copy of an object onto itself changes its storage class, website redirect or encryption.
 
-    As at AWS, the bucket's default encryption always counts as a change. The server's default encryption counts only if
-    the source is not already encrypted with SSE-S3.
+    Default encryption can count as a change even if the request has no encryption headers. A default on the bucket
+    always counts, as at AWS. The server-wide default counts only if the source is not already encrypted with SSE-S3.
     """
     if request.headers.beginning_with(_CHANGING_HEADERS) or encryption.DOCUMENT in request.bucket.documents:
         return True

@@ -60,7 +60,7 @@ def delete_objects(request: S3Request) -> S3Response:
 
 
 def _outcome(item: xml.DeleteItem, removed: Removed | S3Error) -> xml.Deleted | xml.NotDeleted:
-    """Return the outcome of one item. A failure does not affect the other items."""
+    """Return the Deleted or Error entry of the DeleteObjects response for one item. Items fail independently."""
     if isinstance(removed, S3Error):
         return xml.NotDeleted(item.key, item.version_id, removed)
     marker_id = removed.version_id if removed.is_delete_marker else None
@@ -99,7 +99,7 @@ class _ItemPermissions:
         return may_compare(self._request, item.key)
 
     def _condition_values(self, item: xml.DeleteItem) -> Values:
-        """Return a function that looks up policy condition keys for one item."""
+        """Return a function that supplies the values of policy condition keys for one item of the request."""
         item_values = {"s3:versionid": item.version_id, "s3:if-match": item.etag}
         context = ContextOverride(
             PolicyContext(self._request),

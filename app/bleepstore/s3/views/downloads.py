@@ -88,9 +88,10 @@ def _archive(request: S3Request, keys: Iterable[str], *, is_list: bool) -> S3Res
 
 
 def _while_connected(request: S3Request, keys: Iterable[str]) -> Iterator[str]:
-    """Yield the keys, and raise an error if the client has disconnected.
+    """Yield each of the object keys, and raise an error if the client has disconnected in the meantime.
 
-    Nothing is sent while keys are checked or skipped, so no failed write would reveal the disconnect.
+    A disconnect is normally detected when a write to the client fails. Nothing is written while keys are being checked
+    or skipped, so this function tests the connection explicitly.
     """
     for number, key in enumerate(keys):
         if number and number % _PAGE == 0:
@@ -110,8 +111,8 @@ def _require(request: S3Request, key: str) -> archives.Found:
         if version.encryption is None:
             return archives.Found(version)
         require_kms(request, version, DECRYPT)
-        # An SSE-C key in the request applies only to SSE-C objects. Other data keys are decrypted when the object is
-        # read.
+        # An SSE-C key in the request applies only to SSE-C objects. The data key of any other encrypted object is
+        # decrypted later, when the object is read.
         return archives.Found(version, key_of(request, version) if version.encryption.kind == SSE_C else None)
     except _UNREADABLE_ERRORS as error:
         error.fields.setdefault("Key", key)
@@ -119,9 +120,10 @@ def _require(request: S3Request, key: str) -> archives.Found:
 
 
 def _exists(request: S3Request, key: str) -> bool:
-    """Return whether the key has an object, regardless of permissions.
+    """Return whether an object exists at `key`, without checking the caller's permissions.
 
-    `_require` does not reveal this: a caller who may not list the key gets AccessDenied even if it is missing.
+    The errors of `_require` cannot be used for this, because a caller without list permission gets AccessDenied whether
+    or not the object exists.
     """
     version = lookup.version(request.store, request.bucket.name, key, None).version
     return version is not None and not version.is_delete_marker

@@ -189,11 +189,13 @@ def _upload_id(request: S3Request) -> str:
 
 
 def _upload(request: S3Request) -> Upload:
-    """Return the requested upload, which may already be completed.
+    """Return the multipart upload that the request names, after checking that the caller may use it.
 
-    The caller must be the upload's initiator or the bucket owner, or be allowed the action by the bucket policy.
-    Raises: AccessDenied, NoSuchUpload. NoSuchUpload is reported only to callers who could have started the upload or
-    who may access every upload.
+    The upload may already be completed. The caller must be its initiator or the bucket owner, or the bucket policy must
+    allow the caller the action.
+
+    Raises: AccessDenied, NoSuchUpload. If the upload does not exist, the caller gets NoSuchUpload only if they could
+    have started it or may access every upload. Other callers get AccessDenied.
     Source: "Multipart upload API and permissions", AWS S3 user guide.
     """
     try:

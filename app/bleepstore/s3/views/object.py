@@ -108,8 +108,8 @@ def get_object(request: S3Request) -> S3Response:
     try:
         body = content.open_content(request.store, version, selection.start, selection.length, data_key)
     except BlobMissing:
-        # The object was replaced and its blob was swept between the lookup and the open. Serve the version that exists
-        # now (invariant I4).
+        # After the lookup, the object was replaced and garbage collection deleted its blob before it could be opened.
+        # Serve the version that exists now (invariant I4 in app/DESIGN.md).
         request.looked_up = lookup.version(
             request.store, request.bucket.name, request.key, request.version_id, with_bytes=True
         )
@@ -144,7 +144,8 @@ def delete_object(request: S3Request) -> S3Response:
 def _removed_headers(removed: Removed, requested_id: str | None) -> list[tuple[str, str]]:
     """Return the response headers for DeleteObject.
 
-    The version id is the requested one, even if that version did not exist, or the id of the new delete marker.
+    If the request named a version, x-amz-version-id repeats that id, even if the version did not exist. Otherwise the
+    header has the id of the new delete marker.
     """
     headers = []
     version_id = requested_id or removed.version_id
@@ -165,7 +166,7 @@ class _Selection(NamedTuple):
 
 
 def _select(request: S3Request, version: Version) -> _Selection:
-    """Apply the conditions, range and part number of a read.
+    """Evaluate a read's preconditions, Range header and part number, and return the byte range to send.
 
     Raises: NotModified, PreconditionFailed, InvalidRange, InvalidPartNumber, InvalidRequest, InvalidArgument.
     """
@@ -249,9 +250,10 @@ def _select_part(
 
 
 def _range_checksum(request: S3Request, version: Version, span: ranges.ByteRange) -> Checksum | None:
-    """Return the checksum of a range that is exactly one part, or the whole of a single-part object.
+    """Return the stored checksum that covers exactly the requested byte range, or None if there is none.
 
-    Return None for any other range, because clients verify the checksum against the bytes that they receive.
+    A range has a checksum if it is exactly one part of a multipart object, or the whole of a single-part object. No
+    checksum may be sent for any other range, because clients verify it against the bytes that they receive.
     """
     manifest = version.content.manifest
     if manifest is None:

@@ -52,7 +52,7 @@ _IF_MATCH = "x-amz-object-if-match"
     parameters=("versionId", _NAME, *_LISTING),
 )
 def get_object_annotation(request: S3Request) -> S3Response:
-    """Return one annotation, or list the annotations (ListObjectAnnotations) if the request has no name."""
+    """Return one annotation. If the request names no annotation, list them instead (ListObjectAnnotations)."""
     version = require_object(request)
     if _NAME not in request.query:
         return _list(request, version)
@@ -144,7 +144,8 @@ def _read(request: S3Request) -> bytes:
 def _check_etag(request: S3Request, version: Version) -> None:
     """Check x-amz-object-if-match against the version's ETag. Raises: PreconditionFailed.
 
-    The operation then changes this same version, even if another request replaces the object in the meantime.
+    The check cannot go stale: the annotation change is applied to this version, even if another request replaces the
+    object in the meantime.
     """
     wanted = request.headers.get(_IF_MATCH)
     if wanted is not None and (tags := parse_etags(wanted)) != ANY and version.etag not in tags:
@@ -152,7 +153,10 @@ def _check_etag(request: S3Request, version: Version) -> None:
 
 
 def _data_key(request: S3Request, version: Version) -> bytes | None:
-    """Return the version's data key, or None if it is unencrypted or uses SSE-C (which allows no annotations)."""
+    """Return the data key that encrypts the version's annotations, or None if there is none.
+
+    The result is None for unencrypted objects, and for SSE-C objects, which cannot have annotations.
+    """
     described = version.encryption
     return None if described is None or described.kind == SSE_C else key_of(request, version)
 

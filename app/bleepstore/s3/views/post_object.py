@@ -85,9 +85,9 @@ def _key(form: Form) -> str:
 
 
 def _authenticate(request: S3Request, form: Form) -> Principal:
-    """Return the principal who signed the form, after checking the form's fields against its policy.
+    """Verify the form's signature, check its fields against its POST policy, and return the signer.
 
-    A form without a policy is unsigned. In that case, return the request's own principal.
+    A form without a `policy` field is unsigned. In that case, return the principal of the HTTP request itself.
     """
     fields = form.fields
     if not fields.get("policy"):

@@ -43,7 +43,7 @@ bp = S3Blueprint("rename")
 
 SOURCE = "x-amz-rename-source"
 TOKEN = "x-amz-client-token"
-ATTEMPTS_MAX = 10  # attempts to rename while other requests keep replacing the source
+ATTEMPTS_MAX = 10  # the maximum number of attempts if other requests keep replacing the source
 _IS_TOKEN = re.compile("[!-~]{1,64}").fullmatch
 
 
@@ -118,7 +118,10 @@ def _source(request: S3Request) -> str:
 
 
 def _token(request: S3Request, source: str) -> Token | None:
-    """Return the client's idempotency token with a digest of the request's parameters. Raises: InvalidArgument."""
+    """Return the client's idempotency token paired with a digest of the request's parameters, or None if it sent none.
+
+    Raises: InvalidArgument.
+    """
     text = request.headers.get(TOKEN)
     if text is None:
         return None

@@ -1,9 +1,12 @@
 """Stubs for S3 features that this server does not support. No operation here changes anything.
 
-GET responds as if nothing were configured. It must not fail with 501, because tools read these configurations for every
-bucket. DELETE succeeds, and so does putting an empty notification configuration, which is how S3 deletes one. Any other
-change is rejected with an error that names the operation, after authorisation and without reading the body. See
-specs/routing.md.
+* GET responds as if nothing were configured. It must not fail with 501, because tools read these configurations for
+  every bucket.
+* DELETE succeeds. So does a PUT of an empty notification configuration, which is how S3 deletes that configuration.
+* Any other change is rejected with an error that names the operation. The request is authorised first, and its body is
+  not read.
+
+See specs/routing.md.
 """
 
 from __future__ import annotations
@@ -32,7 +35,10 @@ OBJECT = "/<bucket>/<key:key>"
 
 
 def _says(function: str) -> View:
-    """Return a view that responds with the document rendered by the named function of the `xml` package."""
+    """Return a view that responds with a fixed XML document.
+
+    `function` is the name of the function in the `xml` package that renders the document.
+    """
 
     def say(_: S3Request) -> S3Response:
         return xml_response(getattr(xml, function)())

@@ -47,7 +47,7 @@ def tags_in_header(request: S3Request) -> Tags:
 def _owner_and_acl(request: S3Request) -> tuple[str, Acl | None]:
     """Return the new object's owner and ACL.
 
-    An object written anonymously belongs to the bucket owner, because nobody else could manage it.
+    If the writer is anonymous, the object belongs to the bucket owner, because nobody else could manage it.
     """
     bucket, headers = request.bucket, request.headers
     canned = headers.get("x-amz-acl")

@@ -31,7 +31,10 @@ class CrossOriginRequest:
     __slots__ = ("_allowed", "_bucket", "_headers", "_method", "_origins")
 
     def __init__(self, method: str, headers: Headers, origins: tuple[str, ...] = ()) -> None:
-        """`headers` must include Origin. `origins` is the value of `server.cors_origins`."""
+        """Start CORS handling for a request, whose `headers` must include Origin.
+
+        `origins` is the value of the setting `server.cors_origins`.
+        """
         # AWS also honours the preflight headers on ordinary requests, although browsers send them only in preflights.
         self._method = headers.get(REQUEST_METHOD) or method
         self._headers = headers
@@ -40,15 +43,20 @@ class CrossOriginRequest:
         self._allowed: list[tuple[str, str]] = []
 
     def enter(self, bucket: Bucket) -> None:
-        """Apply the bucket's CORS rules. Call this before the view runs, because the view may change or delete them.
+        """Choose the response's CORS headers from the bucket's CORS rules.
 
+        Call this before the view runs, because the view may change or delete the rules.
         Raises: InternalError if the rules cannot be read.
         """
         self._bucket = bucket
         self._apply(cors.rules(bucket))
 
     def find_bucket(self, store: Store, name: str) -> None:
-        """Look up the bucket and apply its rules if the request failed earlier, such as on a wrong signature."""
+        """Look up the bucket and apply its CORS rules, unless `enter` has already done so.
+
+        A request can fail before the pipeline looks up its bucket, for example because of a wrong signature. The error
+        response still needs CORS headers.
+        """
         if self._bucket is None:
             with suppress(S3Error):
                 bucket = bucket_or_none(store, name)
@@ -72,7 +80,7 @@ class CrossOriginRequest:
 
 
 def bucket_or_none(store: Store, name: str | None) -> Bucket | None:
-    """Return the bucket of a request, or None if it names none or one that does not exist."""
+    """Return the bucket called `name`, or None if no name is given or the bucket does not exist."""
     try:
         return lookup.bucket(store, name) if name else None
     except NoSuchBucket:

@@ -1,7 +1,8 @@
 """Serves buckets as static websites, for unsigned GET and HEAD requests from browsers.
 
-A page is read as an anonymous GetObject or HeadObject, with the same authorisation and views. A website therefore never
-exposes an object that the S3 API would deny, and it sends data in the same way. Source: specs/websites.md.
+Each page is read as an anonymous GetObject or HeadObject request, through the same authorisation and views as in the S3
+API. A website therefore never exposes an object that the S3 API would deny, and both use the same code to send object
+data. Source: specs/websites.md.
 """
 
 from __future__ import annotations
@@ -59,7 +60,8 @@ _log = logging.getLogger("bleepstore.s3")
 class _Visit:
     """One request to a website.
 
-    `visited.key` is the key from the path. If it is empty or ends with a slash, it refers to an index document.
+    `visited.key` is the object key from the URL path. A key that is empty or ends with a slash refers to an index
+    document.
     """
 
     raw_target: str
@@ -84,10 +86,10 @@ class Websites:
         self._reads_traces = settings.traces
 
     def bucket_of(self, environ: dict[str, Any]) -> str | None:
-        """Return the bucket whose website a request is for, or None if it is not a website request.
+        """Return the name of the bucket whose website the request is for, or None if it is not a website request.
 
-        Every request on the website port is a website request. On that port, if the host is not below a base domain,
-        the whole host name is the bucket name.
+        If the host is a subdomain of a website domain, the subdomain is the bucket name. The website port also accepts
+        any other host, and uses the whole host name as the bucket name.
         """
         listener = environ.get(LISTENER)
         if listener and listener != WEBSITE:
@@ -235,7 +237,10 @@ class Websites:
         return version is not None and not version.is_delete_marker
 
     def _error_document(self, visit: _Visit, key: str, error: S3Error) -> S3Response:
-        """Return the site's error document with the error's status. If it cannot be read, raise `error` instead."""
+        """Return the site's error document, with the HTTP status of `error`.
+
+        If the document cannot be read, raise `error`.
+        """
         headers = visit.headers
         if not headers.asks_for_all:
             headers = Headers((name, value) for name, value in headers if name not in _PAGE_CONDITIONS)
@@ -249,7 +254,7 @@ class Websites:
             raise error from None
         visit.outcome.code = error.code
         response.status = error.status
-        # The error document's validators and Accept-Ranges do not apply to the requested URL.
+        # The error document's ETag, Last-Modified and Accept-Ranges do not apply to the requested URL.
         described = [item for item in response.headers if item[0] not in ("ETag", "Last-Modified", "Accept-Ranges")]
         response.headers = [*_headers_of(error), *described]
         return response

@@ -17,7 +17,10 @@ def put_object_annotation_output(version: Version, name: str) -> bytes:
 def list_object_annotations_output(
     version: Version, page: Sequence[Annotation], *, prefix: str, limit: int, token: str | None, next_token: str | None
 ) -> bytes:
-    """Render a page of annotations. `token` comes from the request, and `next_token` is None on the last page."""
+    """Render one page of the ListObjectAnnotations response.
+
+    `token` is the request's continuation token. `next_token` is the token for the next page, or None on the last page.
+    """
     return document(
         "ListObjectAnnotationsOutput",
         element("Bucket", version.bucket),

@@ -10,7 +10,7 @@ _SCHEMA_INSTANCE = "http://www.w3.org/2001/XMLSchema-instance"
 
 
 def access_control_policy(acl: Acl, directory: Directory) -> bytes:
-    """Render an ACL with the group grants first. Otherwise the grants keep their order (specs/access.md)."""
+    """Render an ACL. Grants to groups come first, and the order is otherwise unchanged (specs/access.md)."""
     in_order = sorted(acl.grants, key=lambda grant: grant.type is not GranteeType.GROUP)
     grants = "".join(grant_element(grant, directory) for grant in in_order)
     return document(

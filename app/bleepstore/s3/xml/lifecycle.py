@@ -105,7 +105,10 @@ def _rule(rule: Element) -> Rule:
 
 
 def _expiration(expiration: Element) -> tuple[int | None, int | None, bool | None]:
-    """Return the days, the date and whether lone delete markers expire. Exactly one of them must be given."""
+    """Parse an Expiration element and return its Days, Date and ExpiredObjectDeleteMarker.
+
+    The element must have exactly one of the three. The other two are returned as None.
+    """
     _reject_unknown(expiration, _EXPIRATION_ELEMENTS)
     days, date_ms = _number(expiration, "Days"), _date_ms(expiration)
     marker = expiration.word("ExpiredObjectDeleteMarker")
@@ -115,7 +118,10 @@ def _expiration(expiration: Element) -> tuple[int | None, int | None, bool | Non
 
 
 def _noncurrent_expiration(expiration: Element) -> tuple[int | None, int | None]:
-    """Return the days and the number of versions to keep. AWS requires the days, but MinIO accepts either alone."""
+    """Parse a NoncurrentVersionExpiration element and return its NoncurrentDays and NewerNoncurrentVersions.
+
+    AWS requires NoncurrentDays. Like MinIO, this server accepts either value without the other.
+    """
     _reject_unknown(expiration, _NONCURRENT_ELEMENTS)  # a misspelt NoncurrentDays must not be treated as absent
     days, kept = _number(expiration, "NoncurrentDays"), _number(expiration, "NewerNoncurrentVersions")
     if days is None and kept is None:
@@ -129,7 +135,8 @@ def _filter(filter_: Element | None) -> Filter:
     As with MinIO, a rule without a Filter matches every object.
     """
     if filter_ is None:
-        return Filter(prefix="")  # minio-py cannot parse an empty Filter element in a response
+        # Use an empty prefix, because minio-py cannot parse an empty Filter element in a response.
+        return Filter(prefix="")
     combined = filter_.child("And")
     conditions = filter_ if combined is None else combined
     _reject_unknown(conditions, _CONDITIONS)
@@ -147,7 +154,8 @@ def _filter(filter_: Element | None) -> Filter:
 
 
 def _prefix(prefix: Element) -> str:
-    if prefix.children:  # An element with children has empty text, and an empty prefix would match every object.
+    # A Prefix with child elements would be read as an empty prefix, which would match every object.
+    if prefix.children:
         raise MalformedXML
     return prefix.text
 
@@ -191,7 +199,10 @@ def _required(parent: Element, name: str) -> int:
 
 
 def _number(parent: Element, name: str, maximum: int = NUMBER_MAX) -> int | None:
-    """Return the integer in a child element, or None if it is missing. `lifecycle.check` handles values below 1."""
+    """Return the integer in the child element `name`, or None if there is no such child.
+
+    Zero and negative values are returned unchanged. `lifecycle.check` validates them later.
+    """
     text = parent.word(name)
     if text is None:
         return None

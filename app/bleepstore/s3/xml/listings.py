@@ -1,6 +1,7 @@
 """Render listings of buckets, objects (ListObjects and ListObjectsV2), versions, uploads and parts.
 
-`encode` means encoding-type=url. It applies to keys, prefixes, delimiters and key markers, never to tokens and ids.
+The `encode` parameter of these functions is true if the client sent encoding-type=url. Keys, prefixes, delimiters and
+key markers are then URL-encoded. Tokens and ids never are.
 """
 
 from __future__ import annotations
@@ -81,11 +82,14 @@ def list_objects_result(
     owner_id: str | None = None,
     with_restore_status: bool = False,
 ) -> bytes:
-    """Render ListObjects. `Marker` is always sent, and `NextMarker` only on truncated pages with a delimiter.
+    """Render the ListObjects response.
 
-    Two parameters are shared with the other object listings. `owner_id` is the owner of all entries, or None to use
-    each entry's own owner. With `with_restore_status`, the entries must be `Version`s, and restored ones get a
-    RestoreStatus element.
+    `Marker` is always included. `NextMarker` is included only if the page is truncated and the request has a delimiter.
+
+    These parameters have the same meaning in the other object listings:
+
+    * `owner_id`: the owner to show for all entries, or None to show each entry's own owner.
+    * `with_restore_status`: adds a RestoreStatus element to restored objects. The entries must be `Version`s.
     """
     more = page.is_truncated and query.delimiter
     return document(
@@ -114,7 +118,11 @@ def list_objects_v2_result(
     owner_id: str | None = None,
     with_restore_status: bool = False,
 ) -> bytes:
-    """Render ListObjectsV2. Owners are shown only if a `directory` is given (fetch-owner)."""
+    """Render the ListObjectsV2 response.
+
+    Owner elements are included only if `directory`, which supplies display names, is given. Pass it if the client sent
+    fetch-owner.
+    """
     return document(
         "ListBucketResult",
         element("Name", query.bucket),
@@ -194,7 +202,10 @@ def list_parts_result(
     directory: Directory,
     encode: bool,
 ) -> bytes:
-    """Render ListParts. `parts` are at most `limit` parts with numbers above `after`."""
+    """Render the ListParts response.
+
+    `parts` is one page of parts: at most `limit` of them, with part numbers greater than `after`.
+    """
     following = parts[-1].number if is_truncated and parts else None
     return document(
         "ListPartsResult",
@@ -242,7 +253,11 @@ def _versions(entries: Sequence[ListedVersion], encode: bool, owners: Iterable[s
 def _entries(
     name: str, entries: Sequence[Listed], encode: bool, identities: Iterable[str], owners: Iterable[str]
 ) -> list[str]:
-    """Render each entry as a `name` element that ends with the matching items of `identities` and `owners`."""
+    """Render each listing entry as an XML element called `name`.
+
+    `identities` and `owners` each supply one string of rendered XML per entry. Both strings are added at the end of the
+    entry's element.
+    """
     keys = key_texts([row.key for row in entries], encode)
     dates = iso_dates([row.modified_ms for row in entries])
     return [
@@ -281,10 +296,10 @@ def _common_prefixes(prefixes: Sequence[str], encode: bool) -> list[str]:
 def _owners(
     entries: Sequence[Listed], directory: Directory | None, owner_id: str | None, with_restore_status: bool = False
 ) -> Iterable[str]:
-    """Return the Owner element of each entry, or an endless series of empty strings if `directory` is None.
+    """Return the rendered Owner element for each listing entry.
 
-    With `with_restore_status`, the entries must be `Version`s, and the RestoreStatus element, if any, follows the
-    Owner.
+    If `directory` is None, owners are not shown, and each entry gets an empty string. With `with_restore_status`, an
+    entry's RestoreStatus element, if any, is appended to its string. The entries must then be `Version`s.
     """
     if with_restore_status:
         owners = _owners(entries, directory, owner_id)
@@ -306,7 +321,10 @@ def _restore_status(row: Listed) -> str:
 
 
 def _people(name: str, directory: Directory) -> Callable[[str], str]:
-    """Return a function that renders a `name` element, such as Owner, for a user id and caches the result."""
+    """Return a function that renders a user id as an XML element called `name`, such as Owner.
+
+    The function caches its result for each user id.
+    """
     shown: dict[str, str] = {}
 
     def rendered(user_id: str) -> str:

@@ -30,7 +30,10 @@ def _retention(given: Element) -> Retention:
 
 
 def _reject_event_hold(parent: Element, *names: str) -> None:
-    """Reject event holds, which are not implemented. Ignoring one would silently leave the object unprotected."""
+    """Raise S3NotImplemented if `parent` has any of the child elements `names`, which request an event hold.
+
+    Event holds are not implemented. Ignoring one would silently leave the object unprotected.
+    """
     if any(parent.child(name) is not None for name in names):
         raise S3NotImplemented("Event holds are not implemented.")
 

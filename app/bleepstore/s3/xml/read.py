@@ -34,7 +34,7 @@ COMPLETE_MAX_BYTES = 4 << 20  # enough for 10,000 parts with number, ETag and a 
 DELETE_KEYS_MAX = 1000
 # Enough for every key with its version id and all conditions, plus the same number of unknown elements.
 DELETE_ELEMENTS_MAX = 12_000
-COMPLETE_ELEMENTS_MAX = 60_000  # Enough for every part with its number, ETag and one checksum, plus 50%.
+COMPLETE_ELEMENTS_MAX = 60_000  # Enough XML elements for every part with its number, ETag and one checksum, plus 50%.
 
 RESTORE_DAYS_MAX = 36_500
 
@@ -51,7 +51,7 @@ class BucketConfiguration:
 
 @dataclass(frozen=True, slots=True)
 class DeleteItem:
-    """One key of a DeleteObjects request. The version id and the conditions are None if the client omitted them.
+    """One object in a DeleteObjects request. The version id and the preconditions are None if the client omitted them.
 
     `etag` has no quotes. `modified_s` is in whole seconds.
     """

@@ -34,7 +34,11 @@ class NotDeleted:
 
 @dataclass(frozen=True, slots=True)
 class PartsPage:
-    """One page of an object's parts. `parts_count` counts all parts. `after` and `limit` come from the request."""
+    """One page of an object's parts, for GetObjectAttributes.
+
+    `parts_count` is the object's total number of parts. `after` and `limit` are the request's part number marker and
+    page size.
+    """
 
     parts_count: int
     parts: tuple[Part, ...]
@@ -44,7 +48,7 @@ class PartsPage:
 
 
 def error(error: S3Error, *, resource: str, request_id: str, host_id: str) -> bytes:
-    """Render an error. Its root has no namespace, as at AWS."""
+    """Render an S3 error document. As at AWS, the root element has no XML namespace."""
     fields = "".join(f"<{name}>{escape(value)}</{name}>" for name, value in error.fields.items())
     return (
         f"{HEAD}<Error><Code>{error.code}</Code><Message>{escape(error.message)}</Message>{fields}"
@@ -76,7 +80,7 @@ def complete_multipart_upload_result(
 
 
 def post_response(location: str, bucket: str, key: str, etag: str) -> bytes:
-    """Render the PostObject response. Its root has no namespace, as at AWS."""
+    """Render the PostObject response. As at AWS, the root element has no XML namespace."""
     named = element("Location", location) + element("Bucket", bucket) + element("Key", key)
     return f"{HEAD}<PostResponse>{named}{etag_element(etag)}</PostResponse>".encode()
 
@@ -100,7 +104,10 @@ def copy_part_result(part: Part) -> bytes:
 
 
 def delete_result(results: Iterable[Deleted | NotDeleted]) -> bytes:
-    """Render DeleteResult in the given order. In Quiet mode, the caller must first filter out the successes."""
+    """Render the DeleteObjects response, with the results in the given order.
+
+    For a request in Quiet mode, the caller must first remove the successful deletions from `results`.
+    """
     return document("DeleteResult", *map(_deletion, paced(results)))
 
 
@@ -114,7 +121,10 @@ def _deletion(result: Deleted | NotDeleted) -> str:
 
 
 def get_object_attributes_response(version: Version, wanted: AbstractSet[str], parts: PartsPage | None) -> bytes:
-    """Render the attributes in `wanted` that the object has. Unlike in other responses, the ETag has no quotes."""
+    """Render the GetObjectAttributes response, with each attribute in `wanted` that the object has.
+
+    Unlike in other responses, the ETag has no quotes.
+    """
     checksum = version.checksum
     shown_checksum = "" if checksum is None else f"<Checksum>{checksum_elements(checksum)}</Checksum>"
     shown_parts = "" if parts is None else f"<ObjectParts>{_parts(parts)}</ObjectParts>"

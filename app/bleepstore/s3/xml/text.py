@@ -58,8 +58,11 @@ def key_text(text: str, encode: bool) -> str:
 
 
 def key_texts(texts: Sequence[str], encode: bool) -> Sequence[str]:
-    """Apply `key_text` to many names. This is much faster than separate calls, because it checks all names at once."""
-    # NUL separates the names. More NULs than separators mean that a name contains one.
+    """Escape many object keys for XML, or URL-encode them if `encode` is true.
+
+    This is much faster than calling `key_text` for each key, because all the keys are scanned in one pass.
+    """
+    # Join the names with NUL. If the result has more NULs than separators, one of the names contains a NUL.
     joined = "\0".join(texts).encode()
     odd = joined.translate(None, _URL_SAFE_BYTES if encode else _PLAIN_BYTES)
     ends = len(texts) - 1
@@ -86,7 +89,7 @@ def element(name: str, text: str) -> str:
 
 
 def optional(name: str, text: str | None) -> str:
-    """Return the element, or "" if the text is empty or None."""
+    """Render an XML element, or return "" if `text` is empty or None."""
     return f"<{name}>{escape(text)}</{name}>" if text else ""
 
 

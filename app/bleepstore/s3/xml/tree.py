@@ -1,9 +1,12 @@
 """Safely parses XML request bodies into a small tree.
 
-lxml does not build its own tree. It sends events to a parser target, which builds the tree and stops at the first
-violation. The target rejects any document type declaration, which rules out entities, external files and expansion
-attacks. It also limits the depth and the numbers of elements and attributes during parsing. Only UTF-8 is accepted. A
-long document is parsed in chunks, and other requests can run between them.
+lxml is used only as an event parser. A custom parser target receives the events, builds the tree, and stops as soon as
+the document breaks one of these rules:
+
+* Document type declarations are rejected, which rules out entities, external files and expansion attacks.
+* The nesting depth and the numbers of elements and attributes are limited.
+
+Only UTF-8 is accepted. A long document is parsed in chunks, and other requests can run between them.
 """
 
 from __future__ import annotations
@@ -32,9 +35,10 @@ _DECLARED_ENCODING = re.compile(rb"""(?:\xef\xbb\xbf)?<\?xml\s[^>]*?encoding\s*=
 
 
 class Element:
-    """An XML element. `name` is its local name, `type` its xsi:type, and `text` its text, including whitespace.
+    """An XML element.
 
-    An element with children has no text.
+    `name` is its local name, and `type` is its xsi:type attribute. `text` is its text, including whitespace, and is
+    empty if the element has children.
     """
 
     __slots__ = ("children", "name", "text", "type")
@@ -78,7 +82,7 @@ class Element:
 
 
 def parse(document: bytes, root_name: str, max_bytes: int, max_elements: int = ELEMENTS_MAX) -> Element:
-    """Return the root element, which must be called `root_name`, in any namespace or none.
+    """Parse an XML document and return its root element, which must be called `root_name`. The namespace is ignored.
 
     Raises: MaxMessageLengthExceeded, MalformedXML.
     """
@@ -94,7 +98,7 @@ def parse(document: bytes, root_name: str, max_bytes: int, max_elements: int = E
         reader = _idle.pop()
     except IndexError:
         reader = _Reader()
-    root = reader.read(document, max_elements)  # a reader that raises is not used again
+    root = reader.read(document, max_elements)  # if this raises, the reader is not returned to the pool
     _idle.append(reader)
     if root is None or root.name != root_name:
         raise MalformedXML
@@ -102,7 +106,10 @@ def parse(document: bytes, root_name: str, max_bytes: int, max_elements: int = E
 
 
 class _Reader:
-    """A reusable parser and its target. Creating a parser takes eight times as long as parsing a small document."""
+    """An lxml parser and its tree builder, kept for reuse.
+
+    Creating a parser takes eight times as long as parsing a small document.
+    """
 
     def __init__(self) -> None:
         from lxml import etree  # imported here because most servers never parse XML
@@ -145,7 +152,7 @@ _idle: deque[_Reader] = deque(maxlen=IDLE_READERS_MAX)
 
 
 class _Builder:
-    """The parser's target, which builds the tree. An exception that it raises stops the parser."""
+    """Builds the element tree from lxml's parser events. Raising an exception in a method stops the parser."""
 
     def __init__(self) -> None:
         self.begin(0)

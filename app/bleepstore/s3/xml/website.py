@@ -120,7 +120,10 @@ def _redirect(name: str, redirect: Redirect) -> str:
 
 
 def _given(*values: tuple[str, str | int | None]) -> str:
-    """Render an element for each value that is not None. Empty strings are kept, because one can replace a prefix."""
+    """Render an XML element for each (name, value) pair whose value is not None.
+
+    Empty strings are rendered too, because a redirect can replace a key prefix with an empty string.
+    """
     return "".join(element(name, str(value)) for name, value in values if value is not None)
 
 
