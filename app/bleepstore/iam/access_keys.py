@@ -51,7 +51,10 @@ def delete_access_key(call: Call) -> None:
 
 
 def get_access_key_last_used(call: Call) -> str:
-    """Return AWS's response for a key with no usage data, because the store does not record when keys are used."""
+    """Handle GetAccessKeyLastUsed. The server does not record when access keys are used.
+
+    The response is therefore always the one that AWS sends for a key without usage data.
+    """
     name = call.need("AccessKeyId")
     key = call.identities.find(AccessKey, name)
     user = None if key is None else targets.find(call.identities, User, key.user)

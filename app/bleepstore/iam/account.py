@@ -61,7 +61,10 @@ _PARTS = (
 
 
 def get_account_authorization_details(call: Call) -> str:
-    """Return one page of identities with their policies. A marker has the form KIND/NAME."""
+    """Return one page of the account's groups, managed policies, roles and users, with their policy documents.
+
+    The pagination marker has the form KIND/NAME.
+    """
     wanted = call.members("Filter")
     if not {part for part, _, _ in _PARTS}.issuperset(wanted):
         raise ValidationError(f"Each Filter value must be one of: {', '.join(part for part, _, _ in _PARTS)}.")
@@ -84,7 +87,7 @@ def _lists() -> dict[str, list[str]]:
 
 
 def _of_kind(call: Call, kind: str, marker: str) -> Iterator[tuple[str, IdentityRecord]]:
-    """Yield the records of one kind that come after the marker, in name order."""
+    """Yield the identity records of one kind, such as "user", in name order, starting after the pagination marker."""
     last, _, name = marker.partition("/")
     if kind < last:
         return

@@ -23,7 +23,10 @@ class Action(NamedTuple):
 
 
 def _of(service: str, module: str, *names: str) -> Iterator[tuple[str, Action]]:
-    """Yield a table entry for each action name. The view is the function in `module` with that name in snake_case."""
+    """Yield a (name, `Action`) entry of the ACTIONS table for each action name.
+
+    Each action is handled by the function in `module` that has the action's name in snake_case.
+    """
     code = LazyModule(f"bleepstore.iam.{module}")
     for name in names:
         yield name, Action(service, partial(_call, code, _snake(name)))

@@ -77,7 +77,10 @@ def _list(of: type[PolicyTarget], call: Call) -> str:
 
 
 def _named(of: type[PolicyTarget], call: Call) -> PolicyTarget:
-    """Return the identity named in the call. As at AWS, the name is required and does not default to the caller."""
+    """Return the user, group or role that the call names.
+
+    As at AWS, the name parameter is required for these actions and does not default to the caller.
+    """
     call.need(targets.PARAMETERS[of])
     return targets.target(call, of)
 

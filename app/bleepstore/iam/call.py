@@ -115,9 +115,10 @@ class Call:
     def require(self, action: str, resource: str, keys: Keys = _NO_KEYS, named: str = "") -> None:
         """Check that the caller may perform `action`, such as "iam:CreateUser", on `resource`.
 
-        `resource` is "*", an ARN, or the part of an ARN after ARN_PREFIX. `keys` are the values of condition keys, by
-        lower-case name. `named` replaces the ARN in the error message, so that the message does not reveal an
-        identity's path.
+        * `resource`: "*", an ARN, or the part of an ARN after ARN_PREFIX.
+        * `keys`: the values of policy condition keys, by lower-case name.
+        * `named`: a name to show in the error message instead of the ARN, which could reveal an identity's IAM path.
+
         Raises: AccessDenied, MissingAuthenticationToken.
         """
         arn = resource if resource.startswith("arn:") or resource == "*" else f"{ARN_PREFIX}{resource}"

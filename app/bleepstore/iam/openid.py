@@ -44,10 +44,12 @@ class _TokenRejected(Exception):
 
 
 class WebIdentity(NamedTuple):
-    """The identity that a verified token asserts.
+    """The identity that a verified OpenID Connect token asserts.
 
-    `provider` is the issuer without its scheme, as in the provider's ARN. `configured` is set if the token comes from
-    the provider in the server configuration. A policy may also refer to that provider by its configured URL.
+    `provider` is the issuer URL without its scheme, as it appears in the provider's ARN.
+
+    `configured` holds the provider's settings if the provider is defined in the server configuration, and is None if it
+    was created through IAM. A policy may also refer to a configured provider by its configured URL.
     """
 
     provider: str
@@ -70,14 +72,17 @@ class WebIdentity(NamedTuple):
         return _strings(self.claims.get("azp")) or _strings(self.claims["aud"]) or ("",)
 
     def values(self) -> dict[str, tuple[str, ...]]:
-        """Return the condition keys for requests signed with temporary credentials that were issued for this token."""
+        """Return the policy condition values that come from this token's claims, by condition key.
+
+        They apply to every request that is signed with the temporary credentials issued for the token.
+        """
         found = {f"{self.provider}:{name}": _strings(self.claims.get(name)) for name in ("sub", "amr")}
         found |= {f"jwt:{name}": _strings(self.claims.get(name)) for name in _POLICY_CLAIMS}
         found |= {f"{self.provider}:aud": self.audience, "aws:federatedprovider": (self.provider,)}
         return {name.lower(): values for name, values in found.items() if values}
 
     def all_values(self) -> dict[str, tuple[str, ...] | None]:
-        """Return the condition keys for evaluating a trust policy, which can test every claim."""
+        """Return the condition values for evaluating a role's trust policy. Unlike `values`, they include every claim."""
         found = {f"{self.provider}:{name}".lower(): _strings(value) or None for name, value in self.claims.items()}
         return {**found, f"{self.provider}:oaud".lower(): _strings(self.claims["aud"]), **self.values()}
 
@@ -139,9 +144,11 @@ def _verified(token: str, identities: Identities) -> WebIdentity:
 
 
 def _provider(issuer: str, identities: Identities) -> tuple[str, tuple[str, ...], OpenId | None]:
-    """Return the issuer's discovery URL, its accepted audiences, and its server configuration if it has one.
+    """Look up the identity provider for a token's issuer.
 
-    No request is ever sent to an unknown issuer. Raises: _TokenRejected, Unreachable.
+    Return the provider's discovery URL, the audiences that it accepts, and its settings from the server configuration
+    (None if it was created through IAM). The server never sends a request to an unknown issuer.
+    Raises: _TokenRejected, Unreachable.
     """
     stored = identities.find(Provider, issuer.partition("://")[2])
     if stored is not None and stored.url == issuer and issuer.startswith("https://"):

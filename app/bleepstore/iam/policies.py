@@ -84,9 +84,10 @@ def _in_full(found: ManagedPolicy, uses: Uses) -> str:
 
 
 class Uses(NamedTuple):
-    """Counts of the identities that have a policy attached or use it as a permissions boundary.
+    """Counts how many identities have each managed policy attached, and how many use it as a permissions boundary.
 
-    A customer-managed policy stores these counts in its record. For built-in policies, `of` scans all identities.
+    A customer-managed policy stores both counts in its own record. Built-in policies do not, so the `of` method
+    computes their counts by scanning all identities.
     """
 
     attached: Counter[str]
@@ -142,7 +143,10 @@ def get_policy_version(call: Call) -> str:
 
 
 def list_policy_versions(call: Call) -> str:
-    """Return the policy's versions, newest first and without their documents. There are few, so there is no paging."""
+    """Return all versions of the policy, newest first and without their documents.
+
+    A policy has only a few versions, so the response is not paginated.
+    """
     policy = targets.policy(call)
     versions = (responses.version(each, policy.default, with_document=False) for each in reversed(policy.versions))
     return f"{responses.members('Versions', versions)}{responses.rest('')}"

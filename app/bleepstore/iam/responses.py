@@ -23,10 +23,10 @@ T = TypeVar("T")
 def page(
     call: Call, name: str, items: Iterable[T], render: Callable[[T], str], marker: Callable[[T], str] = str
 ) -> str:
-    """Render up to MaxItems items as the list element `name`, followed by IsTruncated and Marker.
+    """Render one page of a list: up to MaxItems items in the element `name`, followed by IsTruncated and Marker.
 
-    `items` must start after the request's Marker. The function `marker` converts the last item of a page to the Marker
-    for the next page.
+    The caller must already have skipped the items up to the request's Marker. The parameter `marker` is a function that
+    converts the last item of the page to the Marker for the next page.
     """
     found, is_truncated = first(call, items)
     return f"{members(name, map(render, found))}{rest(marker(found[-1]) if is_truncated else '')}"

@@ -1,4 +1,7 @@
-"""The IAM policy simulator. Bucket policies are not evaluated, as at AWS when no ResourcePolicy is given."""
+"""The IAM policy simulator: SimulatePrincipalPolicy and SimulateCustomPolicy.
+
+Bucket policies are not evaluated. AWS behaves in the same way if the request has no ResourcePolicy.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +48,7 @@ def simulate_custom_policy(call: Call) -> str:
 
 
 def _policies_of(identities: Identities, found: User | Group | Role) -> tuple[list[Policy], list[list[Policy]], _Keys]:
-    """Return an identity's policies, its permissions boundary, and the condition keys that its requests would have."""
+    """Return what the simulator needs for an identity: its policies, permissions boundary and condition key values."""
     own = identities.policies_of_user(found) if isinstance(found, User) else identities.policies_of(found)
     policies, limits = [*own], []
     if not isinstance(found, Group) and found.boundary:

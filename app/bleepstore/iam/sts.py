@@ -61,7 +61,10 @@ def get_caller_identity(call: Call) -> str:
 
 
 def get_access_key_info(call: Call) -> str:
-    """Return the account id for an access key, whether or not the key exists, because there is only one account."""
+    """Return the account id for an access key.
+
+    The server has only one account, so the result is the same for every key, even one that does not exist.
+    """
     if call.principal.is_anonymous:
         raise AccessDenied
     reject_federated(call)
@@ -110,8 +113,8 @@ def get_federation_token(call: Call) -> str:
 def assume_role(call: Call) -> str:
     """Issue temporary credentials for a role whose trust policy allows the caller to assume it.
 
-    If RoleArn is not an AWS-style ARN, the credentials have the caller's own permissions, as with MinIO. MinIO clients
-    omit RoleArn, or send a dummy value if their library requires one.
+    MinIO clients omit RoleArn, or send a dummy value if their library requires one. If RoleArn is not an AWS-style ARN,
+    this action therefore behaves as in MinIO: it issues credentials with the caller's own permissions.
     """
     if call.principal.is_anonymous:
         raise AccessDenied
@@ -136,7 +139,7 @@ def assume_role(call: Call) -> str:
     if source is not None and call.get("SourceIdentity"):
         needed.append("sts:SetSourceIdentity")
     denied = next((each for each in needed if role is None or not may_assume(call, role, each, values)), None)
-    # Both cases get the same error, so that callers cannot discover which roles exist.
+    # A missing role and a denied role get the same error, so that callers cannot discover which roles exist.
     if role is None or denied is not None:
         log_denial(call, role, denied or needed[0])
         raise AccessDenied(
@@ -159,7 +162,8 @@ def assume_role(call: Call) -> str:
 def assume_role_with_web_identity(call: Call) -> str:
     """Exchange an identity provider's token for temporary credentials. The request is not signed.
 
-    If RoleArn is not an AWS-style ARN, a claim in the token lists the policies to apply, as with MinIO.
+    If RoleArn is missing or is not an AWS-style ARN, no role is assumed. Instead, as in MinIO, the credentials get the
+    policies that a claim in the token lists.
     Raises: InvalidIdentityToken, ExpiredIdentityToken, IDPCommunicationError, AccessDenied.
     """
     identity = openid.verify(call.need("WebIdentityToken"), call.identities)
@@ -222,7 +226,11 @@ def _session_name(call: Call) -> str:
 
 
 def _source_identity(call: Call, previous: Mapping[str, tuple[str, ...]]) -> tuple[str, ...] | None:
-    """Return the session's source identity. Once set, it cannot change and carries over to chained role sessions."""
+    """Return the SourceIdentity for the new session, or None if it has none.
+
+    If the caller's current session has a source identity, the new session inherits it, and the request cannot change
+    it.
+    """
     given, known = read_text(call, "SourceIdentity", 64), previous.get("aws:sourceidentity")
     if given is not None and known is not None and given != known:
         raise AccessDenied("The source identity of these credentials is already set and cannot be changed.")
@@ -243,7 +251,7 @@ def _session_without_role(call: Call) -> str:
 
 
 def _session_from_claim(call: Call, identity: openid.WebIdentity) -> SessionSpec:
-    """Describe a session whose policies are listed in a claim of the token.
+    """Return the specification of a session without a role, whose policies are listed in a claim of the token.
 
     Raises: AccessDenied if none of those policies exists, InvalidIdentityToken if the provider requires a role.
     """

@@ -40,9 +40,10 @@ _log = logging.getLogger("bleepstore.identities")
 
 @dataclass(frozen=True, slots=True)
 class SessionSpec:
-    """A session to be issued. Most fields match those of `Session`.
+    """The specification of an STS session that is about to be issued. Most fields match those of `Session`.
 
-    In addition to its own `limits` and duration, the session inherits the policy limits and the expiry of `origin`.
+    `limits` holds the session policies. `origin` describes the credentials that requested the session. The session
+    inherits their policy restrictions too, and cannot outlive them.
     """
 
     duration_s: int
@@ -58,8 +59,9 @@ class SessionSpec:
 
 
 def issue(call: Call, spec: SessionSpec, by: str = "") -> str:
-    """Issue temporary credentials, log the event and return them as XML. `by` names the caller of an unsigned request.
+    """Issue temporary credentials, log the event and return the credentials as XML.
 
+    If the request is unsigned, pass the caller's name for the log as `by`.
     Raises: AccessDenied if the request has MFA parameters, because no user of this server has an MFA device.
     """
     if call.get("SerialNumber") or call.get("TokenCode"):
@@ -119,9 +121,10 @@ def _session(spec: SessionSpec, now_s: int) -> Session:
 
 
 def require_user(call: Call) -> Origin:
-    """Return the origin of the caller's credentials, which must be a user's long-term credentials.
+    """Check that the request is signed with a user's long-term access key, and return the `Origin` of that key.
 
-    Raises: AccessDenied for anonymous callers, and for temporary credentials, which must not renew themselves.
+    Raises: AccessDenied for anonymous callers and for temporary credentials. Temporary credentials are rejected because
+    they could otherwise be renewed indefinitely.
     """
     if call.principal.is_anonymous:
         raise AccessDenied
@@ -131,14 +134,20 @@ def require_user(call: Call) -> Origin:
 
 
 def reject_federated(call: Call) -> None:
-    """Raise AccessDenied for credentials from GetFederationToken. Their only STS action is GetCallerIdentity."""
+    """Raise AccessDenied if the caller's credentials come from GetFederationToken.
+
+    The only STS action that such credentials may call is GetCallerIdentity.
+    """
     session = read_session(call)
     if session is not None and session.user and session.name:
         raise AccessDenied(f"Cannot call {call.parameters['Action']} with credentials from GetFederationToken")
 
 
 def origin_of(call: Call) -> Origin:
-    """Return the origin of the caller's credentials, as it was when the request was authenticated."""
+    """Return the `Origin` of the caller's credentials, as determined when the request was authenticated.
+
+    The origin identifies the user behind the credentials, and the restrictions that a new session inherits from them.
+    """
     caller = call.principal
     if caller.member is None and not caller.origin.user:  # an access key from the server configuration
         return call.identities.origin_of(caller.name) or caller.origin
@@ -163,7 +172,10 @@ def read_duration(call: Call, default_s: int, longest_s: int) -> int:
 
 
 def read_text(call: Call, name: str, chars_max: int) -> tuple[str, ...] | None:
-    """Return a parameter as the value of a condition key. Raises: ValidationError."""
+    """Return the parameter `name` as a one-item tuple for use as a policy condition value, or None if it is missing.
+
+    Raises: ValidationError.
+    """
     text = call.get(name)
     if not text:
         return None
@@ -173,8 +185,9 @@ def read_text(call: Call, name: str, chars_max: int) -> tuple[str, ...] | None:
 
 
 def read_limits(call: Call) -> PolicyLimits:
-    """Return the request's session policies as one combined limit, or an empty tuple if there are none.
+    """Return the session policies from the Policy and PolicyArns parameters, or an empty tuple if there are none.
 
+    The policies are returned as a single set, so the session may perform an action only if that set allows it.
     Raises: ValidationError, MalformedPolicyDocument.
     """
     found: list[str] = []
@@ -197,7 +210,11 @@ def read_limits(call: Call) -> PolicyLimits:
 
 
 class SessionTags(NamedTuple):
-    """Session tags. `added` are set by the request, and `transitive` carry over to chained sessions."""
+    """The tags of an STS session.
+
+    `added` holds the tags that the request sets. `transitive` holds the tags that carry over if the session assumes
+    another role.
+    """
 
     added: Tags = ()
     transitive: Tags = ()
@@ -213,11 +230,11 @@ class SessionTags(NamedTuple):
         return SessionTags(self.added, (*inherited, *self.transitive))
 
     def values(self) -> dict[str, tuple[str, ...]]:
-        """Return the condition keys for requests signed with the session's credentials."""
+        """Return the policy condition values that these tags give to requests signed with the session's credentials."""
         return tag_values((*self.added, *self.transitive))
 
     def request_values(self) -> dict[str, tuple[str, ...] | None]:
-        """Return the condition keys for authorising the request that creates the session."""
+        """Return the policy condition values that these tags give to the STS request that creates the session."""
         names = {name.lower() for name, _ in self.added}
         passed_on = tuple(name for name, _ in self.transitive if name.lower() in names)
         return {
@@ -233,8 +250,10 @@ def read_tags(call: Call) -> SessionTags:
 
 
 def tags_of_token(claims: Mapping[str, Any]) -> SessionTags:
-    """Return the session tags in a token, either nested in one claim or, as Entra ID sends them, one per claim.
+    """Return the session tags from the claims of an identity provider's token.
 
+    The tags may be nested in a single claim. Alternatively, each tag may have its own claim, as in tokens from Entra
+    ID.
     Raises: ValidationError. Source: "Pass session tags in AWS STS", AWS IAM user guide.
     """
     nested = claims[_TAGS_CLAIM] if isinstance(claims.get(_TAGS_CLAIM), dict) else {}

@@ -51,9 +51,10 @@ def may_assume(call: Call, role: Role, action: str, values: Keys) -> bool:
 
 
 def may_federate(call: Call, role: Role, action: str, provider_names: frozenset[str], values: Keys) -> bool:
-    """Return whether an identity provider's users may perform `action`. The trust policy must name the provider.
+    """Return whether the role's trust policy lets an identity provider's users perform `action`.
 
-    `provider_names` are in the format of `Principals.roles`.
+    The trust policy must name the provider explicitly. `provider_names` holds the provider's names, in the format of
+    `Principals.roles`.
     """
     account = call.identities.root
     member = IamIdentity("", account, IdentityPolicies(()), roles=provider_names)
@@ -71,7 +72,10 @@ def may_federate(call: Call, role: Role, action: str, provider_names: frozenset[
 
 
 def log_denial(call: Call, role: Role | None, action: str) -> None:
-    """Log why a role was denied. The response omits the reason, because it would reveal which roles exist."""
+    """Log why the caller may not assume a role.
+
+    The response omits the reason, because the reason would reveal which roles exist.
+    """
     reason = f"the trust policy or a policy of the caller does not allow {action}"
     if role is None:
         reason = f"there is no such role in this store, whose account is {ACCOUNT_ID}"
@@ -81,9 +85,10 @@ def log_denial(call: Call, role: Role | None, action: str) -> None:
 
 
 def warn_of_useless_session(call: Call) -> None:
-    """Log a warning if the policy of the caller's access key allows only STS actions.
+    """Log a warning if the caller's access key has a policy that allows only STS actions.
 
-    That policy also restricts the new session, which could then do nothing except assume other roles.
+    An access key's policy also restricts the sessions created with that key. The new session could therefore do nothing
+    except assume other roles.
     """
     for limit in call.principal.origin.limits:
         if all(

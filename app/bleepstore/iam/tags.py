@@ -27,7 +27,7 @@ def _untag(find: Find, call: Call) -> None:
 
 
 def _list(find: Find, call: Call) -> str:
-    """Return all tags in one page, because there are few."""
+    """Return all tags of an IAM entity. An entity has only a few tags, so the response is not paginated."""
     return f"{responses.tags(find(call, {}).tags)}{responses.rest('')}"
 
 

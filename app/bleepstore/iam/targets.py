@@ -32,9 +32,11 @@ NO_KEYS: Final[Keys] = {}
 
 
 def target(call: Call, of: type[R], keys: Keys = NO_KEYS) -> R:
-    """Return the user, group or role named in the call. A missing UserName defaults to the caller.
+    """Return the user, group or role that the call names, after checking that the caller may perform the action on it.
 
-    `keys` are the request's values of condition keys. Raises: AccessDenied, NoSuchEntity, ValidationError.
+    A missing UserName defaults to the caller. The parameter `keys` holds the request's values for policy condition
+    keys.
+    Raises: AccessDenied, NoSuchEntity, ValidationError.
     """
     name = call.get(PARAMETERS[of]) or (_own_name(call) if of is User else call.need(PARAMETERS[of]))
     found = find(call.identities, of, name)
@@ -50,7 +52,10 @@ def target(call: Call, of: type[R], keys: Keys = NO_KEYS) -> R:
 
 
 def find(identities: Identities, of: type[R], name: str) -> R | None:
-    """Return a user, group or role, or None. Users include root and those defined in the server configuration."""
+    """Return the user, group or role called `name`, or None if it does not exist.
+
+    For users, the search includes the root user and the users defined in the server configuration.
+    """
     if of is not User:
         return identities.find(of, name)
     if name != ROOT:
@@ -76,7 +81,7 @@ def new(call: Call, of: type[IdentityRecord], *, tags: Tags = (), boundary: str 
 
 
 def keys_of_tags(tags: Tags) -> Keys:
-    """Return the condition keys for tags in the request."""
+    """Return the values of the condition keys aws:RequestTag/* and aws:TagKeys for the tags in a request."""
     found = {f"aws:requesttag/{key.lower()}": (value,) for key, value in tags}
     return {**found, TAGS_KEY: tuple(key for key, _ in tags)} if tags else found
 
@@ -95,7 +100,7 @@ def policy(call: Call, keys: Keys = NO_KEYS) -> ManagedPolicy:
 
 
 def own_policy(call: Call, keys: Keys = NO_KEYS) -> ManagedPolicy:
-    """Return the managed policy that the call changes.
+    """Return the managed policy that PolicyArn names, for an action that modifies it.
 
     Raises: UnmodifiableEntity for a built-in policy, and the errors of `policy`.
     """

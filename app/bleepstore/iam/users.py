@@ -1,4 +1,7 @@
-"""IAM actions on users. Users defined in the server configuration are listed, but can only be changed there."""
+"""IAM actions on users.
+
+Users defined in the server configuration appear in listings, but these actions cannot change them.
+"""
 
 from __future__ import annotations
 
