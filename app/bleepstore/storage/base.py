@@ -3,8 +3,9 @@
 Methods may block, and each may be called from several threads at once. The contract tests in tests/contract/ check
 every backend against this interface.
 
-In these names, a *place* is a storage location (where a backend keeps its blobs), and a *mark* is the ownership marker,
-which identifies the metadata that the blobs belong to.
+Some class and method names use two short terms. A *place* is a storage location: the directory or bucket in which a
+backend keeps its blobs. A *mark* is the ownership marker: a small document in that location that identifies the
+metadata database that the blobs belong to.
 """
 
 from __future__ import annotations
@@ -27,16 +28,16 @@ MAIN = "main"  # name of the backend that `storage.backend` configures; `storage
 
 
 class PlaceGone(ServiceUnavailable):
-    """The storage location that `open` found has disappeared or been replaced.
+    """Raised when a backend's storage location has disappeared or been replaced since the backend was opened.
 
-    To recover, call `close`, then call `open` once the location is back.
+    To recover, call the backend's `close`, and then call `open` once the location is back.
     """
 
 
 class PlaceUnavailable(ServiceUnavailable):
-    """The storage location is missing, or its blobs belong to another store's metadata.
+    """Raised when a backend's storage location is missing, or its ownership marker names a different store.
 
-    The message is for clients; `advice` is for the operator.
+    The message is sent to clients. `advice` is logged for the operator.
     """
 
     def __init__(self, message: str, advice: str) -> None:
@@ -62,8 +63,10 @@ class BlobWriter(ABC):
     def room(self) -> memoryview:
         """Return a non-empty buffer for the blob's next bytes. Fill it from the start, then call `wrote`.
 
-        Bytes already placed in a buffer stay unchanged until a buffer has been filled completely, so another thread may
-        keep reading them. A backend that can write from its own memory returns that memory.
+        The caller may fill a buffer in several steps. Until the buffer is full, the bytes from earlier steps stay
+        unchanged, so another thread may keep reading them.
+
+        A backend that has its own write buffers overrides this method and returns one of them, which avoids a copy.
         """
         room = self._room
         if not room:
@@ -77,11 +80,17 @@ class BlobWriter(ABC):
         self._room = room[count:]
 
     def pause(self) -> None:  # noqa: B027 - optional, for backends that hold memory
-        """Release memory that other writers may need, because the client has paused. Raises: the same as `write`."""
+        """Release memory that other writers may need. Called when the client has stopped sending for a while.
+
+        Raises: the same as `write`.
+        """
 
     @abstractmethod
     def commit(self) -> BlobRef:
-        """Make the blob durable (I2) and return its reference. Call it at most once; only `discard` may follow."""
+        """Make the blob durable (I2) and return its reference.
+
+        Call this at most once. Afterwards, `discard` is the only method that may be called.
+        """
 
     @abstractmethod
     def discard(self) -> None:
@@ -100,7 +109,7 @@ class RoomWriter(BlobWriter):
     """A writer whose backend supplies the buffers that `room` returns. `write` copies into those buffers."""
 
     def write(self, chunk: bytes | memoryview) -> None:
-        """Raises: the same as `room` and `wrote`."""
+        """Append `chunk` to the blob, by copying it into buffers from `room`. Raises: the same as `room` and `wrote`."""
         left = memoryview(chunk)
         while left:
             room = self.room()
@@ -119,15 +128,16 @@ class RoomWriter(BlobWriter):
 class ObjectStorage(ABC):
     """A storage backend. Its attributes tell the server how to use it:
 
-    * `shared`: several processes may use the same data.
+    * `shared`: whether several processes may use the same data.
     * `garbage_grace_s`: how long an unreferenced blob is kept before it may be deleted.
     * `threads`: the thread pool in which the server calls the methods.
-    * `verifies_reads`: the server checks each blob that it reads in full against the digest in the blob's row, because
-      the medium is outside our control.
-    * `cleans_at_start`: the server calls `clean_up` before it starts. False if that could mean waiting for a service;
-      the sweep then removes the leftovers later.
-    * `keeps_mark`: the backend stores an ownership marker (`read_mark`, `write_mark`), and `read` and `scan` work
-      before `open`. Without a marker, the server cannot tell one storage location from another.
+    * `verifies_reads`: whether the server verifies a blob against the digest in the metadata whenever it reads the
+      whole blob. Set this if the data is stored outside the server's control, such as in a remote service.
+    * `cleans_at_start`: whether the server calls `clean_up` at start-up. Set this to False if `clean_up` might have to
+      wait for a remote service. The sweep then removes unfinished blobs later.
+    * `keeps_mark`: whether the backend stores an ownership marker (`read_mark`, `write_mark`). Without a marker, the
+      server cannot tell one storage location from another. A backend that sets this must also support `read` and `scan`
+      before `open`.
     """
 
     name: str
@@ -152,8 +162,9 @@ class ObjectStorage(ABC):
     def open(self) -> None:
         """Prepare for use, and create the storage location if it is new. Called after the fork and after `close`.
 
-        A location that disappears later is not recreated, because a missing location must not be treated as empty.
-        Every method then raises ServiceUnavailable (never BlobMissing), or PlaceGone if the backend must be reopened.
+        If the location disappears later, for example because its disk is unmounted, the backend must not recreate it or
+        treat it as empty. Every method then raises ServiceUnavailable, never BlobMissing. If the backend has to be
+        reopened to recover, it raises the subclass PlaceGone.
         """
 
     @abstractmethod
@@ -161,18 +172,21 @@ class ObjectStorage(ABC):
         """Release all open resources, even if their disk has disappeared. Never raises."""
 
     def settle(self, max_s: float) -> None:  # noqa: B027 - most backends have nothing to do
-        """Bring the backend's files to a state in which a copy of them contains every blob.
+        """Consolidate the backend's files, so that an operator who copies them gets every blob.
 
-        Called at a clean shutdown, when no process has the files open. Gives up after `max_s`. Correctness must not
-        depend on this call, and the process may be killed during it. Raises: ServiceUnavailable, SlowDown.
+        For example, the SQLite backend moves its write-ahead log into the database file. The server calls this at a
+        clean shutdown, when no process has the files open. The method gives up after `max_s`. Correctness must not
+        depend on this call, and the process may be killed during it.
+
+        Raises: ServiceUnavailable, SlowDown.
         """
 
     def is_current(self) -> bool:
-        """Return whether the storage location is still the one that `open` found.
+        """Return whether the storage location is still the one that was opened, and has not been removed or replaced.
 
-        If it is not, call `close`, then call `open` once the location is back.
+        If the result is False, the caller should call `close`, and then `open` once the location is back.
 
-        Raises: ServiceUnavailable if that cannot be determined.
+        Raises: ServiceUnavailable if the location cannot be checked.
         """
         return True
 
@@ -183,9 +197,11 @@ class ObjectStorage(ABC):
     def read_mark(self) -> bytes | None:
         """Return the ownership marker, a small document that identifies the metadata that the blobs belong to.
 
-        Returns None if the storage location is missing, empty or has no marker. Works before `open`, and creates
-        nothing. The marker is never cached, because another server may replace it. If an unrelated file has the
-        marker's name, its first MARK_MAX_BYTES are returned.
+        Returns None if the storage location is missing, empty or has no marker. This method works before `open`, and
+        creates nothing. It must not cache the marker, because another server may replace it.
+
+        The content is not validated. If an unrelated file has the marker's name, return the first MARK_MAX_BYTES of
+        that file.
 
         Raises: ServiceUnavailable or SlowDown if the marker cannot be read.
         """
@@ -201,20 +217,24 @@ class ObjectStorage(ABC):
     def holder(self, ref: BlobRef) -> ObjectStorage:
         """Return the backend that stores the blob `ref`. This is `self`, unless `self` combines several backends.
 
-        Pass `ref` unchanged to the returned backend. Returns `Absent` if `ref` names a backend that is not configured.
+        If `ref` names a backend that is not configured, the result is an `Absent` placeholder. The returned backend
+        expects the full reference, including any `name:` prefix.
         """
         return self if ":" not in ref else Absent(ref)
 
     def members(self) -> Mapping[str, ObjectStorage]:
-        """Return the backends that this one combines, by name."""
+        """Return the individual backends by name. A single backend returns only itself, under the name MAIN."""
         return {MAIN: self}
 
     @abstractmethod
     def create(self, size_hint: int | None = None) -> BlobWriter:
-        """Start a blob under a new reference, which contains no colon. Raises: SlowDown if the backend is full."""
+        """Return a writer for a new blob. Raises: SlowDown if the backend is full.
+
+        The blob gets a new reference, which must not contain a colon.
+        """
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:
-        """Start a blob under its original reference, to restore it from a backup. The reference must not be in use.
+        """Return a writer that restores a blob from a backup under its original reference, which must not be in use.
 
         Raises: the same as `create`; ServiceUnavailable if the backend does not support restoring.
         """
@@ -231,9 +251,10 @@ class ObjectStorage(ABC):
         """
 
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
-        """Read like `read`, but return None if that would block or take long, or if the blob is missing.
+        """Read like `read`, but return None if the read would block or take long, or if the blob is missing.
 
-        The gevent hub calls this first, to avoid switching to a thread.
+        The server tries this method first, directly on the gevent hub. Only if the result is None does it pay for a
+        thread switch to call `read`.
         """
         return None
 
@@ -251,7 +272,10 @@ class ObjectStorage(ABC):
 
     @abstractmethod
     def clean_up(self) -> int:
-        """Remove the unfinished blobs of dead writers and return their number. Never touches a live writer's data."""
+        """Remove the unfinished blobs that dead processes have left behind, and return their number.
+
+        Blobs that a live process is still writing are never touched.
+        """
 
 
 class Absent(ObjectStorage):

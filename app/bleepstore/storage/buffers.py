@@ -1,7 +1,7 @@
 """A pool of reusable, page-aligned buffers for writing files.
 
-Direct I/O requires page-aligned memory. Buffers are reused because the page faults of newly mapped memory cost more
-than filling it.
+Direct I/O requires page-aligned memory. Buffers are reused because a new buffer causes page faults, which take longer
+than filling the buffer with data.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """A wrapper that blocks access to a backend while its storage location is missing or belongs to another store.
 
-A missing location must not be treated as empty. While a disk is unmounted, nothing is written under its mount point,
-and reads fail with ServiceUnavailable. The server recovers automatically when the disk is mounted again.
+An unmounted disk looks like an empty directory, but must not be treated as one. While the disk is unmounted, nothing is
+written under its mount point, and reads fail with ServiceUnavailable. The server recovers automatically when the disk
+is mounted again.
 """
 
 from __future__ import annotations
@@ -33,9 +34,10 @@ class OwnershipChecks(Protocol):
 
 
 class GuardedBackend(ObjectStorage):
-    """Wraps the backend `below`, and passes calls on only while its storage location is available and ours.
+    """Wraps the backend `below`, and forwards calls only while its storage location exists and belongs to this store.
 
-    `backend` is the backend's name in the metadata. References passed to this class have no `name:` prefix.
+    The parameter `backend` is the name under which the metadata knows the backend. Blob references passed to this class
+    have no `name:` prefix.
     """
 
     def __init__(
@@ -60,9 +62,10 @@ class GuardedBackend(ObjectStorage):
     # -- opening, closing and health ------------------------------------------------------------------------------
 
     def open(self) -> None:
-        """Open a local backend if its storage location is available.
+        """Open the wrapped backend now if it is local and its storage location is available.
 
-        A missing location is not an error, because it may appear later. A remote backend is opened on first use.
+        A missing location is not an error, because it may appear later. A remote backend is not opened here, but on
+        first use.
 
         Raises: any error from the backend other than PlaceUnavailable.
         """
@@ -125,7 +128,9 @@ class GuardedBackend(ObjectStorage):
     # -- the storage location ------------------------------------------------------------------------------------
 
     def _call(self, use: Callable[[ObjectStorage], T]) -> T:
-        """Call `use` with the backend. Retry once if the storage location had disappeared but is back.
+        """Call the function `use` with the wrapped backend, and return its result.
+
+        If the call raises PlaceGone but the storage location is available again, reopen the backend and retry once.
 
         Raises: any error from `use`, or the error that explains why the location cannot be used.
         """
@@ -136,21 +141,21 @@ class GuardedBackend(ObjectStorage):
             self._check_location()
             return use(self._below)
         except (BlobMissing, ServiceUnavailable) as error:
-            # The real cause may be a missing storage location, in which case the check raises that error instead. Skip
-            # the check if a remote service is unavailable, because the caller has already waited for it once.
+            # The real cause may be a missing storage location. If so, the check raises a more accurate error. Skip the
+            # check if a remote service is unavailable, because the caller has already waited for that service once.
             if self._probe is None or isinstance(error, BlobMissing):
                 self._check_location_if_due()
             raise
 
     def _require_available(self) -> ObjectStorage:
-        """Return the backend if its storage location is available again. Otherwise raise the reason why it is not."""
+        """Return the wrapped backend if its storage location is available again. Otherwise raise the check's error."""
         self._check_location_if_due()
         return self._below
 
     def _check_location_if_due(self) -> None:
-        """Raise an error if the storage location is unusable. A check's result is reused for CHECK_INTERVAL_S.
+        """Raise an error if the storage location is unusable. A check's result is cached for CHECK_INTERVAL_S.
 
-        A transient failure, such as a service that did not respond, is never reused.
+        A transient failure, such as a service that did not respond, is not cached, so the next call checks again.
         """
         now_s = self._monotonic()
         is_transient = self._error is not None and not isinstance(self._error, PlaceUnavailable)
@@ -162,7 +167,8 @@ class GuardedBackend(ObjectStorage):
     def _check_location(self, asked_s: float | None = None) -> None:
         """Check the storage location, and open the backend if the location has become available.
 
-        If another thread has finished a check since `asked_s`, its result is reused.
+        `asked_s` is the time at which the caller requested the check. If another thread has finished a check since
+        then, that thread's result is used instead of checking again.
 
         Raises: PlaceUnavailable, and any error from the backend.
         """

@@ -22,9 +22,14 @@ _monotonic = time.monotonic
 
 
 class Measured(ObjectStorage):
-    """Reports a backend's operations to a `Watch`.
+    """Wraps a backend, and reports the outcome and duration of its operations to a `Watch`.
 
-    `put` is a blob's commit, or a failure before the commit. `get` is opening a blob. `list` is a complete scan.
+    The operations are reported under these names:
+
+    * `put`: committing a blob. A write that fails before the commit also counts as a failed `put`.
+    * `get`: opening a blob for reading.
+    * `delete`: deleting a blob.
+    * `list`: a complete scan of the backend.
     """
 
     def __init__(self, below: ObjectStorage, watch: Watch) -> None:

@@ -35,7 +35,11 @@ class MultiBackend(ObjectStorage):
     """
 
     def __init__(self, main: ObjectStorage, named: Mapping[str, ObjectStorage]) -> None:
-        """`named` maps names to unwrapped backends. Each name must satisfy `is_name` and differ from MAIN."""
+        """Combine `main` with the backends in `named`, which maps each name to a backend.
+
+        This class wraps each named backend in a NamedBackend itself. Each name must satisfy `is_name` and differ from
+        MAIN.
+        """
         assert all(is_name(name) and name != MAIN for name in named)
         self._main = main
         self._named = {name: NamedBackend(name, below) for name, below in named.items()}
@@ -139,7 +143,7 @@ class NamedBackend(ObjectStorage):
         self._tried_s: float | None = None
 
     def open(self) -> None:
-        """Try to open the backend. A failure is raised later, by the methods that need the backend to be open."""
+        """Try to open the backend, but do not raise if that fails. Methods that need it open raise the error later."""
         with self._opening:
             self._try_to_open()
 
@@ -195,7 +199,10 @@ class NamedBackend(ObjectStorage):
         return BlobRef(ref.removeprefix(self._prefix))
 
     def _readable(self) -> ObjectStorage:
-        """Return the backend for reading. Before `open` is called, a backend with `keeps_mark` is returned unopened.
+        """Return the wrapped backend, ready for `read` or `scan`.
+
+        A backend that sets `keeps_mark` supports both before it is opened. If `open` has not been called yet, such a
+        backend is returned without opening it. In every other case, this is the same as `_opened`.
 
         Raises: the same as `_opened`.
         """

@@ -1,12 +1,14 @@
 """Stores blobs as objects in a bucket of AWS S3 or an S3-compatible service.
 
-Uploads carry a Content-MD5, the only S3 checksum that even old services verify. Services silently ignore x-amz-checksum
-headers that they do not know. The response's ETag is checked too. It is normally the MD5, but not if the service
-encrypts with a customer's key or uses another algorithm. A mismatch is therefore an error only after the service has
-returned a matching ETag.
+Uploads carry a Content-MD5 header, because it is the only S3 checksum that even old services verify. Services silently
+ignore x-amz-checksum headers that they do not know.
 
-The client is the botocore client that boto3.client would return. Leaving out boto3 and trimming the S3 model (model.py)
-halves its memory use.
+The ETag of each upload is also compared with the MD5. Some services use another algorithm for ETags, or encrypt with a
+customer-provided key, and their ETags never match. A mismatch therefore counts as an error only if the service has
+returned a matching ETag before.
+
+This module uses botocore directly, and gets the same client that boto3.client would return. Leaving out boto3 and
+trimming the S3 model (model.py) halves the client's memory use.
 """
 
 from __future__ import annotations
@@ -37,7 +39,8 @@ if TYPE_CHECKING:
     from bleepstore.config.storage import Aws
 
 ABANDONED_AFTER_S = 7 * 86_400  # applies if no minimum upload rate is configured
-# An upload counts as abandoned only after the slowest permitted client would have sent this many parts.
+# An upload counts as abandoned only if it has been idle for as long as the slowest permitted client needs to send this
+# many parts.
 SLOWEST_PART_FACTOR = 2
 
 
@@ -55,7 +58,7 @@ class AwsStorage(RemoteStorage):
         abandoned_after_s: float = ABANDONED_AFTER_S,
         memory: PartMemory | None = None,
     ) -> None:
-        """Raises: ConfigError."""
+        """Validate the settings and create the backend, without connecting. Raises: ConfigError."""
         if not settings.bucket:
             raise ConfigError("storage.aws.bucket: the name of the bucket is required")
         if bool(settings.access_key_id) != bool(settings.secret_access_key):
@@ -68,7 +71,7 @@ class AwsStorage(RemoteStorage):
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
-        """Raises: ConfigError."""
+        """Create the backend from the server's configuration. Raises: ConfigError."""
         grace = config.storage.garbage_grace_s
         rate = config.server.limits.body_min_bytes_per_s
         slowest_s = SLOWEST_PART_FACTOR * CAPACITY_BYTES / rate if rate else ABANDONED_AFTER_S
@@ -81,7 +84,8 @@ class AwsStorage(RemoteStorage):
     def clean_up(self) -> int:
         """Abort this backend's abandoned multipart uploads and return their number. Other programs' uploads are kept.
 
-        A live writer normally adds a part within `abandoned_after_s`. If it has not, its next request fails.
+        An upload counts as abandoned if it has received no part for `abandoned_after_s`. If its writer is still alive
+        and merely slow, the upload is aborted anyway, and the writer's next request fails.
         """
         client, count = self._client(), 0
         where = {"Bucket": self._bucket, "Prefix": f"{self.prefix}blobs/"}
@@ -97,7 +101,7 @@ class AwsStorage(RemoteStorage):
 
 
 class S3Upstream(Upstream):
-    """One bucket, accessed by a client that all threads share."""
+    """Sends requests to one S3 bucket, through a botocore client that all threads share."""
 
     flights_max = 2
 
@@ -167,7 +171,8 @@ class S3Upstream(Upstream):
     def _require_bucket(self) -> None:
         """Raise ClientError (NoSuchBucket) if the bucket is missing.
 
-        A 404 response to HEAD does not say whether the bucket or the object is missing.
+        Call this after HeadObject has returned 404, because that response does not say whether the bucket or only the
+        object is missing.
         """
         self.client.list_objects_v2(Bucket=self._bucket, MaxKeys=1)
 
@@ -189,9 +194,9 @@ class S3Upstream(Upstream):
 
 
 def make_client(settings: Aws, credentials: ChainCredentials | None, read_timeout_s: float) -> Any:
-    """Return a botocore client with its own retries and checksums disabled, because ours replace them.
+    """Return a botocore S3 client. botocore's retries and checksums are disabled, because the backend has its own.
 
-    `credentials` provides the credentials if the settings have none.
+    If `settings` contains no access key, the client uses `credentials`.
     """
     style = "path" if settings.use_path_style else "virtual" if settings.endpoint_url else "auto"
     options = ClientConfig(

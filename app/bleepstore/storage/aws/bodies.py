@@ -10,7 +10,7 @@ from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Download
 
 BYTES_MAX = 1 << 16  # a body up to this size is copied and sent in one write
-PIECE_BYTES = 1 << 18  # this much must be sent within the connection's timeout, even on a slow link
+PIECE_BYTES = 1 << 18  # chunk size: small enough to send within the connection's timeout, even on a slow link
 EXPECT_MIN_BYTES = 4 << 20  # from this size, `Expect: 100-continue` is worth its extra round trip
 
 _ETAG_DIFFERS = Trouble(Kind.WRONG, "ETagDiffers")
@@ -55,9 +55,10 @@ class PartBody:
 
 
 def skip_expect_if_small(request: Any, **_: object) -> None:
-    """Remove `Expect: 100-continue` from a request with a small body, where it costs more than it can save.
+    """Remove the `Expect: 100-continue` header from a request whose body is small.
 
-    botocore adds the header to every request whose body is a file.
+    botocore adds the header to every request whose body is a file. For a small body, the extra round trip costs more
+    than the header can save.
     """
     headers = request.headers
     if "Expect" in headers and int(headers.get("Content-Length", 0)) < EXPECT_MIN_BYTES:
@@ -65,11 +66,11 @@ def skip_expect_if_small(request: Any, **_: object) -> None:
 
 
 class Etags:
-    """Checks ETags against the expected MD5, if the service is known to use MD5s as ETags.
+    """Compares the ETags that a service returns with the expected MD5s.
 
-    ETags are not MD5s if the service encrypts with a customer's key, or in some S3-compatible services. A mismatch is
-    therefore an error only if an earlier ETag matched for the same encryption mode and upload type (single or
-    multipart).
+    An ETag is not always an MD5. Some S3-compatible services use another algorithm, and encryption with a
+    customer-provided key also changes the ETag. A mismatch is therefore an error only if the service has returned a
+    matching ETag before, for the same encryption mode and upload type (single or multipart).
     """
 
     def __init__(self) -> None:

@@ -1,8 +1,8 @@
 """Credentials from botocore's provider chain: environment, profile, web identity, container role and instance role.
 
-botocore resolves credentials once, when it creates a client, and a client created without them never gets any. This
-module resolves them on the first request instead, so that start-up never waits for them, and tries again on later
-requests.
+By default, botocore looks for credentials only once, when it creates a client. If it finds none, that client never gets
+any. This module looks for credentials on the first request instead, so that start-up never waits for them. If the
+lookup fails, later requests try again.
 """
 
 from __future__ import annotations
@@ -31,19 +31,25 @@ class ChainCredentials(Credentials):  # type: ignore[misc]  # botocore brings no
     account_id = None
 
     def __init__(self, find: Callable[[], Any], *, monotonic: Callable[[], float] = time.monotonic) -> None:
-        """`find` returns botocore's Credentials, which refresh themselves if they can, or None if there are none."""
+        """Set up the credentials without looking them up yet.
+
+        The function `find` does the lookup. It returns a botocore Credentials object (which refreshes itself if it
+        can), or None if it finds no credentials.
+        """
         self._find = find
         self._monotonic = monotonic
         self._source = Source(errors.classify_credential_error, monotonic=monotonic)
         self._found: Any = None
-        self._frozen: Any = None  # the keys that `_found` last returned
+        self._frozen: Any = None  # the access key, secret key and token that `_found` last returned
         self._replace_from_s = 0.0
 
     def load_credentials(self) -> Self:
         return self
 
     def get_frozen_credentials(self) -> Any:
-        """Return the current keys. During a refresh, return the previous keys if they are still valid.
+        """Return the current access key, secret key and session token.
+
+        While another thread is refreshing the credentials, return the previous ones if they are still valid.
 
         Raises: UpstreamError.
         """
@@ -60,7 +66,7 @@ class ChainCredentials(Credentials):  # type: ignore[misc]  # botocore brings no
             self._found = self._frozen = None
 
     def _fetch(self) -> Any:
-        """Fetch the keys from the provider chain. Its exceptions are raised unchanged."""
+        """Fetch the credentials from botocore's provider chain. Exceptions from the chain are raised unchanged."""
         found = self._found or self._find()
         if found is None:
             raise NoCredentialsError

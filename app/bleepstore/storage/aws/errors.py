@@ -50,8 +50,8 @@ _ADVICE = {
     "RequestTimeTooSkewed": "this machine's clock is wrong",
 }
 
-# Codes for rejected credentials where fresh ones (a new session, or rotated keys) may work. "400" is included because a
-# HEAD response has no body, so an expired session shows only as that status.
+# Error codes that mean that the credentials were rejected, but that fresh ones (a new session, or rotated keys) may
+# work. "400" is included because a HEAD response has no body, so the status is the only sign of an expired session.
 CREDENTIAL_CODES = frozenset({"400", "ExpiredToken", "TokenRefreshRequired", "InvalidToken", "InvalidAccessKeyId"})
 
 # Transport errors. Only their class names are logged, so a signed URL in a message cannot leak.

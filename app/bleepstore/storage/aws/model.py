@@ -16,7 +16,7 @@ OPERATIONS = (
     "AbortMultipartUpload", "CompleteMultipartUpload", "CreateMultipartUpload", "DeleteObject", "GetObject", "HeadBucket",
     "HeadObject", "ListMultipartUploads", "ListObjectsV2", "ListParts", "PutObject", "UploadPart",
 )  # fmt: skip  # botocore itself sends HeadBucket, for a bucket that is in another region
-SERVICES = ("s3", "sts", "sso", "sso-oidc", "signin")  # all but "s3" issue credentials
+SERVICES = ("s3", "sts", "sso", "sso-oidc", "signin")  # "s3" itself, and the services that issue credentials
 
 Model = dict[str, Any]
 
@@ -29,7 +29,7 @@ def lean_loader() -> Any:
 
 class _LeanFiles(JSONFileLoader):  # type: ignore[misc]  # botocore brings no types
     def load_file(self, file_path: str) -> Any:
-        """Return a file's trimmed content, or None if there is no such file."""
+        """Load one of botocore's data files and return its trimmed content, or None if there is no such file."""
         content = super().load_file(file_path)
         path = PurePath(file_path)
         if content is not None and path.name == "service-2" and path.parts[-3] == "s3":
@@ -40,7 +40,7 @@ class _LeanFiles(JSONFileLoader):  # type: ignore[misc]  # botocore brings no ty
 
 
 def lean_model(model: Model) -> Model:
-    """Return a model with only OPERATIONS and the shapes that they use."""
+    """Return a copy of the S3 model that has only OPERATIONS and the shapes (data types) that they use."""
     operations = {name: model["operations"][name] for name in OPERATIONS}
     shapes: Model = {}
     wanted = [name for each in operations.values() for name in _shapes_in(each)]
@@ -53,7 +53,7 @@ def lean_model(model: Model) -> Model:
 
 
 def lean_endpoints(endpoints: Model) -> Model:
-    """Return the endpoints with only SERVICES in each partition."""
+    """Return botocore's endpoint data, reduced to the entries for SERVICES in each AWS partition."""
     partitions = [
         {**each, "services": {name: each["services"][name] for name in SERVICES if name in each["services"]}}
         for each in endpoints["partitions"]
@@ -62,7 +62,10 @@ def lean_endpoints(endpoints: Model) -> Model:
 
 
 def _shapes_in(value: Any) -> list[str]:
-    """Return the names of all shapes that a fragment of a model refers to, as {"shape": name} at any depth."""
+    """Return the names of all shapes (data types) that a fragment of a service model refers to.
+
+    A reference has the form {"shape": name}, and may be nested at any depth.
+    """
     if isinstance(value, list):
         return [name for each in value for name in _shapes_in(each)]
     if not isinstance(value, dict):

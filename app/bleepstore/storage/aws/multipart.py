@@ -63,7 +63,10 @@ class AwsUpload(Upload):
         abort(self._client, self._upload)
 
     def _completed_object(self, size_bytes: int) -> dict[str, Any]:
-        """Return the HeadObject response for an upload that an earlier attempt completed, but whose response was lost.
+        """Check whether an earlier attempt has already completed the upload, and return the HeadObject response.
+
+        If the response to CompleteMultipartUpload is lost, the retry fails with NoSuchUpload even though the object
+        exists.
 
         Raises: UpstreamError if the object is missing or has the wrong size.
         """
@@ -90,9 +93,10 @@ def abort(client: Any, upload: dict[str, str]) -> None:
 def abandoned(
     calls: Calls, client: Any, where: dict[str, str], is_ours: Callable[[str], bool], after_s: float
 ) -> Iterator[dict[str, str]]:
-    """Yield the uploads that have received nothing for `after_s`, according to the service's clock.
+    """Yield the multipart uploads that have received no part for `after_s`, according to the service's clock.
 
-    `where` holds the Bucket and Prefix arguments. Keys for which `is_ours` returns False are skipped.
+    The parameter `where` holds the Bucket and Prefix arguments of the listing. An upload is skipped if `is_ours`
+    returns False for its object key.
     """
     for _ in range(LISTING_PAGES_MAX):
         page = calls.run("list", partial(client.list_multipart_uploads, **where))
@@ -138,7 +142,11 @@ def _parts_of(client: Any, arguments: dict[str, Any]) -> dict[str, Any] | None:
 
 
 def _age_s(page: dict[str, Any], then: datetime) -> float:
-    """Return the seconds since `then`. Use the response's Date header as the current time, or our clock without one."""
+    """Return the seconds that have passed since `then`, according to the service's clock.
+
+    The current time is taken from the Date header of the response `page`. If that header is missing, the local clock is
+    used.
+    """
     date = page["ResponseMetadata"]["HTTPHeaders"].get("date")
     now = parsedate_to_datetime(date) if date else datetime.now(UTC)
     return (now - then).total_seconds()

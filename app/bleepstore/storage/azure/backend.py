@@ -1,15 +1,16 @@
 """Stores blobs as block blobs in a container of an Azure storage account.
 
-A blob is written only if its name is unused (If-None-Match: *). A blob's bytes therefore never change (I1), and a
-download can be resumed by name. If a request is retried because its response was lost, the service may reject it, which
-means that the bytes may already be stored. Every request body carries an MD5, which the service verifies.
+A blob is written only if its name is unused (If-None-Match: *). A blob's bytes therefore never change (I1), and an
+interrupted download can safely be resumed. If a write succeeds but its response is lost, the service rejects the retry
+because the name is taken. The backend then checks whether the stored blob is the expected one. Every request body
+carries an MD5, which the service verifies.
 
 A large blob is uploaded as blocks, which a final block list joins into one blob. The service discards uncommitted
 blocks after a week.
 
-azure-storage-blob handles the account settings, signs requests and lists blobs. This module builds its own requests for
-single blobs and sends them through the library's pipeline, with the library's retries disabled. The library's methods
-are unsuitable: they copy uploads and keep whole downloads in memory.
+The azure-storage-blob library handles the account settings, signs requests and lists blobs. Its methods for single
+blobs are unsuitable, because they copy uploads and keep whole downloads in memory. This module therefore builds those
+requests itself, and sends them through the library's pipeline with the library's retries disabled.
 
 Source: "Blob service REST API", Microsoft Learn.
 """
@@ -74,7 +75,7 @@ class AzureStorage(RemoteStorage):
 
 
 class AzureUpstream(Upstream):
-    """One Azure Blob Storage container."""
+    """Sends requests to one Azure Blob Storage container."""
 
     parts_max = BLOCKS_MAX
     flights_max = 2
@@ -103,7 +104,7 @@ class AzureUpstream(Upstream):
         except HttpResponseError as error:
             if errors.code_of(error) not in errors.ALREADY_STORED:
                 raise
-            found = self.send("HEAD", name)  # an earlier attempt, whose response was lost, may have stored it
+            found = self.send("HEAD", name)  # an earlier attempt may have stored the blob, but lost its response
             if (found.headers.get("Content-Length"), found.headers.get("Content-MD5")) != (str(len(content)), md5):
                 raise UpstreamError(DIFFERS) from error
 
@@ -135,7 +136,8 @@ class AzureUpstream(Upstream):
 
     def delete(self, name: str) -> None:
         try:
-            # Backup products take snapshots, and without this header the service refuses to delete a blob that has any.
+            # Backup products create snapshots of blobs. Without this header, the service refuses to delete a blob that
+            # has snapshots.
             self.send("DELETE", name, "", {"x-ms-delete-snapshots": "include"})
         except HttpResponseError as error:
             if errors.code_of(error) != errors.NO_BLOB:
@@ -155,9 +157,12 @@ class AzureUpstream(Upstream):
         is_stream: bool = False,
         silence_max_s: float | None = None,
     ) -> Any:
-        """Send a request for one blob, and return the response. Its body has been read unless `is_stream` is set.
+        """Send a request for one blob, and return the response.
 
-        `silence_max_s` overrides READ_TIMEOUT_S for this request. Raises: AzureError, UpstreamError.
+        The response's body has already been read, unless `is_stream` is set. `silence_max_s` overrides READ_TIMEOUT_S
+        for this request.
+
+        Raises: AzureError, UpstreamError.
         """
         sent = {"x-ms-version": self._container.api_version, **(headers or {})}
         if content is not None:
@@ -184,7 +189,7 @@ class AzureUpstream(Upstream):
 
 
 class BlockUpload(Upload):
-    """Uploads blocks under the name of a blob that does not exist yet."""
+    """A multipart upload to Azure. Each part is uploaded as a block, and `complete` joins the blocks into a blob."""
 
     def __init__(self, upstream: AzureUpstream, name: str) -> None:
         self._upstream = upstream
@@ -203,13 +208,18 @@ class BlockUpload(Upload):
             raise UpstreamError(DIFFERS)
 
     def abort(self) -> None:
-        """Discard the blocks. Azure cannot delete blocks, so commit an empty block list and delete the empty blob."""
+        """Discard the uploaded blocks.
+
+        Azure has no operation that deletes blocks. This method therefore commits an empty block list, which drops the
+        blocks, and then deletes the resulting empty blob.
+        """
         if self._commit_blocks(0):
             self._upstream.delete(self._name)
-        # Otherwise the blob had already been completed. No row refers to it, so the sweep finds it as an orphan.
+        # Otherwise the blob had already been completed. The metadata does not refer to it, so the sweep finds it as an
+        # orphan.
 
     def _commit_blocks(self, parts: int) -> bool:
-        """Commit the first `parts` blocks as the blob. Return False if the blob already exists.
+        """Join the uploaded blocks numbered 1 to `parts` into the blob. Return False if the blob already exists.
 
         Raises: HttpResponseError.
         """
@@ -236,7 +246,7 @@ def _block_id(number: int) -> str:
 
 
 def _check(settings: Azure) -> None:
-    """Raises: ConfigError."""
+    """Validate the `storage.azure` settings. Raises: ConfigError."""
     if not settings.container:
         raise ConfigError("storage.azure.container: the name of the container is required")
     if bool(settings.connection_string) == settings.use_managed_identity:
@@ -267,5 +277,5 @@ def _make_client(settings: Azure, session: requests.Session) -> ContainerClient:
     try:
         return ContainerClient.from_connection_string(";".join(parts), settings.container, **options)
     except ValueError:
-        # The exception's text is left out, because it may contain the key.
+        # The exception's text is left out, because it may contain the account key.
         raise ConfigError("storage.azure.connection_string: not a connection string of a storage account") from None

@@ -15,9 +15,10 @@ if TYPE_CHECKING:
 
 
 class ManagedIdentity:
-    """The managed identity of the machine, or of the pod if it has one. AZURE_CLIENT_ID selects one of several.
+    """An Azure credential that gets tokens for the managed identity of the pod or, failing that, of the machine.
 
-    Azure's clients accept this object as a credential. Both methods raise UpstreamError.
+    If there are several identities, AZURE_CLIENT_ID selects one. Azure's clients accept this object as their
+    `credential` argument. Both public methods raise UpstreamError if they cannot get a token.
     """
 
     def __init__(self) -> None:
@@ -33,8 +34,12 @@ class ManagedIdentity:
 
     @cached_property
     def _credential(self) -> Any:
-        """Create the credential on first use, because that raises ValueError in a pod with incomplete settings."""
-        # Imported late: it is seldom needed, and half as large as everything else.
+        """Return the azure-identity credential, creating it on first use.
+
+        It is not created in `__init__`, because creating it raises ValueError in a pod with incomplete identity
+        settings.
+        """
+        # Imported late, because azure.identity is seldom needed and is half the size of everything else together.
         from azure.identity import ManagedIdentityCredential
 
         return ManagedIdentityCredential(

@@ -1,15 +1,16 @@
 """Stores blobs in a Google Cloud Storage bucket.
 
 An object is written only if its name is unused (ifGenerationMatch=0). An object's bytes therefore never change (I1),
-and a download can be resumed by name. If a request is retried because its response was lost, the service may reject it
-with 412, which means that the bytes may already be stored. The service's CRC32C of each object is verified before the
-write is acknowledged.
+and an interrupted download can safely be resumed. If a write succeeds but its response is lost, the service rejects the
+retry with status 412 because the name is taken. The backend then checks whether the stored object is the expected one.
+The CRC32C that the service reports for each object is verified before the write is acknowledged.
 
 A large blob is sent as chunks of one resumable upload. An abandoned upload expires after a week.
 
-google-cloud-storage locates the credentials and the service. This module builds its own requests and sends them through
-the library's session. The library's methods are unsuitable: they copy an upload into one buffer, write a download to a
-file instead of streaming it, and fetch the bucket's metadata in their own threads.
+The google-cloud-storage library finds the credentials and the service's address. Its methods for objects are
+unsuitable: they copy an upload into one buffer, write a download to a file instead of streaming it, and fetch the
+bucket's metadata in their own threads. This module therefore builds its own requests, and sends them through the
+library's HTTP session.
 
 Source: "Cloud Storage JSON API" and "Resumable uploads", Google Cloud documentation.
 """
@@ -67,13 +68,13 @@ class GcpStorage(RemoteStorage):
 
 
 class GcpUpstream(Upstream):
-    """One Google Cloud Storage bucket."""
+    """Sends requests to one Google Cloud Storage bucket."""
 
     parts_max = OBJECT_MAX_BYTES // PART_BYTES
     classify = staticmethod(errors.classify)
 
     def __init__(self, settings: Gcp) -> None:
-        """Raises: ConfigError."""
+        """Create the session without connecting. Raises: ConfigError."""
         self.session = GcpSession(settings)
         self._path = f"storage/v1/b/{quote(settings.bucket, safe='')}/o"
 
@@ -93,7 +94,7 @@ class GcpUpstream(Upstream):
         self._put(name, content)
 
     def _put(self, name: str, content: memoryview, **conditions: str) -> None:
-        """Raises: GoogleAPICallError, UpstreamError."""
+        """Upload an object in one request. Raises: GoogleAPICallError, UpstreamError."""
         wanted = Stored(len(content), checksum_of("CRC32C", content))
         boundary = secrets.token_hex(16)
         resource = json.dumps({"name": name, "contentType": BYTES, "crc32c": wanted.crc32c})
@@ -183,7 +184,10 @@ class GcpUpstream(Upstream):
             raise UpstreamError(_DIFFERS)
 
     def _require_object(self, response: requests.Response) -> None:
-        """Raises: GoogleAPICallError; UpstreamError if the bucket is missing."""
+        """Check that a request for an object succeeded.
+
+        Raises: UpstreamError if the bucket is missing; GoogleAPICallError for any other failure.
+        """
         if response.status_code == errors.MISSING:
             self._require_bucket()
         self.require_success(response)
@@ -191,10 +195,11 @@ class GcpUpstream(Upstream):
     def _require_bucket(self) -> None:
         """Raise UpstreamError if the bucket is missing.
 
-        A 404 alone may mean either a missing bucket or a missing object.
+        Call this after a request for an object has returned 404, which may mean that either the object or the bucket is
+        missing. That is rare, so the extra request costs little. The check lists the bucket, so it needs no permission
+        beyond those that the backend already requires.
 
-        This check is rare, and needs only the permission to list objects, which the backend requires anyway. Raises:
-        the same as `page`.
+        Raises: the same as `page`.
         """
         self._require_bucket_in(self.session.send("GET", self._url("", maxResults="1", fields="nextPageToken")))
 
@@ -213,7 +218,7 @@ class GcpUpstream(Upstream):
 
 
 def _entry(resource: dict[str, str]) -> Entry:
-    """Raises: UpstreamError."""
+    """Convert an object's JSON resource to a listing entry. Raises: UpstreamError if the resource is malformed."""
     try:
         created_s = datetime.fromisoformat(resource["timeCreated"]).timestamp()
         return Entry(resource["name"], int(resource["size"]), int(created_s * 1_000))

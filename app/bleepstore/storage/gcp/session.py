@@ -30,14 +30,14 @@ logging.getLogger("google").addHandler(logging.NullHandler())
 
 
 class GcpSession:
-    """An authenticated session that all threads share.
+    """An authenticated HTTP session that all threads share.
 
-    It does not connect until the first request. To find the default credentials it may query the instance metadata
-    service, which is slow if the machine has none.
+    The session does not connect until the first request. If it uses Google's default credentials, that request may
+    query the instance metadata service, which is slow on a machine that has no such service.
     """
 
     def __init__(self, settings: Gcp) -> None:
-        """Raises: ConfigError."""
+        """Load the configured credentials, without connecting. Raises: ConfigError."""
         self._endpoint = settings.endpoint_url.rstrip("/")
         self._project = settings.project or None
         self._credentials = _credentials(settings)
@@ -60,7 +60,8 @@ class GcpSession:
         Raises: UpstreamError if there are no credentials; the exceptions of requests and google.auth.
         """
         client = self._client or self._source.obtain(self._connect)
-        session: requests.Session = client._http  # private, but Google's own advice for enlarging the pool uses it
+        # `_http` is private, but Google itself recommends using it to enlarge the connection pool.
+        session: requests.Session = client._http
         # urllib3 accepts an iterable of memoryviews, although the type hints of `requests` do not allow it.
         data: Any = Pieces((body,)) if isinstance(body, memoryview) else body
         return session.request(
@@ -74,7 +75,10 @@ class GcpSession:
         )
 
     def reachable(self, url: str) -> str:
-        """Rewrite a URL from the service to use the configured endpoint. The service may report another host name."""
+        """Rewrite a URL that the service returned, so that it points to the configured endpoint (if there is one).
+
+        The service may put a different host name in its URLs than the one under which this server reaches it.
+        """
         parts = urlsplit(url)
         return f"{self._endpoint}{parts.path}?{parts.query}" if self._endpoint else url
 
@@ -99,7 +103,10 @@ class GcpSession:
 
 
 class _Tokens:
-    """Wraps a session's credentials so that tokens are fetched through a Source. Both methods raise UpstreamError."""
+    """Wraps a session's credentials so that only one thread at a time fetches a token (see `Source`).
+
+    Both methods raise UpstreamError if no token can be obtained.
+    """
 
     def __init__(self, credentials: Credentials, source: Source) -> None:
         self._credentials = credentials

@@ -41,7 +41,7 @@ class Stored(NamedTuple):
 
 
 class Bucket(Protocol):
-    """The part of GcpUpstream that an upload uses. Its methods raise the vendor's exceptions."""
+    """The part of GcpUpstream that an upload uses. Its methods raise the exceptions of Google's client library."""
 
     session: GcpSession
 
@@ -83,7 +83,7 @@ class ResumableUpload(Upload):
             raise UpstreamError(_UNFINISHED)
 
     def complete(self, size_bytes: int) -> None:
-        """Do nothing: the last part has completed the object."""
+        """Do nothing, because the service created the object when it received the last part."""
         assert self._is_finished, "the last part was sent"
         assert size_bytes == self._end, "the size matches the bytes sent"
 
@@ -109,7 +109,10 @@ class ResumableUpload(Upload):
         return position
 
     def _position(self, response: requests.Response, is_last: bool) -> int:
-        """Return the offset of the next byte that the service expects. Raises: GoogleAPICallError, UpstreamError."""
+        """Read an upload response, and return the offset of the next byte that the service expects.
+
+        Raises: GoogleAPICallError, UpstreamError.
+        """
         if response.status_code == _RESUME:
             received = _RANGE.fullmatch(response.headers.get("Range", ""))
             return int(received[1]) + 1 if received else 0
@@ -117,7 +120,8 @@ class ResumableUpload(Upload):
             self._upstream.require_success(response)
             found = self._upstream.stored(response.json()) if is_last else None
         except PreconditionFailed:
-            found = self._upstream.find(self._name)  # an earlier attempt, whose response was lost, may have stored it
+            # An earlier attempt may have stored the object, but lost its response.
+            found = self._upstream.find(self._name)
         except GoogleAPICallError as error:
             if error.code not in _GONE:
                 raise

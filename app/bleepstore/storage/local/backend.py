@@ -7,8 +7,10 @@
         4f0c…             a blob that is being written
 
 A blob is written and fsynced under tmp/, then renamed into blobs/, and then its directory is fsynced. Only then is the
-reference returned (I1, I2). A crash therefore leaves either files in an unlocked directory under tmp/, or a complete
-blob that no row refers to. References are validated before they are used in paths.
+reference returned (I1, I2). A crash during a write can therefore leave only two things behind: temporary files
+in an unlocked directory under tmp/, or a complete blob that the metadata does not refer to.
+
+References are validated before they are used in paths.
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ from bleepstore.storage.local.writer import LocalWriter
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-GARBAGE_GRACE_S = 60  # after looking up a version, a reader has this long to open the object's later parts
+GARBAGE_GRACE_S = 60  # after looking up an object, a reader has this long to open the blobs of its later parts
 PROBE_EVERY_S = 2.0
 PROBE_SLOW_S = 1.0
 
@@ -108,7 +110,11 @@ class LocalStorage(ObjectStorage):
             return self._location.is_current()
 
     def check(self) -> Health:
-        """Test a real write, at most every PROBE_EVERY_S. If that write hangs, other callers get a failure at once."""
+        """Report whether a write would succeed, by writing a test file. The result is cached for PROBE_EVERY_S.
+
+        If the test write hangs for longer than PROBE_SLOW_S, concurrent callers get a failure instead of waiting for
+        it.
+        """
         now_s = self._monotonic()
         if self._probe_began is not None:
             hung_s = now_s - self._probe_began
@@ -215,12 +221,15 @@ class LocalStorage(ObjectStorage):
 
 
 def new_reference() -> BlobRef:
-    """Return a reference of 128 random bits, which is unique without checking for collisions (I1)."""
+    """Return a new blob reference of 128 random bits. That is enough to be unique without a collision check (I1)."""
     return BlobRef(secrets.token_hex(16))
 
 
 def _span(fd: int, ref: BlobRef, start: int, length: int | None) -> Body:
-    """Return a range of an open blob. Takes ownership of `fd`: the returned FileSpan owns it, or it is closed."""
+    """Return a byte range of the open blob file `fd` as a response body.
+
+    This function takes ownership of `fd`. It either passes the descriptor on to the returned FileSpan, or closes it.
+    """
     try:
         size_bytes = os.fstat(fd).st_size
         end = size_bytes if length is None else start + length

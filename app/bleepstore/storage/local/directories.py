@@ -1,9 +1,11 @@
 """Creates the directories of local storage, and detects when they have disappeared.
 
-An unmounted disk leaves an empty mount point. Recreating the directories there would write to the wrong disk, and
-remounting the right disk would then hide acknowledged data. So only `open` creates the top-level directories. Later,
-only directories that a clean-up job may have removed are recreated: empty ones under `blobs`, and this process's
-directory under `tmp`.
+An unmounted disk leaves an empty mount point. If the server recreated its directories there, it would write to the
+wrong disk, and remounting the right disk would hide data that had been acknowledged. For that reason, only `open`
+creates the top-level directories.
+
+After `open`, the server recreates only the directories that an external clean-up job may have removed: empty
+subdirectories of `blobs`, and this process's subdirectory of `tmp`.
 """
 
 from __future__ import annotations
@@ -38,8 +40,8 @@ class LocalDirectories:
         self._file_mode: int | None = None  # mode of new files under `tmp`
         self._opened: tuple[int, int] | None = None  # device and inode of `blobs`
         self._had_mark = False  # if True and the ownership marker is missing, the storage location has been replaced
-        # Directories whose entry in their parent this process has fsynced. It is not enough that a directory exists:
-        # another process may have created it and died before the fsync.
+        # The directories that this process has made durable, by fsyncing their parent. A directory that exists is not
+        # necessarily durable: another process may have created it and died before the fsync.
         self._durable: set[str] = set()
 
     # -- opening, closing and checking ---------------------------------------------------------------------------
@@ -47,7 +49,8 @@ class LocalDirectories:
     def open(self) -> None:
         """Create any missing directories. Raises: OSError, ServiceUnavailable.
 
-        Even after an error, the storage location counts as open if `blobs` exists.
+        If this fails but the `blobs` directory exists, `is_open` is still true afterwards, so that existing blobs can
+        be read.
         """
         if self._opened is not None:
             return
@@ -64,7 +67,10 @@ class LocalDirectories:
                 self._had_mark = os.path.exists(self.mark)
 
     def write_mark(self, mark: bytes, temporary_name: str) -> None:
-        """Write the ownership marker to the directory that is now at `root`, even if it is not the one that was opened.
+        """Write the ownership marker file in the directory `root`.
+
+        The directory may have been replaced since `open`, for example by a remount. The marker is then written to the
+        new directory.
 
         Raises: OSError, ServiceUnavailable.
         """
@@ -89,9 +95,10 @@ class LocalDirectories:
         return self._opened is not None
 
     def is_current(self) -> bool:
-        """Return whether the directory that was opened is still in place. Raises: OSError.
+        """Return whether the storage directory is still the one that was opened. Raises: OSError.
 
-        Before `open`, return False only if an ownership marker was seen earlier and is now missing.
+        While the directory is not open, there is nothing to compare it with. The result is then True, unless the
+        directory had an ownership marker earlier and that marker is now missing.
         """
         try:
             if self._opened is None:
@@ -177,7 +184,7 @@ class LocalDirectories:
         self._make_durable(directory)
 
     def _make_durable(self, directory: str) -> None:
-        """Make a directory's entry in its parent durable. Raises: OSError."""
+        """Make sure that a directory survives a power cut, by fsyncing its parent. Raises: OSError."""
         if directory in self._durable:
             return
         try:

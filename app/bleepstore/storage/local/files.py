@@ -72,7 +72,7 @@ def files(directory: str) -> Iterator[tuple[str, int, int]]:
 def create(path: str, mode: int | None = None) -> int:
     """Create a file that must not exist yet, and return a writable descriptor.
 
-    By default, the file's mode is derived from the directory's.
+    If `mode` is None, the file's permissions are derived from those of its directory.
     """
     directory = os.path.dirname(path)
     mode = file_modes.file_mode(directory) if mode is None else mode
@@ -92,9 +92,10 @@ def replace(path: str, content: bytes, temporary: str) -> None:
 
 
 def set_direct(fd: int, *, is_direct: bool) -> None:
-    """Turn direct I/O, which bypasses the page cache, on or off.
+    """Turn direct I/O, which bypasses the page cache, on or off for an open file.
 
-    This is used instead of opening with O_DIRECT, because an `open` that rejects the flag still creates the file.
+    Files are not opened with O_DIRECT, because if the file system rejects that flag, `open` fails but still creates the
+    file.
 
     Raises: OSError if the file system does not support direct I/O.
     """
@@ -163,16 +164,17 @@ class Space:
 def default_reserve_bytes(total_bytes: int) -> int:
     """Return the default free-space reserve: 5 % of the file system, up to 1 GiB.
 
-    The minimum is 128 MiB, for the metadata's log, or a quarter of the file system if that is less.
+    The reserve is at least 128 MiB, to leave room for the metadata database's write-ahead log. On a file system smaller
+    than 512 MiB, it is a quarter of the file system instead.
     """
     return min(GIB, max(total_bytes // 20, min(128 * MIB, total_bytes // 4)))
 
 
 def allocate(fd: int, size_bytes: int) -> int:
-    """Reserve disk space for a file. Return the number of bytes reserved, or 0 if the file system cannot reserve.
+    """Preallocate disk space for a file. Return the number of bytes allocated, or 0 if the file system cannot do so.
 
-    The file's length does not change. This avoids posix_fallocate, which writes every block if the file system has no
-    native support.
+    The file's length does not change. The function does not use posix_fallocate, because that falls back to writing
+    every block on a file system without native support.
     """
     function = _fallocate()
     if function is None:

@@ -4,8 +4,8 @@
       lock                locked with flock for as long as the process lives
       4f0c…               a file that is being written: 32 hexadecimal digits
 
-`remove_dead` tries to lock each directory. If it succeeds, the owning process is dead. Entries with other names are not
-ours and are left alone.
+`remove_dead` tries to lock each directory. If it succeeds, the owning process is dead. Files and directories whose
+names do not match these patterns belong to other programs, and are left alone.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _NO_LOCKS = frozenset({errno.ENOLCK, errno.EOPNOTSUPP, errno.ENOSYS})
 class ProcessTempDir:
     """This process's directory for temporary files. Thread-safe.
 
-    The directory is created on first use, which is after the fork. `parent` is never created.
+    The directory is created inside `parent` on first use, which is after the fork. `parent` itself must already exist.
     """
 
     def __init__(self, parent: str) -> None:
@@ -46,9 +46,11 @@ class ProcessTempDir:
         return self.another("") if current is None else current.path
 
     def another(self, lost: str) -> str:
-        """Create a directory to replace `lost`, which has been removed, and return its path.
+        """Replace the temporary directory `lost`, which has been removed, and return the path of the new directory.
 
-        If another thread has already replaced `lost`, return that thread's directory. Raises: the same as `path`.
+        If another thread has already replaced it, return the directory that the other thread created.
+
+        Raises: the same as `path`.
         """
         with self._lock:
             current = self._directory
@@ -74,7 +76,7 @@ class LockedDirectory:
     """
 
     def __init__(self, parent: str) -> None:
-        """Raises: OSError, ServiceUnavailable."""
+        """Create and lock a new directory inside `parent`. Raises: OSError, ServiceUnavailable."""
         for _ in range(_TRIES_MAX):
             path = os.path.join(parent, f"{os.getpid()}-{secrets.token_hex(8)}")
             file_modes.make_directory(path)
@@ -86,7 +88,7 @@ class LockedDirectory:
         raise OSError(errno.EBUSY, os.strerror(errno.EBUSY))
 
     def close(self) -> None:
-        """Remove the directory and our files in it, then release the lock. `remove_dead` deletes any leftovers."""
+        """Remove the directory and its temporary files, then release the lock. `remove_dead` deletes any leftovers."""
         try:
             with suppress(OSError):
                 _remove(self.path)
@@ -139,9 +141,9 @@ def _take_lock(directory: str) -> int | None:
 
 
 def _remove(directory: str) -> int:
-    """Remove a directory that we have locked, and our files in it. Return the number of files removed.
+    """Remove a temporary directory that the caller has locked, and return the number of temporary files deleted.
 
-    The lock file is deleted last, because it keeps other processes out.
+    The lock file is deleted last, so that other processes stay locked out until the end.
     """
     left = [name for name, _, _ in files(directory) if _FILE.fullmatch(name)]
     for name in left:

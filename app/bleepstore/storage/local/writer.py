@@ -1,7 +1,7 @@
 """Writes one blob to a local file, bypassing the page cache where possible.
 
-    bytes     | 1 MiB | 1 MiB | … | pages | rest |
-    written   with direct I/O             through the cache, because a file need not end at a page boundary
+Whole pages are written with direct I/O, normally 1 MiB at a time. Direct I/O cannot write a partial page, so the last
+bytes of the file go through the page cache.
 
 Uploaded data is seldom read again soon. Direct I/O avoids a copy, the allocation of cache pages, and a writeback that a
 later fsync would have to wait for. If the file system does not support direct I/O, all writes use the cache.
@@ -38,7 +38,7 @@ class LocalWriter(RoomWriter):
     """Writes one blob. Only one thread at a time may use it."""
 
     def __init__(self, storage: Directory, ref: BlobRef, temporary: str, fd: int, size_hint: int) -> None:
-        """`fd` is a writable descriptor of the empty file `temporary`.
+        """Create a writer for the empty file at the path `temporary`. `fd` is a writable descriptor of that file.
 
         If the constructor raises OSError, it has closed and deleted the file.
         """
@@ -67,13 +67,19 @@ class LocalWriter(RoomWriter):
         return buffer[self._buffered_bytes :]
 
     def wrote(self, count: int) -> None:
-        """Raises: SlowDown when the disk is full, ServiceUnavailable when it fails."""
+        """Append `count` bytes from the buffer that `room` returned, and write the buffer to the file if it is full.
+
+        Raises: SlowDown if the disk is full; ServiceUnavailable if the disk fails.
+        """
         self._buffered_bytes += count
         if self._buffered_bytes == BUFFER_BYTES:
             self._flush(self._buffered_bytes)
 
     def pause(self) -> None:
-        """Raises: SlowDown when the disk is full, ServiceUnavailable when it fails."""
+        """Release the buffer while the client is idle, if the buffer is empty or buffers are scarce.
+
+        Raises: SlowDown if the disk is full; ServiceUnavailable if the disk fails.
+        """
         buffer = self._buffer
         if buffer is None or (self._buffered_bytes and not self._storage.buffers.are_scarce):
             return

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 SIZE_MAX_BYTES = 1 << 30
 CHUNK_BYTES = READ_BYTES  # size of a blob's chunks; the last one may be shorter
-GARBAGE_GRACE_S = 60  # after looking up a version, a reader has this long to open the object's later parts
+GARBAGE_GRACE_S = 60  # after looking up an object, a reader has this long to open the blobs of its later parts
 
 
 class MemoryStorage(ObjectStorage):
@@ -70,7 +70,10 @@ class MemoryStorage(ObjectStorage):
         )
 
     def open(self) -> None:
-        """Load the snapshot, if any, and start saving. Raises: ServiceUnavailable if it is damaged or unreadable."""
+        """Load the snapshot file, if there is one, and start writing periodic snapshots.
+
+        Raises: ServiceUnavailable if the snapshot file is damaged or unreadable.
+        """
         snapshot = self._snapshot
         if snapshot is None or self._saver is not None:
             return
@@ -189,7 +192,7 @@ class MemoryStorage(ObjectStorage):
         self._saved_changes = changes
 
     def _unloaded_blobs(self) -> Iterator[Blob]:
-        """Read the blobs from the snapshot file. Yields nothing if `open` has already loaded them."""
+        """Yield the blobs in the snapshot file, for reads before `open`. Once they are loaded, yield nothing."""
         return iter(()) if self._is_loaded or self._snapshot is None else self._snapshot.read()
 
     def _unloaded(self, wanted: BlobRef) -> tuple[Chunks, int] | None:

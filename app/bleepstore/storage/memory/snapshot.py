@@ -75,20 +75,24 @@ class Snapshot:
             raise PlaceGone("The directory of the snapshot is gone. Is its disk mounted?")
 
     def exists(self) -> bool:
-        """Raises: ServiceUnavailable."""
+        """Return whether the snapshot file exists. Raises: ServiceUnavailable."""
         with as_s3_errors():
             return exists(self._path)
 
     def write(self, blobs: Iterable[Blob]) -> None:
-        """Raises: SlowDown when the disk is full, ServiceUnavailable when it fails."""
+        """Atomically replace the snapshot file with one that contains `blobs`.
+
+        Raises: SlowDown if the disk is full; ServiceUnavailable if the disk fails.
+        """
         self._replace(self._path, lambda file: _write(file, blobs))
 
     def read(self) -> Iterator[Blob]:
-        """Yield every blob in the file, or nothing if there is no file.
+        """Yield every blob in the snapshot file, or nothing if there is no file.
 
-        Each chunk is READ_BYTES long, except that a blob's last chunk may be shorter.
+        A blob's content is a list of chunks. Each is READ_BYTES long, except that the last may be shorter.
 
-        Raises: ServiceUnavailable if the file is damaged, because starting empty would lose the intact blobs too.
+        Raises: ServiceUnavailable if the file is damaged. The damage is not ignored, because a backend that started
+        empty would lose the file's intact blobs too.
         """
         if not self.exists():
             return
@@ -106,7 +110,7 @@ class Snapshot:
                 return file.read(MARK_MAX_BYTES)
 
     def write_mark(self, mark: bytes) -> None:
-        """Raises: the same as `write`."""
+        """Atomically replace the ownership marker's file. Raises: the same as `write`."""
         self._replace(self._mark_path, lambda file: file.write(mark))
 
     def _replace(self, path: str, write: Callable[[BinaryIO], object]) -> None:
@@ -135,7 +139,10 @@ class Snapshot:
         return status.st_dev, status.st_ino
 
     def _tidy_up(self) -> None:
-        """Delete the temporary files of killed processes, and tighten the permissions of an older release's snapshot."""
+        """Delete the temporary files that killed processes left behind, and restrict the snapshot file's permissions.
+
+        An older release may have created the snapshot file with wider permissions.
+        """
         ours = (re.escape(os.path.basename(path)) for path in (self._path, self._mark_path))
         pattern = re.compile(rf"(?:{'|'.join(ours)})\.[0-9a-f]{{16}}\.tmp", re.ASCII)
         for name, _, _ in files(self._directory):

@@ -28,7 +28,7 @@ from bleepstore.storage.remote.retry import Calls, Kind, NoWatch, Trouble, Upstr
 from bleepstore.storage.remote.upstream import Upstream
 from bleepstore.storage.remote.writer import RemoteWriter
 
-GARBAGE_GRACE_S = 3_600  # a slow reader may still open a blob this long after its last row was deleted
+GARBAGE_GRACE_S = 3_600  # a slow reader may still open a blob this long after the metadata stopped referring to it
 THREAD_WAIT_MAX_S = 10.0
 SCAN_PAGES_MAX = 1_000_000  # stops a listing that would never end
 
@@ -36,9 +36,10 @@ _REFERENCE = re.compile(r"[0-9a-f]{32}", re.ASCII)
 
 
 class RemoteStorage(ObjectStorage):
-    """A backend on top of an Upstream. `connect` creates the Upstream, and is called in each process after the fork.
+    """A backend that stores blobs in a network service, which it accesses through an `Upstream`.
 
-    Every attempt is reported to `watch`, which may be set before `open`.
+    The function `connect` creates the Upstream, and is called in each process after the fork. Every attempt at a
+    request is reported to the metrics recorder `watch`. That attribute may be set before `open`.
     """
 
     shared = True
@@ -66,7 +67,7 @@ class RemoteStorage(ObjectStorage):
         self._probe_name = f"{prefix}probe/{secrets.token_hex(8)}"
 
     def open(self) -> None:
-        """Create the client without connecting, because the service may become available later. Raises: ConfigError."""
+        """Create the client. This does not contact the service, which may still be unavailable. Raises: ConfigError."""
         if self._opened is None:
             self._opened = self._connection()
 
@@ -101,7 +102,10 @@ class RemoteStorage(ObjectStorage):
                 calls.run("put", upstream.replace, self.prefix + MARK_NAME, memoryview(mark))
 
     def create(self, size_hint: int | None = None) -> RemoteWriter:
-        """Start a blob. Nothing is sent until a part is full or the blob is committed. Raises: EntityTooLarge."""
+        """Return a writer for a new blob. Raises: EntityTooLarge.
+
+        The writer sends nothing to the service until a part is full or the blob is committed.
+        """
         return self.restore(BlobRef(secrets.token_hex(16)), size_hint)
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> RemoteWriter:
@@ -148,11 +152,14 @@ class RemoteStorage(ObjectStorage):
         raise InternalError("The storage service's listing does not end.")
 
     def clean_up(self) -> int:
-        """Do nothing, which suits services that expire abandoned uploads. Other adapters override this to abort them."""
+        """Do nothing, because the service is assumed to expire abandoned uploads by itself.
+
+        A backend whose service does not must override this method and abort them.
+        """
         return 0
 
     def is_blob(self, name: str) -> bool:
-        """Return whether an object's name has the form that this backend uses for blobs."""
+        """Return whether an object in the service is one of this backend's blobs, judging by the object's name."""
         ref = BlobRef(name.rpartition("/")[2])
         return _REFERENCE.fullmatch(ref) is not None and name == self._name(ref)
 
@@ -162,16 +169,17 @@ class RemoteStorage(ObjectStorage):
         return f"{self.prefix}blobs/{ref[:2]}/{ref}"
 
     def _connection(self) -> tuple[Upstream, Calls]:
-        """Raises: ConfigError."""
+        """Create the Upstream, and the `Calls` object that retries its requests. Raises: ConfigError."""
         upstream = self._connect()
         calls = Calls(self.name, upstream.classify, sleep=self._sleep)
         calls.watch = self.watch
         return upstream, calls
 
     def _connection_before_open(self) -> tuple[Upstream, Calls]:
-        """Create a connection for a request or the sweep while the backend is not open.
+        """Create a connection to the service, for a read or a scan that happens before the backend has been opened.
 
-        Raises: ServiceUnavailable instead of ConfigError, so that one misconfigured backend does not affect the others.
+        Invalid settings raise ServiceUnavailable rather than ConfigError, so that one misconfigured backend does not
+        affect the others.
         """
         try:
             return self._connection()
@@ -211,9 +219,9 @@ class RemoteStorage(ObjectStorage):
 
 
 def _read_marker(upstream: Upstream, name: str) -> bytes:
-    """Return the first MARK_MAX_BYTES of an object.
+    """Download the ownership marker from the object `name`, and return at most its first MARK_MAX_BYTES.
 
-    The download is never resumed, because the object may be replaced between two attempts.
+    An interrupted download is not resumed, because the marker may be replaced between two attempts.
     """
     download = upstream.get(name, 0, None)
     try:

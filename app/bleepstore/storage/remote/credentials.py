@@ -1,7 +1,8 @@
 """Error handling for credentials that a vendor's library obtains from a file, a program or a service.
 
-Besides their own exceptions, these libraries raise errors about unreadable files and unexpected responses. None of
-those errors may stop the server or look like a bug in BleepStore.
+These libraries do not raise only their own exception classes. They also let other exceptions escape, for example if a
+file is unreadable or a response is unexpected. This module catches them all, so that none stops the server or looks
+like a bug in BleepStore.
 """
 
 from __future__ import annotations
@@ -19,9 +20,9 @@ T = TypeVar("T")
 
 
 class Source:
-    """Obtains credentials in one thread at a time. If that fails, the waiting threads get the same failure.
+    """Lets only one thread at a time obtain credentials. If that thread fails, the waiting threads get the same error.
 
-    `explain` converts an exception to a Trouble for the operator.
+    The function `explain` converts an exception to a `Trouble`, which describes the failure for the operator.
     """
 
     def __init__(
@@ -34,11 +35,12 @@ class Source:
         self._ask_from_s = 0.0  # calls that began before this time reuse the last failure
 
     def obtain(self, ask: Callable[[], T], spare: T | None = None) -> T:
-        """Call `ask` to obtain credentials, and return them.
+        """Call the function `ask` to obtain credentials, and return them.
 
-        If `spare` is given, return it instead of waiting for another thread or raising an error.
+        `spare` is an optional fallback, such as earlier credentials that are still valid. If it is given, it is
+        returned whenever another thread is already obtaining credentials or the attempt fails.
 
-        Raises: UpstreamError for every kind of failure.
+        Raises: UpstreamError for every kind of failure, unless there is a fallback.
         """
         began_s = self._monotonic()
         if not self._lock.acquire(blocking=spare is None):

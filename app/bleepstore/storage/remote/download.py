@@ -19,15 +19,15 @@ ENDS_EARLY = Trouble(Kind.WRONG, "EndsEarly")
 class RemoteBody:
     """An iterator over exactly the bytes [start, end) of one blob, in chunks of at most CHUNK_MAX_BYTES.
 
-    The constructor opens the stream. A stream that breaks or ends early is reopened at the same position. The number of
-    attempts is limited, and the count restarts after each complete chunk. Different threads may use the iterator, but
-    only one at a time.
+    The constructor starts the download. If the download breaks or ends early, it is resumed at the same position. The
+    number of attempts is limited for each chunk, not for the whole download. Different threads may use the iterator,
+    but only one at a time.
     """
 
     def __init__(
         self, calls: Calls, open_range: Callable[[int, int | None], Download], start: int, end: int | None
     ) -> None:
-        """`end` is greater than `start`, or None for the end of the blob.
+        """Start downloading the bytes [start, end). `end` is greater than `start`, or None for the end of the blob.
 
         Raises: BlobMissing, InternalError, and the same as `Calls.run`.
         """
@@ -51,7 +51,10 @@ class RemoteBody:
         return self
 
     def __next__(self) -> bytes:
-        """Raises: InternalError if the service repeatedly ends early; ServiceUnavailable if it is too slow."""
+        """Return the next chunk.
+
+        Raises: InternalError if the response repeatedly ends early; ServiceUnavailable if the service is too slow.
+        """
         wanted = min(CHUNK_MAX_BYTES, self.left_bytes)
         if not wanted:
             self.close()

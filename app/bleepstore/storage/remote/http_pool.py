@@ -33,8 +33,9 @@ _CONTENT_RANGE = re.compile(r"bytes (\d+)-\d+/(\d+)", re.ASCII)
 def prepare(session: requests.Session, url: str) -> None:
     """Configure a session for the service at `url`: a connection pool, and the proxies and CAs from the environment.
 
-    The environment is read only once, because reading it each time adds a quarter to the cost of a request. .netrc is
-    never read, because its credentials would replace the request's signature.
+    The environment variables are read once, here. By default, `requests` reads them for every request, which makes a
+    request a quarter more expensive. The .netrc file is never read, because its credentials would replace the request's
+    signature.
     """
     for adapter in session.adapters.values():
         # Keep the vendor's adapters, because they may hold a client certificate.
@@ -48,8 +49,8 @@ def prepare(session: requests.Session, url: str) -> None:
 class Pieces:
     """A request body that is sent in small chunks, without copying or joining its buffers.
 
-    Each chunk gets the full send timeout. A single `sendall` would have to send the whole body within one timeout, and
-    the client uses the short connect timeout for sending.
+    The HTTP client applies its short connect timeout to each `sendall` call. A large body that was sent in one call
+    would have to finish within that time. When the body is sent in chunks, each chunk gets the full timeout.
     """
 
     def __init__(self, contents: tuple[bytes | memoryview, ...]) -> None:
@@ -71,7 +72,10 @@ class ResponseDownload(Download):
     """A GET response whose body has not been read yet."""
 
     def __init__(self, response: requests.Response, start: int) -> None:
-        """Close the response and raise UpstreamError if it does not begin at `start`."""
+        """Wrap the response to a request for an object's bytes from the offset `start`.
+
+        If the response begins at a different offset, close it and raise UpstreamError.
+        """
         self._response = response
         size_bytes = _size_of_object(response, start)
         if size_bytes is None:
@@ -96,7 +100,7 @@ def transport_trouble(error: Exception) -> Trouble | None:
 
 
 def _size_of_object(response: requests.Response, start: int) -> int | None:
-    """Return the size of the whole object, or None if the response does not begin at `start`."""
+    """Return the size of the whole object, or None if the response's body does not begin at the offset `start`."""
     status, headers = response.status_code, response.headers
     if status == requests.codes.partial_content:
         match = _CONTENT_RANGE.match(headers.get("Content-Range", ""))

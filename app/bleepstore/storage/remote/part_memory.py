@@ -15,7 +15,9 @@ from typing import Protocol
 
 from bleepstore.domain.errors import SlowDown
 
-PART_BYTES = 8 << 20  # S3 requires at least 5 MiB, other services multiples of 256 KiB; 10,000 parts are 78 GiB
+# S3 requires parts of at least 5 MiB, and other services require multiples of 256 KiB. At this size, 10,000 parts hold
+# 78 GiB.
+PART_BYTES = 8 << 20
 # A writer buffers this much before it concludes that the blob needs more than one part.
 CAPACITY_BYTES = PART_BYTES + (1 << 16)
 PARTS_MAX = 8
@@ -56,7 +58,7 @@ class PartMemory:
     def take(self, size_bytes: int) -> memoryview:
         """Return a buffer with undefined content, waiting for memory if necessary. Raises: SlowDown.
 
-        The caller must not already hold a buffer, or writers could deadlock.
+        The caller must not already hold a buffer. Otherwise writers could deadlock, each waiting for another's memory.
         """
         deadline_s = self._monotonic() + self._wait_max_s
         while True:
@@ -80,7 +82,7 @@ class PartMemory:
             try:
                 victim.spill()
             except OSError:
-                pass  # no disk space either, so that writer keeps its buffer until its client resumes
+                pass  # the disk is full too, so the idle writer keeps its buffer until its client resumes
         try:
             return self._make(size_bytes)
         except BaseException:
@@ -129,5 +131,8 @@ class PartMemory:
 
 
 def mapped(size_bytes: int) -> memoryview:
-    """Allocate memory with mmap, so that the system reclaims it as soon as it is released, whichever thread used it."""
+    """Allocate a buffer with mmap, so that its memory returns to the operating system as soon as it is released.
+
+    This works regardless of which thread used the buffer.
+    """
     return memoryview(mmap.mmap(-1, size_bytes, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS))

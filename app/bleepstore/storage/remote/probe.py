@@ -37,10 +37,11 @@ class Probe:
         self._done = threading.Event()
 
     def health(self) -> Health:
-        """Return the latest result within a second. Start a new probe if that result is older than FRESH_S.
+        """Return the result of the latest health check. This call takes less than a second.
 
-        If the probe does not finish within WAIT_MAX_S, return the previous result. Once it has run for SLOW_S, report a
-        failure.
+        If the result is older than FRESH_S, start a new check and wait up to WAIT_MAX_S for it. If the check is still
+        running after that wait, return the previous result. If the check has been running for longer than SLOW_S, or
+        there is no previous result, report a failure.
         """
         with self._lock:
             now_s = self._monotonic()

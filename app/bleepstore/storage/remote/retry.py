@@ -1,7 +1,8 @@
 """Retries requests to a storage service, and converts their failures to S3 errors.
 
-The vendor's own retries are disabled, so only these rules apply: at most ATTEMPTS_MAX attempts, exponential backoff,
-and no new attempt after a deadline. Every request is safe to retry, because each blob has a new reference (I1).
+The retries of the vendor's client library are disabled, so only this module's rules apply: at most ATTEMPTS_MAX
+attempts, exponential backoff, and no new attempt after a deadline. Every request is safe to retry, because each blob is
+written under a new reference (I1), so a repeated write cannot overwrite other data.
 """
 
 from __future__ import annotations
@@ -75,7 +76,10 @@ class Trouble:
 
 
 def kind_of_status(status: int) -> Kind | None:
-    """Classify an HTTP status that came without a vendor's error code. Return None if its meaning varies by service."""
+    """Classify an HTTP status that came without an error code.
+
+    Return None if the status means different things in different services.
+    """
     return _KINDS_OF_STATUS.get(status) or (Kind.AWAY if status >= 500 else None)
 
 
@@ -151,7 +155,7 @@ class Calls:
                 attempts.after(error)
 
     def once(self, op: str, request: Callable[..., T], *args: object) -> T:
-        """Make one attempt and record its outcome. Exceptions from `request` are raised unchanged."""
+        """Call `request(*args)` once, without retries, and record the outcome. Its exceptions are raised unchanged."""
         began_s = self.monotonic()
         outcome = "ok"
         try:
@@ -167,7 +171,10 @@ class Calls:
         return error.trouble if isinstance(error, UpstreamError) else self._classify(error)
 
     def refuse(self, op: str, trouble: Trouble, attempts: int) -> NoReturn:
-        """Log the failure for the operator, and raise an S3 error that contains none of the vendor's text."""
+        """Give up on a request: log the failure for the operator, and raise the corresponding S3 error.
+
+        The S3 error has a fixed message, so clients never see text from the storage service.
+        """
         kind = trouble.kind
         _log.log(
             logging.INFO if kind is Kind.MISSING else logging.WARNING,
@@ -182,10 +189,10 @@ class Calls:
 
 
 class Attempts:
-    """The retry state of one request, or of a download since it last made progress."""
+    """Counts the failed attempts of one request, and decides whether to retry. A download resets it for each chunk."""
 
     def __init__(self, calls: Calls, op: str, attempts_max: int = ATTEMPTS_MAX, deadline_s: float = DEADLINE_S) -> None:
-        """No attempt begins later than `deadline_s` after the first one."""
+        """Allow up to `attempts_max` attempts. No attempt begins later than `deadline_s` after the first one."""
         self._calls = calls
         self._op = op
         self._attempts_max = attempts_max
@@ -197,9 +204,10 @@ class Attempts:
         self._began_s = self._calls.monotonic()
 
     def after(self, error: Exception) -> None:
-        """Handle a failed attempt: sleep until the next one is due.
+        """Handle a failed attempt. If the request may be retried, sleep until the next attempt is due and return.
 
-        Raises: the S3 error if the request must not be retried; `error` itself if it cannot be classified.
+        Raises: the corresponding S3 error if the request must not be retried; `error` itself if it cannot be
+        classified.
         """
         calls = self._calls
         trouble = calls.trouble(error)

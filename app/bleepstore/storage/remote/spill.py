@@ -1,8 +1,8 @@
-"""Temporary files for upload parts whose memory other writers need.
+"""Temporary files that hold upload parts when there is not enough memory for them.
 
-The checksum that the service verifies is computed only when a part is sent, so it cannot reveal corruption on the local
-disk. Each file is therefore checked against a CRC when it is read back. Otherwise corrupted bytes would be stored and
-acknowledged.
+Each file is checked against a CRC when it is read back. The storage service's checksum cannot detect corruption on the
+local disk, because that checksum is computed only afterwards, when the part is sent. Without the CRC, corrupted bytes
+would be stored and acknowledged.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class SpilledParts:
         return len(self._files)
 
     def append(self, content: memoryview) -> None:
-        """Append bytes. If this raises OSError, an unknown number of them has been appended."""
+        """Append bytes to the queue. If this raises OSError, some of the bytes may already have been appended."""
         while content:
             if self._last_bytes == PART_BYTES:
                 self._files.append(_unnamed_file())
@@ -46,7 +46,7 @@ class SpilledParts:
         return self._last_bytes if len(self._files) == 1 else PART_BYTES
 
     def take_first(self, buffer: memoryview) -> memoryview:
-        """Move the first part from its file to the start of `buffer`, and return that slice of `buffer`.
+        """Remove the first part from the queue, read it into the start of `buffer`, and return that slice of `buffer`.
 
         Raises: OSError; InternalError if the bytes differ from those that were written.
         """

@@ -15,7 +15,10 @@ ABORT_ATTEMPTS_MAX = 2  # if the abort fails, `clean_up` finds the upload later
 
 
 class Sender:
-    """Sends one blob. Only one thread at a time may use it. Each background part is sent by its own thread."""
+    """Sends one blob to the service, in one request or in parts. Only one thread at a time may use it.
+
+    `send_in_background` starts a separate thread for each part.
+    """
 
     def __init__(self, calls: Calls, upstream: Upstream, name: str) -> None:
         self._calls = calls
@@ -51,7 +54,7 @@ class Sender:
             self._upload = self._calls.run("begin", self._upstream.begin, self._name)
 
     def wait_for_slot(self) -> None:
-        """Wait until another part may be sent. Raises: the error of a part that failed."""
+        """Wait until the limit on concurrent parts allows sending another. Raises: the error of a part that failed."""
         self._wait_for_parts(self._upstream.flights_max - 1)
 
     @property
@@ -78,7 +81,11 @@ class Sender:
         self._upload = None
 
     def discard(self) -> None:
-        """Abort the upload. Wait for running attempts first, because a part that arrives after the abort would remain."""
+        """Abort the multipart upload, if there is one.
+
+        First wait for the parts that are being sent, because the service would keep a part that arrived after the
+        abort.
+        """
         self._is_discarded = True
         while self._in_flight:
             self._in_flight.popleft().end()
@@ -90,7 +97,7 @@ class Sender:
                 pass  # the original error matters more; `clean_up` aborts the upload later
 
     def _next_part(self, content: memoryview, *, is_last: bool = False) -> Callable[[], None]:
-        """Return a function that sends the next part. Any thread may call it."""
+        """Assign the next part number to `content`, and return a function that any thread may call to send the part."""
         self.require_size(self._sent_bytes + len(content))
         upload = self._upload
         assert upload is not None, "begin comes first"
@@ -120,8 +127,8 @@ class _PartInFlight:
 
     def __init__(self, send: Callable[[], None], after: Callable[[], None]) -> None:
         self._error: Exception | None = None
-        # Only the thread may refer to the part's buffer. This object outlives the thread, and by then the buffer
-        # belongs to another writer.
+        # Pass `send` only to the thread, and do not store it, because it refers to the part's buffer. This object
+        # outlives the thread, and by then the buffer belongs to another writer.
         self._thread = threading.Thread(target=self._run, args=(send, after), name="part", daemon=True)
         try:
             self._thread.start()

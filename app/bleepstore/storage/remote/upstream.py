@@ -1,10 +1,11 @@
-"""The interface that an adapter implements for its vendor's storage service.
+"""The interface that an adapter (`aws`, `gcp`, `azure`) implements for its vendor's storage service.
 
 Each method makes one attempt and raises the vendor's own exceptions. `classify` interprets them, and `Calls` retries
 transient failures. Each method must therefore be safe to call again after an attempt whose outcome is unknown.
 
-All methods are called from many native threads at once, and share one vendor's client. Disable that client's own
-retries, give it the timeouts in retry.py, and give it a pool of at least CONNECTIONS_MAX connections.
+All methods are called from many native threads at once, and these threads share a single instance of the vendor's
+client. Disable that client's own retries, give it the timeouts in retry.py, and give it a pool of at least
+CONNECTIONS_MAX connections.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ class Entry(NamedTuple):
 
 
 class Page(NamedTuple):
-    """One page of a listing. `cursor` fetches the next page, and is None on the last page."""
+    """One page of a listing. Pass `cursor` to `Upstream.page` to get the next page. On the last page, it is None."""
 
     entries: list[Entry]
     cursor: str | None
@@ -41,14 +42,17 @@ class Download(ABC):
 
     @abstractmethod
     def read(self, count: int) -> bytes:
-        """Return up to `count` bytes. Return no bytes at the end of the stream, even if the stream is truncated.
+        """Return up to `count` bytes, or b"" at the end of the stream. A truncated stream also ends with b"".
 
         Raises: the vendor's exceptions if the connection breaks.
         """
 
     @abstractmethod
     def close(self) -> None:
-        """Return the connection to the pool if fully read, otherwise close it. Idempotent; never raises."""
+        """Release the connection: return it to the pool if the response was read to the end, and otherwise close it.
+
+        This method is idempotent and never raises.
+        """
 
 
 class Upload(ABC):
@@ -58,15 +62,16 @@ class Upload(ABC):
     def put_part(self, number: int, content: memoryview, is_last: bool) -> None:
         """Send part `number`, counted from 1, with a checksum for the service to verify.
 
-        Every part is PART_BYTES long, except that the last may be shorter. `content` is reused after this returns.
+        Every part is PART_BYTES long, except that the last may be shorter. Do not keep a reference to `content`,
+        because the caller reuses the buffer after this returns.
         """
 
     @abstractmethod
     def complete(self, size_bytes: int) -> None:
         """Join the parts into one durable object of `size_bytes`.
 
-        After an attempt with an unknown outcome, check whether the object exists. Allow the service up to
-        JOIN_TIMEOUT_S (retry.py) to respond.
+        This call may be the retry of an attempt that succeeded but whose response was lost. If the service rejects it,
+        check whether the object already exists. Allow the service up to JOIN_TIMEOUT_S (retry.py) to respond.
         """
 
     @abstractmethod
@@ -101,7 +106,10 @@ class Upstream(ABC):
 
     @abstractmethod
     def begin(self, name: str) -> Upload:
-        """Start a multipart upload. If it is never finished, it must either expire or be found by `clean_up`."""
+        """Start a multipart upload.
+
+        If the upload is never finished, either the service must expire it or the backend's `clean_up` must abort it.
+        """
 
     @abstractmethod
     def get(self, name: str, start: int, end: int | None) -> Download:

@@ -1,4 +1,6 @@
-"""Writes a blob to a storage service, buffering it in memory that all writers share (part_memory.py).
+"""Writes a blob to a storage service, buffering it in a memory pool that all writers share (part_memory.py).
+
+A writer holds the bytes that it has not sent yet in one of two layouts:
 
     | PART_BYTES | 64 KiB |             Normally: one buffer. When it fills, the blob needs more than one part, and a
                                         background thread sends the first part while the next buffer fills.
@@ -21,17 +23,22 @@ from bleepstore.storage.remote.upload import Sender
 from bleepstore.storage.remote.upstream import Upstream
 
 GROWTH = 4
-HINT_SLACK_BYTES = 4_096  # the caller requests one more buffer before it learns that the body has ended
-SPILLED_MAX = 4  # with more parts in files than this, the client waits until one has been sent
+# Added to the size hint, because the caller calls `room` once more before it sees the end of the body.
+HINT_SLACK_BYTES = 4_096
+SPILLED_MAX = 4  # if more parts than this are in temporary files, the client waits until one has been sent
 
 
 class RemoteWriter(RoomWriter):
-    """Writes one blob. Different threads may use it, but only one at a time. Only `spill` may run concurrently."""
+    """Writes one blob to a storage service.
+
+    Different threads may use the writer, but only one at a time. The exception is `spill`, which another writer's
+    thread may call at any time to free memory.
+    """
 
     def __init__(
         self, calls: Calls, upstream: Upstream, memory: PartMemory, ref: BlobRef, name: str, size_hint: int | None
     ) -> None:
-        """Raises: EntityTooLarge."""
+        """Create the writer. Raises: EntityTooLarge if `size_hint` exceeds the service's size limit."""
         self._sender = Sender(calls, upstream, name)
         self._memory = memory
         self._ref = ref
@@ -48,7 +55,9 @@ class RemoteWriter(RoomWriter):
     # -- receiving bytes -----------------------------------------------------------------------------------------
 
     def room(self) -> memoryview:
-        """Return a buffer for the next bytes. Earlier bytes stay in place unless their buffer was filled completely.
+        """Return a buffer for the blob's next bytes.
+
+        Bytes that the caller has already written to a buffer stay in place until that buffer is full.
 
         Raises: SlowDown, ServiceUnavailable, InternalError, EntityTooLarge.
         """
@@ -68,7 +77,7 @@ class RemoteWriter(RoomWriter):
         self._buffered_bytes += count
 
     def pause(self) -> None:
-        """Raises: SlowDown."""
+        """Release the buffer while the client is idle, or allow other writers to spill it to a file. Raises: SlowDown."""
         if self._buffer is None or not self._is_open:
             return
         if self._spilled is not None:
@@ -146,9 +155,10 @@ class RemoteWriter(RoomWriter):
     # -- memory --------------------------------------------------------------------------------------------------
 
     def _take_first_buffer(self) -> None:
-        """Get a buffer for the blob's expected size.
+        """Get a buffer that fits the blob's expected size, up to CAPACITY_BYTES.
 
-        If memory is short, wait for a small buffer. If the blob needs a large one, spill it to files instead.
+        If no memory is free, the outcome depends on that size. A writer that needs only a small buffer waits for
+        memory. A writer that needs a large buffer does not wait, and writes the blob to temporary files instead.
         """
         if self._spilled is not None:
             self._take_small_buffer()
@@ -173,7 +183,11 @@ class RemoteWriter(RoomWriter):
             self._grow(buffer)
 
     def _send_first(self, buffer: memoryview) -> None:
-        """Send one part from a full buffer, and move the remaining bytes to the start of this buffer or a new one."""
+        """Send the first PART_BYTES of a full buffer as a part, and keep the remaining bytes for the next part.
+
+        If a second buffer is available, the remaining bytes move there and the part is sent in the background.
+        Otherwise the part is sent in this thread, and the same buffer is reused.
+        """
         self._sender.begin()
         self._sender.wait_for_slot()
         rest = self._buffered_bytes - PART_BYTES
@@ -231,20 +245,24 @@ class RemoteWriter(RoomWriter):
         self._spilled = spilled
 
     def _take_small_buffer(self) -> None:
-        """Allocate a small buffer outside the memory limit. It is exempt because it is released at the next pause."""
+        """Allocate a small buffer that collects bytes on their way to a temporary file.
+
+        This buffer does not count towards the memory limit, because it is released as soon as the client pauses.
+        """
         self._buffer, self._is_pooled, self._buffered_bytes = mapped(ROOM_BYTES), False, 0
 
     def _to_file(self, spilled: SpilledParts) -> None:
-        """Raises: SlowDown."""
+        """Move the buffered bytes to the temporary files, and keep the empty buffer. Raises: SlowDown."""
         if self._buffer is not None:
             with as_slow_down():
                 spilled.append(self._buffer[: self._buffered_bytes])
             self._buffered_bytes = 0
 
     def _send_from_files(self, spilled: SpilledParts) -> None:
-        """Send all spilled parts except the last, for as long as memory is available for them.
+        """Send the parts that were spilled to temporary files, except the last part, which may still grow.
 
-        Waits for memory only if more than SPILLED_MAX parts are in files.
+        Each part must be read into a buffer first. If no memory is free, return and leave the remaining parts in their
+        files. However, if more than SPILLED_MAX parts are in files, wait for memory.
         """
         while len(spilled) > 1:
             must_wait = len(spilled) > SPILLED_MAX

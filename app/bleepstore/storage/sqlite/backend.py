@@ -1,13 +1,13 @@
 """The storage backend that keeps all blobs in one SQLite file, in chunks. It is meant for small sites and tests.
 
-Together with the metadata database, a store then consists of two files.
+With this backend, all data is in two files: this one and the metadata database.
 
 Each chunk is written in its own short transaction, so that a slow client blocks no other writer. The last transaction
-makes the blob visible. An unfinished blob records the process that is writing it. If that process dies, its lock is
-released, and `clean_up` removes the chunks.
+makes the blob visible. Until then, the blob's row names the process that is writing it. Each such process holds a file
+lock, so `clean_up` can detect that the process has died and remove its unfinished blobs.
 
-`delete` only marks a blob as deleted. Its chunks stay for READERS_MAX_S, because a reader fetches them one by one, and
-no transaction may stay open that long.
+`delete` only marks a blob as deleted, and its chunks are kept for another READERS_MAX_S. This lets downloads in
+progress finish. A download fetches the chunks one by one, and cannot keep a transaction open for its whole duration.
 """
 
 from __future__ import annotations
@@ -44,19 +44,20 @@ from bleepstore.util import file_modes
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-GARBAGE_GRACE_S: Final = 60  # how long after the lookup a reader may still open an object's later parts
-READERS_MAX_S: Final = 900  # how long an open body stays readable after its blob was deleted
+GARBAGE_GRACE_S: Final = 60  # after looking up an object, a reader has this long to open the blobs of its later parts
+READERS_MAX_S: Final = 900  # how long a download in progress can continue after its blob was deleted
 SCAN_PAGE: Final = 1_000
 REAPED_CHUNKS_MAX: Final = 64  # chunks deleted in one transaction
 REAPED_BLOBS_MAX: Final = 100  # blobs removed in one call of `_reap`
-SAFE_FOR_MULTIPLE_WRITERS: Final = 3_051_003  # older SQLite may corrupt a log that several processes write
+# Older SQLite versions may corrupt a write-ahead log that several processes write to.
+SAFE_FOR_MULTIPLE_WRITERS: Final = 3_051_003
 
 
 class SqliteStorage(ObjectStorage):
     """Stores blobs in one SQLite file.
 
-    Writes are rejected if they would leave less than `reserve_bytes` of free space. None derives the reserve from the
-    size of the file system.
+    Writes are rejected if they would leave less than `reserve_bytes` of free space. If `reserve_bytes` is None, the
+    reserve depends on the size of the file system.
     """
 
     name = "sqlite"
@@ -189,7 +190,7 @@ class SqliteStorage(ObjectStorage):
     # -- for the writer ------------------------------------------------------------------------------------------
 
     def require_space(self, size_bytes: int) -> None:
-        """Check that `size_bytes` can be written without using up the reserve. Raises: SlowDown."""
+        """Raise SlowDown if writing `size_bytes` would leave less free space than the reserve."""
         with as_s3_errors():
             self._space.require(size_bytes)
 
@@ -205,16 +206,21 @@ class SqliteStorage(ObjectStorage):
             return blob_id
 
     def go_on(self, blob_id: int, number: int, chunk: memoryview) -> None:
-        """Store another chunk. Raises: InternalError if another process presumed this one dead and removed the blob."""
+        """Store another chunk of an unfinished blob.
+
+        Raises: InternalError if another process has removed the blob because it believed that this process had died.
+        """
         with self._database.writing(durable=False) as connection:
             if not rows(connection, "SELECT 1 FROM blobs WHERE id = ? AND owner IS NOT NULL", (blob_id,)):
                 raise _abandoned()
             _insert_chunk(connection, blob_id, number, chunk)
 
     def finish(self, ref: BlobRef, blob_id: int | None, number: int, rest: memoryview, size_bytes: int) -> None:
-        """Make the blob visible and all its chunks durable (I2). `blob_id` is None if no chunk has been stored yet.
+        """Store the last chunk, make all chunks durable, and make the blob visible (I2).
 
-        Raises: InternalError if another process presumed this one dead and removed the blob.
+        `blob_id` is None if no chunk has been stored yet.
+
+        Raises: InternalError if another process has removed the blob because it believed that this process had died.
         """
         with self._database.writing(durable=True) as connection:
             now_ms = self._now_ms()
@@ -251,9 +257,10 @@ class SqliteStorage(ObjectStorage):
     # -- internals -----------------------------------------------------------------------------------------------
 
     def _owner(self) -> str:
-        """Return the name of this process's lock directory, which identifies it as the writer of unfinished blobs.
+        """Return the value for the `owner` column of the blobs that this process is writing.
 
-        If the directory was removed, a new one is created for later blobs.
+        The value is the name of this process's lock directory. If that directory has been removed, a new one is
+        created, and later blobs get the new name.
         """
         with suppress(FileExistsError):
             file_modes.make_directory(self._owners)
@@ -277,7 +284,7 @@ class SqliteStorage(ObjectStorage):
             return [row[0] for row in rows(connection, "SELECT id FROM blobs WHERE owner = ?", (owner,))]
 
     def _reap(self, limit: int) -> int:
-        """Remove up to `limit` deleted blobs whose readers have run out of time, and return their number."""
+        """Remove up to `limit` blobs that were marked as deleted over READERS_MAX_S ago, and return their number."""
         before_ms = self._now_ms() - self._readers_max_ms
         with self._database.reading() as connection:
             found = rows(
@@ -294,7 +301,7 @@ class SqliteStorage(ObjectStorage):
             start = stop
 
     def _bytes(self, blob_id: int, start: int, end: int) -> bytes:
-        """Return a byte range of one chunk, without reading others. Raises: InternalError if it is missing."""
+        """Return a byte range that lies within one chunk of a blob. Raises: InternalError if the chunk is missing."""
         if start == end:
             return b""
         with self._database.reading() as connection:

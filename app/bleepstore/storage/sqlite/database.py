@@ -1,11 +1,11 @@
 """The database file of `storage.backend: sqlite`: its tables, its connections and its write lock.
 
     blobs      one row per blob; `owner` names the process that is still writing it, `deleted_ms` is when it was deleted
-    chunks     CHUNK_BYTES of a blob each, the last one may be shorter; the id combines blob id and chunk number
+    chunks     one row per CHUNK_BYTES of a blob (the last may be shorter); the id combines blob id and chunk number
     identity   one row with the ownership marker, which names the store that owns the blobs; older releases ignore it
 
-The metadata is in a separate file, so that a small object's row never waits in the log behind the pages of a large
-blob.
+Blobs and metadata are in separate database files. If they shared a write-ahead log, the commit of a small object's
+metadata would have to wait for the pages of a large blob.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ PAGE_SIZE_BYTES: Final = 16_384
 PAGES_PER_CHUNK: Final = CHUNK_BYTES // PAGE_SIZE_BYTES + 1
 CACHE_KIB: Final = 1_024
 IDLE_READERS_MAX: Final = 8
-BUSY_WAIT_MS: Final = 5_000  # locks are short, but recovering the log takes a moment
+BUSY_WAIT_MS: Final = 5_000  # locks are held only briefly, but recovering the write-ahead log takes longer
 CHECKPOINT_PAGES: Final = 1_024
 SCHEMA_VERSION: Final = 1
 APPLICATION_ID: Final = 0x42_4C_42_53  # "BLBS"
@@ -117,16 +117,18 @@ class Database:
                 self._save_log(writer)
                 writer.config(
                     apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1
-                )  # otherwise closing would copy the log over other processes' writes
+                )  # otherwise closing would checkpoint, and overwrite other processes' writes
             self._writer = self._files = None
             while self._readers:
                 _close(self._readers.pop())
             if writer is not None:
-                _close(writer)  # close the writer last, because that copies the log into the file
+                _close(writer)  # close the writer last, because closing it checkpoints the write-ahead log
                 os.close(self._lock_fd)
 
     def settle(self, max_s: float) -> None:
-        """Copy the log into the file and remove the log. No other process may have the file open.
+        """Checkpoint the write-ahead log into the database file, and remove the log.
+
+        No other process may have the database open. The checkpoint is interrupted after `max_s`.
 
         Raises: SlowDown, ServiceUnavailable.
         """
@@ -148,7 +150,9 @@ class Database:
             self.close()
 
     def has_table(self, name: str) -> bool:
-        """Return whether the file currently at the path has this table. Return False if there is no file.
+        """Return whether the database file has the table `name`. Return False if the file does not exist.
+
+        If the file has been replaced since `open`, this inspects the new file.
 
         Raises: ServiceUnavailable, SlowDown.
         """
@@ -160,9 +164,10 @@ class Database:
 
     @contextmanager
     def reading_current_file(self) -> Iterator[apsw.Connection]:
-        """Yield a read connection to the file currently at the path, even if a different file was opened earlier.
+        """Yield a connection for reading the database file that is at the configured path now.
 
-        This never creates a file.
+        The file may have been replaced since `open`, or `open` may not have been called. In both cases, this yields a
+        temporary read-only connection. It never creates a file.
         """
         if self._writer is not None and self.is_current():
             with self.reading() as connection:
@@ -205,10 +210,11 @@ class Database:
 
     @contextmanager
     def writing(self, *, durable: bool) -> Iterator[apsw.Connection]:
-        """Yield a connection in one transaction, which is committed at the end.
+        """Yield a connection inside a write transaction, and commit the transaction when the `with` block ends.
 
-        A transaction that is not `durable` becomes durable with the next one that is. Until then a power cut can lose
-        it, but only together with all later ones.
+        If `durable` is False, the commit is not fsynced. It becomes durable when a later transaction commits with
+        `durable` set. A power cut before then can lose the transaction, but in that case all later transactions are
+        lost too.
         """
         with self._mutex, as_s3_errors():
             writer = self._writer
@@ -224,7 +230,8 @@ class Database:
                     writer.execute("COMMIT")
                     self._require_files(writer)  # the files may have been replaced meanwhile
                     if self._log_pages >= CHECKPOINT_PAGES:
-                        with suppress(apsw.Error, OSError):  # the commit stands, and the next one tries again
+                        # The commit has succeeded, and the next commit retries the checkpoint.
+                        with suppress(apsw.Error, OSError):
                             self._log.checkpoint(writer)
                 finally:
                     if writer.in_transaction:
@@ -235,14 +242,17 @@ class Database:
                 fcntl.flock(self._lock_fd, fcntl.LOCK_UN)
 
     def is_current(self) -> bool:
-        """Return whether the opened file is still at its path. Writes to a deleted or replaced file are lost."""
+        """Return whether the open database file is still at its path.
+
+        If the file has been deleted or replaced, further writes to it would be lost.
+        """
         files = self._files
         return files is None or files.has_database()
 
     def require(self) -> None:
-        """Check that the open files are still in place.
+        """Check that none of the open database files has been deleted or replaced.
 
-        Raises: PlaceGone if the database file was deleted or replaced; ServiceUnavailable if only its -wal or -shm was.
+        Raises: PlaceGone if the main file has; ServiceUnavailable if only the -wal or -shm file has.
         """
         if not self.is_current():
             raise PlaceGone(_GONE)
@@ -250,7 +260,10 @@ class Database:
             raise ServiceUnavailable(_WITHOUT_LOG)
 
     def _require_files(self, writer: apsw.Connection) -> None:
-        """Like `require`, but copy a deleted log into the database before raising. The caller holds the write lock."""
+        """Check the files like `require`. The caller must hold the write lock.
+
+        If the write-ahead log has been deleted, save its content in the database file before raising the error.
+        """
         try:
             self.require()
         except ServiceUnavailable:
@@ -258,7 +271,10 @@ class Database:
             raise
 
     def _save_log(self, writer: apsw.Connection) -> None:
-        """Copy a deleted log into the database, unless another process has begun a new one."""
+        """Save the commits in a write-ahead log that was deleted while open, by checkpointing it into the database.
+
+        Do nothing if another process has already started a new log.
+        """
         files = self._files
         if files is not None and files.can_save_log():
             with suppress(apsw.Error):
@@ -267,7 +283,10 @@ class Database:
     # -- opening -------------------------------------------------------------------------------------------------
 
     def _create_file(self) -> None:
-        """Create the file if it is missing, with private permissions that SQLite copies to -wal and -shm."""
+        """Create the database file if it is missing, and restrict its permissions.
+
+        SQLite gives the -wal and -shm files the same permissions.
+        """
         file_modes.make_directories(os.path.dirname(self._path))
         real = os.path.realpath(self._path)
         with suppress(FileExistsError):
@@ -296,7 +315,10 @@ class Database:
         return connection
 
     def _on_commit(self, connection: apsw.Connection, name: str, pages: int) -> int:
-        """Record the length of the log. SQLite calls this hook after each commit, instead of checkpointing."""
+        """Record the size of the write-ahead log, in pages.
+
+        SQLite calls this hook after each commit. Installing the hook disables SQLite's automatic checkpoints.
+        """
         self._log_pages = pages
         return apsw.SQLITE_OK
 

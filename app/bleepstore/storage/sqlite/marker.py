@@ -17,9 +17,12 @@ def read_mark(database: Database) -> bytes | None:
 
 
 def write_mark(database: Database, mark: bytes) -> None:
-    """Write the ownership marker into the file currently at the path, even if a different file is open.
+    """Write the ownership marker into the database file.
 
-    If no file is open, a missing file is created. Raises: ServiceUnavailable, SlowDown, InternalError.
+    The file may have been replaced since `database` was opened. The marker is then written to the new file, not to the
+    one that is still open. If `database` is not open and the file is missing, the file is created.
+
+    Raises: ServiceUnavailable, SlowDown, InternalError.
     """
     if database.is_open and (database.is_current() or not database.has_table("blobs")):
         _write(database, mark)

@@ -1,4 +1,4 @@
-"""Checks that the storage database, its log and the log's index were not deleted or replaced while they are open."""
+"""Detects whether the storage database's files (main, -wal and -shm) were deleted or replaced while they are open."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from bleepstore.util.sqlite_files import FileWatch, identity, log_files
 
 
 class OpenFiles(FileWatch):
-    """Watches SQLite's three files. Create it after opening the database."""
+    """Watches a database's main, -wal and -shm files for deletion or replacement. Create it after opening them."""
 
     def __init__(self, path: str, monotonic: Callable[[], float] = time.monotonic) -> None:
-        """Raises: OSError."""
+        """Record which files are at the three paths now. Raises: OSError."""
         opened = {each: identity(each) for each in (path, *log_files(path))}
         directory = os.path.dirname(os.path.realpath(path))
         super().__init__(path, opened, [directory], monotonic, always_compared=[path])

@@ -1,12 +1,13 @@
 """Checks that the write-ahead log belongs to the storage database file (see util/sqlite_files.py).
 
-The database contains a counter that grows with each complete checkpoint. A state file records the lowest value that the
-database file must have without its log:
+The database contains a counter that is incremented for each complete checkpoint. After the checkpoint, the counter is
+copied to a separate state file. If the database file alone, without its log, has a lower counter or a different id than
+the state file, then the database file has been replaced.
 
     objects.db          table `checkpoints`, one row: a random id of this file's history, and the counter
     objects.db.state    the same two values, as text
 
-Older releases leave both unchanged.
+Older releases update neither the table nor the state file.
 """
 
 from __future__ import annotations
@@ -31,7 +32,10 @@ Position = tuple[str, int]  # the history id and the checkpoint counter
 
 
 class WalGuard:
-    """Checks and checkpoints the log of one database. Hold the write lock when calling `begin` or `checkpoint`."""
+    """Checks that a database's write-ahead log belongs to it, and runs the database's checkpoints.
+
+    Hold the write lock when calling `begin` or `checkpoint`.
+    """
 
     def __init__(self, path: str) -> None:
         self._database = os.path.realpath(path)  # SQLite puts its files next to the target of a symlink
@@ -39,7 +43,7 @@ class WalGuard:
         self._is_due = False  # the counter was incremented, but the checkpoint is not complete yet
 
     def require(self) -> None:
-        """Check the log before SQLite reads the database.
+        """Check that the write-ahead log belongs to the database file. Call this before SQLite reads the database.
 
         Raises: ServiceUnavailable if the log belongs to another file; OSError.
         """
@@ -53,7 +57,10 @@ class WalGuard:
             raise ServiceUnavailable(message)
 
     def begin(self) -> None:
-        """Check the log before the database is opened for writing. Raises: the errors of `require`."""
+        """Check the write-ahead log like `require`, before the database is opened for writing.
+
+        If there is no log, update the state file to match the database file. Raises: the same as `require`.
+        """
         self.require()
         if not self._has_log():
             found = self._position_without_log()
@@ -61,7 +68,7 @@ class WalGuard:
                 self._write_state(found)  # the file was replaced by one that needs no log
 
     def checkpoint(self, writer: apsw.Connection) -> None:
-        """Copy the log into the database, as far as current readers allow. Raises: apsw.Error, OSError."""
+        """Checkpoint as much of the write-ahead log as current readers allow. Raises: apsw.Error, OSError."""
         if not self._is_due:
             writer.execute(_TABLE)
             writer.execute("INSERT OR IGNORE INTO checkpoints VALUES (1, ?, 0)", (secrets.token_hex(8),))
@@ -85,10 +92,10 @@ class WalGuard:
             return None
 
     def _write_state(self, position: Position | None) -> None:
-        """Write the state file, or delete it if `position` is None or the disk is full.
+        """Write `position` to the state file. If `position` is None or the disk is full, delete the file instead.
 
-        The file is not synced, because an older state only makes the check less strict. Without it, every log is
-        accepted.
+        The file is not fsynced, because an outdated state file only makes the check of the write-ahead log less strict.
+        If there is no state file, every log is accepted.
         """
         try:
             if position is not None:
@@ -105,9 +112,10 @@ class WalGuard:
             os.unlink(self._state)
 
     def _position_without_log(self) -> Position | None:
-        """Return the position stored in the database file, ignoring its log.
+        """Return the history id and checkpoint counter from the database file alone, ignoring its write-ahead log.
 
-        If a checkpoint has left the file unreadable, return the position from the state file.
+        An unfinished checkpoint can leave the file unreadable without its log. In that case, return the values from the
+        state file.
         """
         if not sqlite_files.has_bytes(self._database):
             return None

@@ -45,7 +45,7 @@ class SqliteWriter(RoomWriter):
         return self._buffer[self._held :]
 
     def wrote(self, count: int) -> None:
-        """Record `count` bytes written into `room`, and store the chunk if it is full.
+        """Append `count` bytes from the buffer that `room` returned, and store the chunk if it is full.
 
         Raises: SlowDown if the file cannot grow; ServiceUnavailable if the disk fails.
         """
