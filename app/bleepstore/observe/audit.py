@@ -3,10 +3,12 @@
     {"time": "…", "request_id": "…", "remote_address": "…", "principal": "ann", "access_key": "…", "method": "PUT",
      "operation": "PutObject", "bucket": "b", "key": "a.txt", "status": 200, "bytes_in": 5, "bytes_out": 0, "ms": 1.2}
 
-An identity change adds a second line, which has an `event` field (identity_log.py).
+A request that changes IAM data adds a second line, which has an `event` field (identity_log.py).
 
-All workers append whole lines to one file. To rotate it, move or truncate it. Within a second, new lines go to a file
-with the original name. The log contains names from the request, but never headers or query strings.
+All workers append whole lines to one file. To rotate the log, move or truncate the file. If it is moved, the workers
+create a new file with the original name within a second.
+
+The log contains names from the request, such as the bucket and the object key, but never headers or query strings.
 """
 
 from __future__ import annotations
@@ -80,12 +82,18 @@ class AuditFile:
 
 
 def audit_log(path: str) -> Callable[..., None]:
-    """Return the function that records a finished request. Its keyword arguments become the line's fields."""
+    """Return a function that writes one finished request to the audit log at `path`.
+
+    The keyword arguments of that function become the fields of the JSON line.
+    """
     return partial(_record, AuditFile(path).write)
 
 
 def event_log(path: str) -> Callable[..., None]:
-    """Return the function that records events other than requests. Its keyword arguments become the line's fields."""
+    """Return a function that writes an event other than a request to the audit log at `path`.
+
+    The keyword arguments of that function become the fields of the JSON line.
+    """
     return partial(_event, AuditFile(path).write)
 
 

@@ -1,7 +1,7 @@
 """The Flask blueprint for the server's own endpoints: health checks, metrics and API documentation.
 
-s3/routing/service_paths.py decides which requests are routed here rather than to S3, because a bucket may be called
-`health`. The response bodies come from modules that do not depend on Flask.
+A path such as /health could also refer to a bucket of that name, so s3/routing/service_paths.py decides whether a
+request goes to this blueprint or to S3. The response bodies come from modules that do not depend on Flask.
 """
 
 from __future__ import annotations
@@ -49,7 +49,9 @@ def service_blueprint(
     may_read: Callable[[str], bool] = ANYBODY,
     server: str = "",
 ) -> flask.Blueprint:
-    """Return the blueprint. Disabled endpoints (`health` is None, or `metrics` is `NoMetrics`) return 404.
+    """Return the Flask blueprint for the health, metrics and API documentation endpoints.
+
+    If `health` is None or `metrics` is a `NoMetrics`, the corresponding endpoints return 404.
 
     `may_read` takes a request's Authorization header and returns whether the request may read the metrics (see
     metrics/token.py). `server` is this server's address, for metrics that use it as a label.
@@ -105,7 +107,7 @@ def service_blueprint(
 
 
 class Scrapes:
-    """Renders the metrics. Scrapes that arrive during a rendering share its result."""
+    """Renders the metrics pages. A scrape that arrives while the same page is being rendered shares that result."""
 
     def __init__(self, server: str) -> None:
         self._server = server

@@ -4,9 +4,9 @@
     /readyz   every required component would accept a write; otherwise 503
     /health   the status of every component and the duration of its check; 503 if any component fails
 
-Probes cannot overload the engines, because results are cached for a second and only one check runs at a time. Required
-components are checked first. If a check takes longer than CHECK_MAX_S, its component is reported as failed until the
-check ends.
+Results are cached for a second, and only one check runs at a time, so frequent probes cannot overload the components.
+Required components are checked first. If a check takes longer than CHECK_MAX_S, its component is reported as failed
+until the check ends.
 """
 
 from __future__ import annotations
@@ -97,9 +97,12 @@ class HealthChecks:
         return self._reports
 
     def _while_running(self, began_s: float) -> Mapping[str, Report]:
-        """Return the previous reports while another caller runs the checks. If there are none yet, wait for that run.
+        """Return the components' reports while another caller is running the checks.
 
-        After CHECK_MAX_S, report the unresponsive component as failed, along with any that has never been checked.
+        Normally these are the reports of the previous run. If there has been no previous run, wait for the current one.
+
+        Once the current run has lasted CHECK_MAX_S, report the component that it is stuck on as failed. Components that
+        have never been checked are then reported as failed too.
         """
         while self._began_s == began_s and self._clock() - began_s < CHECK_MAX_S:
             if self._finished_s is not None:

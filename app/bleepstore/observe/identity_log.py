@@ -1,4 +1,4 @@
-"""Records identity changes and rejected attempts in the server log, the audit log and a metric.
+"""Records IAM changes, and rejected attempts to make them, in the server log, the audit log and a metric.
 
     … info identity.changed action=CreateUser target=user/ann principal=root access_key=… remote_address=… request_id=…
     … info identity.refused action=DeleteUser target=user/ann code=AccessDenied principal=bob …
@@ -32,9 +32,10 @@ def log_identity(by: Actor, action: str, target: str, code: str = "") -> None:
 
 
 def identity_log(audit_file: str, count: Callable[[str, str], object] | None) -> IdentityLog:
-    """Return the function that logs identity changes.
+    """Return the function that logs IAM changes.
 
-    `audit_file` is the audit log's path, or empty if there is none. `count` takes the action and the outcome.
+    `audit_file` is the audit log's path, or empty if there is no audit log. If `count` is given, it is called with the
+    action and the outcome ("changed" or "refused") to update the metric.
     """
     from bleepstore.observe.audit import event_log
 

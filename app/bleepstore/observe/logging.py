@@ -69,10 +69,13 @@ def configure(level: str, log_format: str) -> None:
 
 
 def request_log(level: str, log_format: str, write: Callable[[bytes], None] | None = None) -> RequestLog:
-    """Return the function that logs a finished request: at info level, or at error level for a status of 500 and above.
+    """Return the function that logs a finished request.
 
-    Events below `level` are omitted. `write` takes one whole line. By default, lines go to standard error, batched per
-    iteration of the event loop.
+    A request is logged at error level if its status is 500 or above, and otherwise at info level. Events below `level`
+    are omitted.
+
+    The parameter `write` is a function that outputs one whole line. By default, lines go to standard error, in one
+    batch per iteration of the event loop.
     """
     write = write or Lines(write_stderr)
     line = _request_json if log_format == "json" else _request_text
@@ -105,9 +108,10 @@ def request_log(level: str, log_format: str, write: Callable[[bytes], None] | No
 
 
 class Lines:
-    """Buffers log lines and writes them once per event loop iteration, at most PIPE_BUF bytes at a time.
+    """Buffers log lines, and writes them once per iteration of the event loop.
 
-    A pipe may interleave larger writes from several workers. A single line longer than PIPE_BUF is written whole.
+    Each write is at most PIPE_BUF bytes, because a pipe may interleave larger writes from several workers. The
+    exception is a single line that is longer than PIPE_BUF, which is not split.
     """
 
     def __init__(self, write: Callable[[bytes], None]) -> None:
@@ -165,7 +169,8 @@ def _request_json(
     )
 
 
-# Buckets, users and addresses repeat, so their fields are cached. The cache is small because clients control them.
+# Bucket names, user names and addresses recur, so their formatted fields are cached. The cache is small, because
+# clients control these values.
 @lru_cache(maxsize=256)
 def _field(name: str, value: str) -> str:
     return f" {name}={_quoted(value)}" if value else ""
@@ -244,9 +249,10 @@ def _plain_value(value: object) -> object:
 
 
 def _is_plain(text: str) -> bool:
-    """Return whether a string needs no quoting: it cannot end a field or a line, or affect a terminal's display.
+    """Return whether a string can be logged without quotes.
 
-    `isprintable` also excludes text direction marks.
+    Such a string has no character that could end a field or a line, or affect a terminal's display. The `isprintable`
+    test also rejects Unicode text direction marks.
     """
     return text.isprintable() and not (" " in text or '"' in text or "=" in text) and len(text) <= TEXT_CHARS_MAX
 

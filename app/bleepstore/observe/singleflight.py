@@ -21,14 +21,18 @@ CHEAP_S = 0.01
 class SingleFlight(Generic[T]):
     """Runs one computation at a time per `kind`, and shares its result with all callers that arrive meanwhile.
 
-    A result may therefore date from just before the call. Use it only on the gevent hub, and with few kinds.
+    A caller may therefore get the result of a computation that began shortly before its own call. Use this class only
+    on the gevent hub, and with a small set of `kind` values.
     """
 
     def __init__(self) -> None:
         self._in_flight: dict[str, _Call[T]] = {}
 
     def get(self, kind: str, make: Callable[[], T]) -> T:
-        """Return the result of `make`, or of the call in progress for `kind`. Its exceptions reach every caller."""
+        """Call `make` and return its result. If a call for `kind` is already running, wait for its result instead.
+
+        If `make` raises an exception, every waiting caller gets that exception.
+        """
         call = self._in_flight.get(kind)
         if call is not None:
             outcome = _outcome_of(call)
@@ -71,9 +75,10 @@ def _outcome_of(call: _Call[T]) -> _Outcome[T] | None:
 
 
 class CachedReading(Generic[T]):
-    """A thread-safe wrapper that caches the result of `read` only when it was expensive to compute.
+    """A thread-safe wrapper around the function `read`, which caches a result only if it was expensive to compute.
 
-    The result is cached for KEPT_FOR times its CPU time, so expensive readings use at most a twentieth of one CPU.
+    The result is cached for KEPT_FOR times the CPU time that it took. Expensive calls therefore use at most a twentieth
+    of one CPU.
     """
 
     def __init__(
@@ -82,7 +87,11 @@ class CachedReading(Generic[T]):
         clock_s: Callable[[], float] = time.monotonic,
         cost_s: Callable[[], float] = time.thread_time,
     ) -> None:
-        """Wrap `read`. `cost_s` returns the calling thread's CPU time, which excludes waiting for other threads."""
+        """Wrap the function `read`.
+
+        `cost_s` is the clock that measures how expensive a call is. By default it is the calling thread's CPU time,
+        which excludes time spent waiting for other threads.
+        """
         self._read = read
         self._clock_s = clock_s
         self._cost_s = cost_s
@@ -91,7 +100,7 @@ class CachedReading(Generic[T]):
         self._value: tuple[T] | tuple[()] = ()
 
     def __call__(self) -> T:
-        """Return the cached or a new reading. Exceptions from `read` propagate and are not cached."""
+        """Return the cached result, or call `read` for a new one. Exceptions from `read` are raised and not cached."""
         with self._lock:
             if self._value and self._clock_s() < self._until_s:
                 return self._value[0]

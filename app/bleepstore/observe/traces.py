@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from bleepstore.domain.principals import Principal
 
 SERVICE = "bleepstore"
-QUEUE_MAX = 2_048  # spans; more are dropped
+QUEUE_MAX = 2_048  # maximum number of spans waiting for export; further spans are dropped
 BATCH_MAX = 512
 SEND_EVERY_MS = 2_000
 SEND_TIMEOUT_S = 3.0
@@ -152,9 +152,10 @@ def _provider(endpoint: str, sample_ratio: float) -> TracerProvider:
 
 
 def _session() -> Any:
-    """Return a session that trusts the CA set in OpenTelemetry's environment variables, or None if none is set.
+    """Return an HTTP session that trusts the CA from OpenTelemetry's environment variables, or None if they set none.
 
-    In the exporter's own session, REQUESTS_CA_BUNDLE and CURL_CA_BUNDLE would override that CA.
+    The exporter's default session cannot be used for this, because it lets REQUESTS_CA_BUNDLE and CURL_CA_BUNDLE
+    override that CA.
     """
     import requests
 

@@ -18,9 +18,10 @@ T = TypeVar("T")
 
 
 class Tally:
-    """The totals of all metric families during one scrape.
+    """The values of all metric families, summed over the workers during one scrape.
 
-    A histogram is stored as a list: the count in each bucket, the count above the last bound, and the sum.
+    A histogram is stored as a list: the count in each bucket, the count above the last bound, and the sum of the
+    observed values.
     """
 
     def __init__(self) -> None:
@@ -32,7 +33,7 @@ class Tally:
         of_family[labels] = of_family.get(labels, 0.0) + amount
 
     def raise_to(self, family: Family, labels: Labels, value: float) -> None:
-        """Set a gauge to the maximum of the values seen. Used for timestamps, where the largest is the newest."""
+        """Set a gauge to `value` if that is greater than its current value. Used to keep the newest timestamp."""
         of_family = self._numbers[family.name]
         of_family[labels] = max(of_family.get(labels, 0.0), value)
 
@@ -47,7 +48,7 @@ class Tally:
         known[-1] += total
 
     def metrics(self) -> Iterator[Metric]:
-        """Yield every family, even an empty one, because a missing family would look as if it had been removed."""
+        """Yield every metric family. Empty families are included, so that they do not appear to have been removed."""
         for family in FAMILIES:
             if family.kind == "histogram":
                 yield _histogram(family, self._histograms[family.name].items())

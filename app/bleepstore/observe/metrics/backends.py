@@ -20,7 +20,11 @@ class BackendMetrics:
     """Counts the requests to one storage backend. Thread-safe. `op` must come from a small, fixed set."""
 
     def __init__(self, cells: Callable[[], MmapValues], name: str) -> None:
-        """`cells` returns this process's counters. It is first called when a request is counted, after the fork."""
+        """Create the metrics for the backend called `name`.
+
+        The function `cells` returns this process's counters. It is not called until the first request is counted, which
+        is after the fork.
+        """
         self._name = name
         self._lock = threading.Lock()
         self._requests = Series(cells, adder, families.BACKEND_REQUESTS)

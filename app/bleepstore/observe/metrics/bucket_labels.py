@@ -1,7 +1,8 @@
-"""Chooses the buckets that get their own metric label: the first ones to receive requests.
+"""Chooses which S3 buckets get their own value of the `bucket` metric label: the first ones to receive requests.
 
-All workers append bucket names to one file, one per line and without a lock. The kernel orders the appends, and every
-worker uses the first distinct names in the file, up to the limit. All workers therefore choose the same buckets.
+The number of label values is limited, and all workers must choose the same buckets. Each worker therefore appends the
+bucket names that it sees to a shared file, one per line, and uses the first distinct names in that file, up to the
+limit. No lock is needed, because the kernel orders the appends.
 """
 
 from __future__ import annotations
@@ -24,7 +25,10 @@ class BucketLabels:
         self._is_full = labels_max == 0
 
     def label(self, bucket: str) -> str:
-        """Return the label for a bucket. The bucket must exist, so that its name is well formed."""
+        """Return the bucket's name if the bucket has its own label value, and otherwise OTHER_BUCKETS.
+
+        Pass only the name of a bucket that exists, because the name is not validated here.
+        """
         return self._labels.get(bucket) or (OTHER_BUCKETS if self._is_full else self._learn(bucket))
 
     def _learn(self, bucket: str) -> str:

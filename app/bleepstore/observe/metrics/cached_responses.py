@@ -1,12 +1,14 @@
-"""Counts each cached response with a single addition, before it is sent.
+"""Counts each response from the response cache with a single addition, before the response is sent.
 
-A cached response takes about 20 us of CPU time, and one addition to mapped memory takes 0.13 us. A single number
-therefore packs both measurements: each request adds 1, plus its duration as a fraction. All responses in a record have
-the same size, so their total bytes are the count times that size.
+A cached response takes only about 20 us of CPU time, so even an addition to mapped memory (0.13 us) is noticeable. The
+request count and the total duration are therefore packed into one floating-point number. Each request adds 1 to the
+integer part, and its scaled duration to the fractional part. Bytes are not counted separately: all responses in a
+record have the same size, so the total is the count times that size.
 
-A few times a second, `settle` splits the packed number into a count and seconds, before the fraction reaches 1 or loses
-precision. Settling takes several steps. Between any two, another process may read the record or a signal may kill this
-process. A record therefore has these values:
+The packed number must be emptied before its fractional part reaches 1 or loses precision. `settle`, which runs a few
+times a second, moves its content to separate count and seconds values. Such a *settlement* takes several steps, and
+between any two, another process may read the record or a signal may kill this process. To stay consistent, a record has
+these values:
 
     0 ended         number of finished settlements; equal to `begun` unless one is in progress
     1 packed        requests + their seconds x PACKED_PER_S, since the last settlement
@@ -34,14 +36,14 @@ REPEAT: Final = "repeat"
 RECORDS_MAX: Final = 1_024
 # Slower responses are counted like other requests, so every response in a record falls in the first duration bucket.
 QUICK_S: Final = DURATION_BUCKETS_S[0]
-PACKED_PER_S: Final = 1 / 256  # the fractions of half a million requests of QUICK_S add up to less than 1
+PACKED_PER_S: Final = 1 / 256  # scales durations, so that half a million requests of QUICK_S add up to less than 1
 SETTLE_THRESHOLD: Final = 4_096  # a record is settled once `packed` holds this many requests
 
 ENDED, PACKED, COUNT, SECONDS, NEW_COUNT, NEW_SECONDS, BEGUN, WIDTH = range(8)
 
 
 class CachedResponseCounts:
-    """The cached-response records of one process. Use it only on the gevent hub."""
+    """Counts the responses that one process serves from its response cache. Use it only on the gevent hub."""
 
     def __init__(self, cells: MmapValues) -> None:
         self._cells = cells
@@ -49,9 +51,10 @@ class CachedResponseCounts:
         self._offsets: dict[Key, int] = {}
 
     def offset(self, *key: str | int) -> int | None:
-        """Return the offset at which to add `1 + seconds * PACKED_PER_S` for a response that took at most QUICK_S.
+        """Return the offset of the packed counter for `key`, which consists of the labels and the response's size.
 
-        Return None if there are already RECORDS_MAX records. The last element of `key` is the response's size.
+        To count a response that took at most QUICK_S, add `1 + seconds * PACKED_PER_S` to the value at that offset.
+        Return None if `key` is new and there are already RECORDS_MAX records.
         """
         found = self._offsets.get(key)
         if found is None and len(self._offsets) < RECORDS_MAX:
@@ -72,7 +75,7 @@ class CachedResponseCounts:
         self._finish(base)
 
     def _repair(self, base: int) -> None:
-        """Finish a settlement that was interrupted when the previous worker was killed."""
+        """Finish unpacking a record's counter, if the previous worker was killed in the middle of `_settle`."""
         if self._values[base + ENDED] != self._values[base + BEGUN]:
             self._finish(base)
 

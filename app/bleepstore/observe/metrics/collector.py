@@ -23,9 +23,9 @@ _LIVE = frozenset(family.name for family in LIVE_GAUGES)
 
 
 class CountedCollector:
-    """Collects the counted metrics, with the same result in every worker.
+    """Collects the metrics that the workers count, summed over all workers. Every worker gets the same result.
 
-    `own` holds this process's counters, which are read directly if there is no shared metrics directory.
+    The parameter `own` holds this process's counters. It is used only if there is no shared metrics directory.
     """
 
     def __init__(self, own: MmapValues) -> None:

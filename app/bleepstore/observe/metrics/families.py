@@ -22,15 +22,17 @@ COMMIT_BUCKETS_S = (0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 
 BATCH_BUCKETS = (1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0)
 SWEEP_BUCKETS_S = (0.001, 0.01, 0.1, 1.0, 10.0, 60.0, 600.0, 3_600.0)
 
-AUTH_SAMPLED_OF = 64  # one in this many signatures has its stages timed; byte-identical repeats are not counted
+# The stages of one in this many signature checks are timed. Byte-identical repeats of a request do not count.
+AUTH_SAMPLED_OF = 64
 
 
 class Family(NamedTuple):
     """The definition of one metric family.
 
-    `name` omits PREFIX, and a counter's name ends in `_total`. `buckets` holds a histogram's upper bounds. `always`
-    lists the label values to report even while they are zero, because Prometheus misses the first increase of a series
-    that appears with a non-zero value.
+    `name` omits PREFIX, and a counter's name ends in `_total`. `buckets` holds a histogram's upper bounds.
+
+    The field `always` lists the label values whose series are reported from the start, with the value zero. If a series
+    first appeared with a non-zero value, Prometheus would miss that first increase.
     """
 
     name: str

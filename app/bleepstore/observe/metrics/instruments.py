@@ -41,7 +41,7 @@ def setter(cells: MmapValues, family: Family, *labels: str) -> Add:
 
 
 def observer(cells: MmapValues, family: Family, *labels: str) -> Add:
-    """Return a function that records a value in a histogram, by updating its bucket and the sum after the buckets."""
+    """Return a function that records one observation in a histogram. It increments a bucket and adds to the sum."""
     bounds, width = family.buckets, len(family.buckets) + 2
     values, offset = cells.values, cells.offset(_key(family, labels), width)
     total = offset + width - 1
@@ -58,7 +58,7 @@ def _key(family: Family, labels: tuple[str, ...]) -> Key:
 
 
 class Series:
-    """The update functions of one metric family, one for each combination of label values.
+    """Caches the functions that update one metric family. There is one function for each combination of label values.
 
     Each function is created on first use, which is after the fork.
     """
@@ -120,12 +120,12 @@ class BackgroundMetrics:
         self._runs(self._task, "failed")(1)
 
     def did(self, action: str, count: int) -> None:
-        """Count a run's actions. `action` must come from a small, fixed set."""
+        """Record that the task performed `action` `count` times. `action` must come from a small, fixed set."""
         self._actions(self._task, action)(count)
 
 
 class Vitals:
-    """A greenlet that samples the gevent hub's lag and the write queue's depth a few times a second."""
+    """Samples two gauges a few times a second: the gevent hub's lag, and the number of queued metadata writes."""
 
     def __init__(
         self,
@@ -137,7 +137,7 @@ class Vitals:
     ) -> None:
         """Create the sampler. `queue_depth` returns the number of writes waiting for the metadata engine.
 
-        `settle` is called after each sample.
+        The function `settle` is called after each sample, to unpack the counters of cached responses.
         """
         self._values = cells.values
         self._lag = cells.offset((families.HUB_LAG.name,), HUB_LAG_WIDTH)
@@ -168,15 +168,19 @@ class Vitals:
 
 
 def lag_at(now_s: float, lag_s: float, written_s: float) -> float:
-    """Return the hub's lag at the time `now_s`.
+    """Return a worker's event loop lag at the time `now_s`, given the sample `lag_s` that it wrote at `written_s`.
 
-    A blocked hub cannot write a sample, so an overdue sample also counts as lag.
+    A blocked event loop cannot write a new sample. If the next sample is overdue, the delay therefore counts as lag
+    too.
     """
     return max(lag_s, now_s - written_s - VITALS_EVERY_S) if written_s else 0.0
 
 
 def reset_live(cells: MmapValues) -> None:
-    """Reset the gauges that describe a live worker, which still hold the previous worker's values."""
+    """Reset the gauges that show a worker's current state, such as its requests in flight.
+
+    A new worker takes over its predecessor's counter file, so these gauges still hold the predecessor's values.
+    """
     for family in LIVE_GAUGES:
         width = HUB_LAG_WIDTH if family is families.HUB_LAG else 1
         offset = cells.offset(_key(family, ()), width)

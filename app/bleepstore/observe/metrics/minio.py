@@ -33,7 +33,10 @@ _APIS: Final = {
 
 
 class MinioCollector:
-    """Builds MinIO's cluster, node or bucket page from BleepStore's collectors. `server` sets the `server` label."""
+    """Builds one of MinIO's metrics pages (cluster, node or bucket) from the output of BleepStore's collectors.
+
+    `server` is the value of the `server` label.
+    """
 
     def __init__(self, page: str, collectors: Sequence[Collector], server: str) -> None:
         self._pages: dict[str, Sequence[Callable[[_Samples], Iterator[Metric]]]] = {
@@ -172,9 +175,10 @@ def _with_api(labels: Labels) -> Labels:
 
 
 def _only(label: str, first: str, samples: Iterable[tuple[Labels, float]]) -> list[tuple[Labels, float]]:
-    """Return all samples, setting the value to 0 where the status does not begin with a digit in `first`.
+    """Keep the values of the samples whose HTTP status begins with a digit in `first`, and set the others to 0.
 
-    Keeping the zeros gives an error rate even to an operation that has never failed.
+    `label` is the name of the label that holds the status. The other samples are zeroed rather than dropped, so that an
+    operation that has never failed still has an error rate.
     """
     return [(labels, value if labels[label][:1] in first else 0.0) for labels, value in samples]
 
@@ -200,9 +204,10 @@ def _counter(
 def _labelled(
     name: str, text: str, samples: Iterable[tuple[Labels, float]], labels: tuple[str, ...], kind: str = "gauge"
 ) -> Iterator[Metric]:
-    """Yield a metric, summed over all labels that are not in `labels`.
+    """Yield one metric that has only the given `labels`. Samples that differ only in other labels are summed.
 
-    The samples keep MinIO's exact names, because not all of its counters end in _total.
+    The samples get exactly the name `name`. No `_total` suffix is added, because some of MinIO's counters do not have
+    one.
     """
     from prometheus_client import Metric
 

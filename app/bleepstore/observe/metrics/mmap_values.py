@@ -60,10 +60,10 @@ class MmapValues:
         self._lost = self.offset((_LOST,), VALUES_MAX)
 
     def offset(self, key: Key, width: int) -> int:
-        """Return the index in `values` of a record's first value, adding a record of `width` values if necessary.
+        """Return the index in `values` at which the record for `key` begins. Thread-safe.
 
-        This method is thread-safe. If there is no space, it returns the index of a scratch record that scrapes ignore,
-        so the counts are lost but no error occurs.
+        If there is no such record, add one with `width` values. If there is no space for it, return the index of a
+        scratch record that scrapes ignore. The counts for `key` are then lost, but no error is raised.
         """
         with self._lock:
             found, known_width = self._offsets.get(key, (None, width))
@@ -101,7 +101,8 @@ class MmapValues:
     def _allocate(self, size_bytes: int) -> bool:
         """Allocate space for the first `size_bytes` of the file, and return whether that succeeded.
 
-        Touching a mapped page that has no space allocated would kill the process.
+        Space is allocated in advance because, on a full file system, touching an unallocated page of the mapping would
+        kill the process.
         """
         if size_bytes > FILE_MAX_BYTES:
             return False
@@ -117,7 +118,10 @@ class MmapValues:
 
 
 def read(path: str) -> Iterator[tuple[Key, list[float]]]:
-    """Yield the records of a file that another process may be writing. Yield nothing if it is not initialised yet."""
+    """Yield the key and the values of each record in a counter file, which another process may be writing to.
+
+    Yield nothing if the file is not initialised yet.
+    """
     file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         if os.fstat(file).st_size < FILE_MAX_BYTES:
@@ -132,7 +136,7 @@ def read(path: str) -> Iterator[tuple[Key, list[float]]]:
 
 
 def _records(values: Sequence[float], memory: mmap.mmap) -> Iterator[tuple[Key, int, int]]:
-    """Yield the key, the offset and the width of each record."""
+    """Yield the key of each record, the offset of its first value, and the number of its values."""
     begin, end = _FIRST, int(values[_NEXT])
     while begin < end:
         length, width = int(values[begin]), int(values[begin + 1])

@@ -1,8 +1,8 @@
 """The metrics of all worker processes, combined into one `/metrics` response.
 
 Each worker keeps its counters in its own file, which outlives the worker (worker_files.py, mmap_values.py). requests.py
-counts requests, and instruments.py counts everything else. families.py defines the metrics. collector.py adds up the
-files in the worker that serves a scrape.
+counts requests, and instruments.py counts everything else. families.py defines the metrics. The worker that serves a
+scrape adds up the files of all workers (collector.py).
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ class Metrics:
         return BackgroundMetrics(self.cells, task)
 
     def vitals(self, queue_depth: Callable[[], int], sleep: Callable[[float], object]) -> Vitals:
-        """Return the sampler of this process's hub lag and write queue depth. Call this after the fork."""
+        """Return a sampler for this process's event loop lag and queued metadata writes. Call this after the fork."""
         return Vitals(self.cells(), queue_depth, self.requests.settle, sleep)
 
     # -- where counts are kept -----------------------------------------------------------------------------------
@@ -125,7 +125,10 @@ class Metrics:
         self._collectors.append(collector)
 
     def counted(self) -> list[Metric]:
-        """Return the counted metrics of all workers, without the registered collectors. Call this in a thread."""
+        """Return the metrics from all workers' counter files, without calling the collectors added by `register`.
+
+        Call this in a thread.
+        """
         from bleepstore.observe.metrics.collector import CountedCollector
 
         return list(CountedCollector(self.cells()).collect())
@@ -139,8 +142,9 @@ class Metrics:
     ) -> tuple[bytes, str]:
         """Return the rendered metrics of all workers, and their content type.
 
-        The format is Prometheus text, or OpenMetrics if `accept` requests it. If `view` is given, it combines all
-        collectors into one, and only that collector is rendered.
+        The format is Prometheus text, or OpenMetrics if the Accept header `accept` requests it. `view` is an optional
+        function that takes all collectors and returns a single collector to render in their place. The MinIO pages use
+        it.
 
         prometheus_flask_exporter negotiates the format and renders it. Its Flask request hooks are not used, because
         they would miss requests that bypass Flask and would use paths as labels.

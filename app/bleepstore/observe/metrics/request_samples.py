@@ -1,7 +1,8 @@
-"""Derives the request metric families from the records in which requests.py counts each request once.
+"""Builds the request metric families at scrape time, from the records that requests.py keeps.
 
-Each worker may have thousands of records, one for each combination of bucket, status and size. Histograms have many
-values, so they are first summed by operation, method and path, which have few combinations.
+Each worker may have thousands of records, one for each combination of S3 bucket, status and size. Every record holds
+the many values of a histogram. To keep a scrape cheap, the histograms are first summed by operation, method and path,
+which have few combinations.
 """
 
 from __future__ import annotations
@@ -39,7 +40,10 @@ _SLOW_DOWN: Final = SlowDown.code
 
 
 class Histograms:
-    """The histograms of one operation, method and path: the count in each bucket, and the sums."""
+    """The duration and size histograms for one combination of operation, method and path.
+
+    Each histogram consists of the count in each bucket and the sum of the observed values.
+    """
 
     __slots__ = ("durations", "first", "first_seconds", "received", "received_bytes", "seconds", "sent", "sent_bytes")
 

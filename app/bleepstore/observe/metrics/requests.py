@@ -1,10 +1,12 @@
-"""Counts each request once. Cached responses use an even cheaper method (cached_responses.py).
+"""Counts requests for the metrics. Cached responses are counted in an even cheaper way (cached_responses.py).
 
-A request updates one record, whose key combines all its labels: operation, method, path, status, S3 error code, bucket,
-and the size classes of the request and response bodies. For responses sent whole, the record holds a duration histogram
-and sums. One increment thus counts the request in every family, and a scrape derives the families from the records
-(request_samples.py). A streamed response is counted with its first chunk, and its duration and size are recorded after
-its last chunk.
+Each request updates a single record instead of every metric family, and a scrape derives the families from the records
+(request_samples.py). A record's key combines all labels: operation, method, path, status, S3 error code, bucket, and
+the size classes of the request and response bodies.
+
+There are two kinds of record. A response that is sent in one chunk (*whole*) is recorded in one step. A *streamed*
+response is counted with its first chunk, and its duration and size are recorded after its last chunk. The records hold
+these values:
 
     whole     [duration buckets …, seconds, bytes in, bytes out]
     streamed  [time to first byte buckets …, seconds, duration buckets …, seconds, size buckets …, bytes out, bytes in]
@@ -95,13 +97,13 @@ class RequestCounts:
         self._codes = _codes(S3Error) | {""}
 
     def begun(self) -> None:
-        """Count a request as in flight. Cached responses are not counted here."""
+        """Increment the gauge of requests in flight. Requests served from the response cache skip this gauge."""
         if not self._is_open:
             self._open()
         self.values[self._in_flight] += 1.0
 
     def over(self) -> None:
-        """Count a request as no longer in flight."""
+        """Decrement the gauge of requests in flight."""
         self.values[self._in_flight] -= 1.0
 
     def whole(self, request: Request, seconds: float, sent_bytes: int) -> None:
@@ -114,10 +116,11 @@ class RequestCounts:
             self._count_object(request.object_bytes)
 
     def cached_offset(self, request: Request, sent_bytes: int) -> int:
-        """Return the offset at which to count repeats of this cached 200 response.
+        """Return the offset of the counter for a cached 200 response. Use it each time the response is served again.
 
-        If the offset is positive and a repeat took at most QUICK_S, count it with a single addition
-        (cached_responses.py). If the repeat was slower, or the offset is negative, call `again`.
+        Normally the caller counts the response by adding to the value at that offset (see cached_responses.py). It must
+        call `again` instead in two cases: if the offset is negative, which means that no such counter was available, or
+        if the response took longer than QUICK_S.
         """
         offset = self._offset(request, 0, sent_bytes)
         quick = self._repeats.offset(*self._labels_of(request), sent_bytes)
@@ -131,7 +134,10 @@ class RequestCounts:
         self._add(offset, seconds, sent_bytes)
 
     def settle(self) -> None:
-        """Settle the packed counts of cached responses (cached_responses.py). Called a few times a second."""
+        """Unpack the counters of cached responses before they lose precision (cached_responses.py).
+
+        Called a few times a second.
+        """
         if self._is_open:
             self._repeats.settle()
 
@@ -166,7 +172,11 @@ class RequestCounts:
         return self._find_record(request, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes), received)
 
     def _find_record(self, request: Request, sent_class: int, received_class: int) -> int:
-        """Return the offset of the request's record. `sent_class` is -1 for a streamed response."""
+        """Return the offset of the record that counts this request, adding the record if necessary.
+
+        `sent_class` and `received_class` are the histogram bucket indexes of the response and request body sizes.
+        `sent_class` is -1 for a streamed response.
+        """
         key: RecordKey = (*self._labels_of(request), received_class, sent_class)
         found = self._offsets.get(key)
         return self._add_record(key) if found is None else found

@@ -1,7 +1,7 @@
-"""Metrics that are read at scrape time: the store's contents, its files and their disks.
+"""Metrics that are read at scrape time: bucket usage, the sizes of the database files, and free disk space.
 
-This module accesses the store only through functions that bootstrap/factory.py passes in. If a reading fails, only its
-own families are omitted, and the failure is logged.
+This module accesses the store only through functions that bootstrap/factory.py passes in. If one of these functions
+fails, the failure is logged, and the scrape omits only the metrics that depend on that function.
 """
 
 from __future__ import annotations
@@ -35,8 +35,9 @@ class Disk(NamedTuple):
 class Sources:
     """The data sources for `StoreCollector`.
 
-    `usage(largest)` returns the buckets' usage. `files` returns the sizes of the metadata engine's files, keyed by
-    "database" and "wal". `disks` maps "metadata", "storage" and "storage.NAME" to directories.
+    * `usage(n)` returns the total usage, and the usage of each of the `n` largest buckets.
+    * `files()` returns the sizes of the metadata engine's files, keyed by "database" and "wal".
+    * `disks` maps the labels "metadata", "storage" and "storage.NAME" to directories.
     """
 
     def __init__(
@@ -92,7 +93,7 @@ def disks_of(config: Config) -> dict[str, str]:
 
 
 class StoreCollector:
-    """Collects the metrics of the store for a scrape, in a thread."""
+    """Collects bucket usage, database file sizes and disk space for a scrape. Runs in a thread."""
 
     def __init__(self, sources: Sources) -> None:
         self._sources = sources
@@ -162,7 +163,10 @@ class Quarantine(Protocol):
 
 
 class OrphanCollector:
-    """Collects each backend's orphan status, as recorded by the sweep. It is the same on all servers of a store."""
+    """Collects each backend's number of quarantined orphans, and whether deleting them is suspended.
+
+    The sweep records these values in the metadata, so all servers that share the metadata report the same values.
+    """
 
     def __init__(self, read: Callable[[], Mapping[str, Quarantine]]) -> None:
         self._read = read
@@ -181,7 +185,10 @@ class OrphanCollector:
 
 
 class ClockCollector:
-    """Collects the number of seconds by which this machine's wall clock is ahead of the store's date."""
+    """Collects the number of seconds by which this machine's clock is ahead of the store's date.
+
+    The *store's date* is the time that is kept in the metadata to decide when data expires.
+    """
 
     def __init__(self, read: Callable[[], float]) -> None:
         self._read = read
@@ -192,7 +199,10 @@ class ClockCollector:
 
 
 def collect_or_skip(name: str, read: Callable[[], list[Metric]]) -> list[Metric]:
-    """Return the metrics from `read`. If it fails, log the error and return none, so that the scrape can continue."""
+    """Call the function `read` and return its metrics.
+
+    If it fails, log the error and return an empty list, so that the rest of the scrape can continue.
+    """
     try:
         return read()
     except Exception as error:

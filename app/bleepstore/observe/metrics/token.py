@@ -12,7 +12,8 @@ CHALLENGE = ("WWW-Authenticate", 'Bearer realm="metrics"')
 def guard(token: str, knows: Callable[[str], bool] = lambda _: False) -> Callable[[str], bool]:
     """Return a function that takes an Authorization header ("" if absent) and returns whether access is allowed.
 
-    An empty `token` allows everyone. A bearer token that differs from `token` is accepted if `knows` returns true.
+    If `token` is empty, everyone is allowed. Otherwise the header must contain a bearer token that either equals
+    `token` or is accepted by the function `knows`.
     """
     wanted = token.encode()
 

@@ -30,7 +30,11 @@ CREATE_ATTEMPTS_MAX = 3
 
 
 class LiveWorker(NamedTuple):
-    """A live worker. `slot` is its index and `worker` label: the lowest number that was free when it started."""
+    """A live worker process.
+
+    `slot` is the worker's index: the lowest number that was free when the worker started. It is also the value of the
+    `worker` metric label.
+    """
 
     slot: int
     pid: int
@@ -74,7 +78,7 @@ def _owners(metrics_dir: str | None) -> Iterator[tuple[int, str]]:
 def _start_time(pid: str) -> str:
     """Return a process's start time as /proc reports it, or "" if the process has exited.
 
-    Process IDs are reused, but never with the same start time.
+    Process IDs are reused, so it takes both the ID and the start time to identify a process.
     """
     try:
         with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as file:
@@ -88,7 +92,11 @@ def _start_time(pid: str) -> str:
 
 
 def setup(*, is_on: bool) -> None:
-    """Create the metrics directory, once per master and before the first fork. Remove those left by dead servers."""
+    """Create the metrics directory, and remove the directories that dead servers have left behind.
+
+    The master process calls this before the first fork. When it calls this again on a reload, the existing directory is
+    kept.
+    """
     if not is_on:
         os.environ.pop(DIRECTORY_VARIABLE, None)
         return
@@ -107,7 +115,7 @@ def _make_directory(parent: str) -> str:
         if _lock(alive):
             os.write(alive, b"%d" % os.getpid())
             return created
-        os.close(alive)  # another starting server took the directory for a leftover and is removing it
+        os.close(alive)  # another server that is starting mistook the directory for a leftover, and is removing it
     raise OSError(f"cannot create a directory for metrics in {parent}")
 
 
@@ -122,7 +130,10 @@ def _is_created_by_us(metrics_dir: str | None) -> bool:
 
 
 def _parent_directory() -> str:
-    """Return a directory in memory if possible. On a disk, the kernel would write the files back every few seconds."""
+    """Return the directory in which to create the metrics directory: /dev/shm if it is writable.
+
+    Memory is preferred because, on a disk, the kernel would write the counter files back every few seconds.
+    """
     return "/dev/shm" if os.access("/dev/shm", os.W_OK | os.X_OK) else tempfile.gettempdir()  # noqa: S108  # by mkdtemp
 
 
@@ -156,8 +167,8 @@ def _is_own_directory(entry: os.DirEntry[str]) -> bool:
 def claim_index(metrics_dir: str) -> Iterator[str]:
     """Claim a free worker index until the process exits, and yield the path of its counter file.
 
-    The worker is reported as alive only after the `with` block, so the block can reset the previous worker's gauges
-    before a scrape sees them.
+    The file may still hold the gauges of the previous worker with this index. The caller resets them inside the `with`
+    block. Scrapes do not see the old values, because the worker is reported as alive only after the block ends.
     """
     for number in range(SLOTS_MAX):
         held = os.open(_slot_path(metrics_dir, number), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
