@@ -24,8 +24,8 @@ def file_mode(directory: str | os.PathLike[str]) -> int:
 def open_file(path: str | os.PathLike[str], flags: int) -> int:
     """Open a file, creating it if it is missing, and return its descriptor. Raises: OSError.
 
-    `flags` are additional flags for `os.open`. If root creates the file, ownership passes to the directory's owner, so
-    that a command run by root does not lock the server out.
+    `flags` are additional flags for `os.open`. If the process runs as root, a new file is given to the owner of its
+    directory. Otherwise a command run as root could create files that the server cannot open.
     """
     path = os.path.abspath(path)
     directory = os.path.dirname(path)
@@ -45,8 +45,9 @@ def directory_mode(parent: str | os.PathLike[str]) -> int:
 def make_directory(path: str | os.PathLike[str], owned_like: str | None = None) -> None:
     """Create a directory whose parent exists. Raises: OSError.
 
-    If the process runs as root, ownership passes to the owner of `owned_like`, which defaults to the parent. Pass
-    `owned_like` if another thread may be creating the parent, because the parent then briefly belongs to root.
+    If the process runs as root, the new directory gets the same owner as the directory `owned_like`, which defaults to
+    the parent. A parent that another thread has only just created may still belong to root. If that can happen, pass an
+    older directory as `owned_like`.
     """
     parent = os.path.dirname(os.path.abspath(path))
     os.mkdir(path, directory_mode(parent))
@@ -79,9 +80,10 @@ def make_directories(path: str | os.PathLike[str]) -> None:
 
 
 def restrict(path: str | os.PathLike[str]) -> None:
-    """Remove the excess permissions that an older release set on a file or directory.
+    """Tighten the permissions of a file or directory to at most those that this module gives a new one.
 
-    Does nothing if the path is missing, belongs to another user or is on a read-only file system.
+    Older releases created files with wider permissions. Does nothing if the path is missing, belongs to another user or
+    is on a read-only file system.
     """
     with suppress(OSError):
         mode = stat.S_IMODE(os.stat(path).st_mode)
@@ -91,7 +93,7 @@ def restrict(path: str | os.PathLike[str]) -> None:
 
 
 def nearest_existing(path: str) -> str:
-    """Return the absolute `path` if it exists, otherwise its nearest ancestor that does."""
+    """Return `path` if it exists, and otherwise its nearest existing ancestor. `path` must be absolute."""
     while not os.path.exists(path):
         path = os.path.dirname(path)
     return path
@@ -108,9 +110,9 @@ def with_user_advice(reason: str) -> str:
 
 
 def root_advice() -> str:
-    """Return an extra message line that explains how to keep root privileges in the container image.
+    """Return a line to append to an error message, which explains how to run the command as root in the container.
 
-    Return "" outside the image, or if the process already runs as root.
+    Return "" if the process is not running in BleepStore's container image, or already runs as root.
     """
     if os.geteuid() == 0 or not os.environ.get("BLEEPSTORE_RUN_AS"):
         return ""

@@ -1,10 +1,14 @@
 """Keeps the import paths of earlier releases working.
 
-legacy_paths.txt lists the modules that have moved and the names in them that have changed. It is read only when an
-import would otherwise fail. An old path gives the same module object as the current one, so no class exists twice.
+legacy_paths.txt lists the modules that have moved, and the members of those modules that were renamed. The file is read
+only when an import would otherwise fail. Importing an old path returns the same module object as the current path, so
+no class exists twice.
 
-The whole package used to be called `app`. A process accepts that name when it loads a third party's engine or backend,
-in a checkout (app.py), and when it imports `app` and no other module has that name (app/_bleepstore_former_name.py).
+In earlier releases, the whole package was called `app`. That name works as an alias in three cases:
+
+* The process has loaded a third-party metadata engine or storage backend.
+* The process runs from a source checkout (app.py).
+* The process imports `app`, and no other module has that name (app/_bleepstore_former_name.py).
 """
 
 from __future__ import annotations
@@ -22,7 +26,10 @@ FORMER_NAME, PACKAGE = "app", "bleepstore"
 
 
 class AliasFinder:
-    """An import finder and loader for aliases. `resolve` returns the module that a name stands for, or None."""
+    """An import finder and loader that makes one module name an alias of another module.
+
+    The function `resolve` takes an imported name, and returns the real module or None if the name is not an alias.
+    """
 
     def __init__(self, resolve: Callable[[str], ModuleType | None]) -> None:
         self._resolve = resolve
@@ -35,21 +42,27 @@ class AliasFinder:
         return None
 
     def exec_module(self, placeholder: ModuleType) -> None:
-        """Replace the placeholder in `sys.modules`, which is where the import takes its result from."""
+        """Replace the placeholder module in `sys.modules` with the real one, so that the import returns the real one."""
         assert placeholder.__spec__ is not None
         sys.modules[placeholder.__name__] = placeholder.__spec__.loader_state
 
 
 def install() -> None:
-    """Make the old paths below `bleepstore` importable. The finder is asked last, so other imports cost nothing."""
+    """Make the old module paths within the `bleepstore` package importable.
+
+    The finder is added at the end of `sys.meta_path`, so it does not slow down imports that succeed without it.
+    """
     sys.meta_path.append(AliasFinder(_moved_module))
 
 
 def forward_missing_names(package: str) -> Callable[[str], object]:
-    """Return a `__getattr__` for a package that used to be a single module. It looks names up in that module."""
+    """Return a module-level `__getattr__` for a package that was a single module in an earlier release.
+
+    If the package lacks an attribute, the function looks it up in the module that the old code has moved to.
+    """
 
     def forward(name: str) -> object:
-        # `from package import submodule` asks here first, and must not load anything else.
+        # `from package import submodule` calls this function first. In that case, do not import the moved module.
         if not name.startswith("__") and PathFinder.find_spec(name, sys.modules[package].__path__) is None:
             module = _moved_module(package)
             if hasattr(module, name):
@@ -60,7 +73,7 @@ def forward_missing_names(package: str) -> Callable[[str], object]:
 
 
 def accept_former_name() -> None:
-    """Make `app` and its submodules lead to this package in the current process."""
+    """Make `app`, the package's former name, an alias of `bleepstore` in this process. This includes submodules."""
     if _FORMER_NAME_FINDER not in sys.meta_path:
         sys.meta_path.insert(0, _FORMER_NAME_FINDER)
     sys.modules[FORMER_NAME] = sys.modules[PACKAGE]
@@ -74,13 +87,16 @@ def warn(stacklevel: int) -> None:
 
 @cache
 def legacy_paths() -> dict[str, str]:
-    """Return the current path for each old one, both without the package's name."""
+    """Return a mapping from old import paths to current ones. The paths omit the leading `bleepstore.`."""
     with open(os.path.join(os.path.dirname(__file__), "legacy_paths.txt"), encoding="utf-8") as table:
         return dict(line.split() for line in table if line.strip() and not line.startswith("#"))
 
 
 def _moved_module(name: str) -> ModuleType | None:
-    """Import the module that used to have this name, and add the old names of its renamed members to it."""
+    """Import and return the module whose old path is `name`, or return None if no module had that path.
+
+    If members of the module were renamed, their old names are added to the module as aliases.
+    """
     package, _, old = name.partition(".")
     if package != PACKAGE or old not in legacy_paths():
         return None

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 COMMAND_MAX = 100  # characters of a command line that are shown
-# /proc/locks is read several times. The kernel returns it a page at a time, and skips a line if any process releases a
-# lock between two pages.
+# The number of times that /proc/locks is read. A single read can miss a lock: the kernel returns the file a page at a
+# time, and skips a line if any process releases a lock between two pages.
 READINGS = 3
 _STOPPED = {"T", "t"}
 

@@ -1,14 +1,15 @@
-"""Detects changes that other programs make to the files of a SQLite database, and that would lose data.
+"""Detects when another program changes the files of a SQLite database in a way that would lose data.
 
 The SQLite metadata engine and the SQLite storage backend both guard against two such changes:
 
-* **A foreign log** (`foreign_log_message`). SQLite replays a write-ahead log onto any file with the database's name. If
-  a backup is copied over the database of a killed server, the result is a mixture of both. So a state file records how
-  far the database file had advanced at the last complete checkpoint. A file that does not match is not opened.
-* **A deleted or replaced file** (`FileWatch`). A process keeps writing to a file that has lost its name, and the next
-  start finds none of those writes.
+* **A log that belongs to another database file** (`foreign_log_message`). A killed server leaves its write-ahead log
+  behind. If a backup is then copied over the database file, SQLite replays the old log onto the backup, and the result
+  is a mixture of both. To detect this, a state file records how far the database file had advanced at the last complete
+  checkpoint. A database file that does not match the state file is not opened.
+* **A deleted or replaced file** (`FileWatch`). A process can keep writing to an open file after the file has been
+  deleted or replaced, but those writes are gone at the next start.
 
-Each caller has its own format for the state file, in its `wal_check.py`.
+The engine and the backend each define their own format for the state file, in their `wal_check.py`.
 """
 
 from __future__ import annotations
@@ -48,14 +49,15 @@ def file_size(path: str) -> int:
 
 
 def uri_without_log(database: str) -> str:
-    """Return a URI with which SQLite reads only the database file. It then neither replays nor creates a log."""
+    """Return a SQLite URI that opens the database file alone, without replaying or creating a write-ahead log."""
     return f"file:{quote(os.path.abspath(database))}?immutable=1"
 
 
 def foreign_log_message(database: str, state_file: str, difference: Callable[[], str | None]) -> str | None:
-    """Return an error message if the log belongs to another database file, or None if SQLite may replay it.
+    """Return an error message if the write-ahead log belongs to another database file, or None if it is safe to replay.
 
-    `difference` describes how the database file differs from the state file's record, or returns None if they match.
+    The function `difference` compares the database file with the state file. It returns a description of the mismatch,
+    or None if they match.
     """
     found = difference() if has_log(database) else None
     if found is None:
@@ -83,13 +85,16 @@ def identity_or_missing(path: str) -> str:
 
 
 class FileWatch:
-    """Checks that the paths of an open database still lead to the files that were opened.
+    """Detects whether the files of an open SQLite database have been deleted or replaced.
 
-    SQLite never replaces its files while a connection is open, so a different inode means outside interference.
-    On newer kernels, a stat of the log slows down its next sync. The watch therefore checks the modification times of
-    the directories, and compares the files themselves only for TICK_MAX_S after a directory has changed.
+    SQLite never replaces its files while a connection is open. If a path has a different inode, another program must
+    have changed it.
 
-    Use it in one thread at a time. A concurrent thread may notice a change late.
+    Calling stat on every file in every check would be costly, because on newer kernels a stat of the write-ahead log
+    slows down its next sync. A check therefore normally inspects only the modification times of the directories. The
+    files themselves are compared only for TICK_MAX_S after a directory has changed.
+
+    Use the object in one thread at a time. If threads use it concurrently, one of them may detect a change late.
     """
 
     def __init__(
@@ -101,9 +106,9 @@ class FileWatch:
         *,
         always_compared: Sequence[str] = (),
     ) -> None:
-        """`opened` maps each path to the `identity` that it must have.
+        """Start watching. `opened` maps each file's path to the `identity` (device and inode) that it had when opened.
 
-        The paths in `always_compared` are compared in every check.
+        The paths in `always_compared` are compared in every check, even if no directory has changed.
         """
         self._log_files = log_files(database)
         self._opened = opened
@@ -145,9 +150,10 @@ class FileWatch:
         return MISSING in map(identity_or_missing, self._log_files)
 
     def can_save_log(self) -> bool:
-        """Return whether it is safe to checkpoint the open log: all files are in place, except for deleted log files.
+        """Return whether it is safe to checkpoint the open write-ahead log, which may have been deleted.
 
-        If a log file was replaced rather than deleted, another process may have written to the new one.
+        It is safe if every file is still in place, or if the only change is that the -wal or -shm file was deleted. It
+        is not safe if one of them was replaced, because another process may have written to the new file.
         """
         found = {path: identity_or_missing(path) for path in self._opened}
         return all(

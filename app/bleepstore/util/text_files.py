@@ -26,7 +26,10 @@ _BOMS = (
 
 
 class TypedNumber(int):
-    """An integer from a YAML file that keeps its original spelling, because YAML reads 0123 as 83 and 12:30 as 750."""
+    """An integer from a YAML file that also keeps its original spelling. `str` returns the original text.
+
+    The value alone is not enough to recover the text, because YAML reads 0123 as 83 and 12:30 as 750.
+    """
 
     text: str
 
@@ -64,7 +67,7 @@ def read_secret(path: str, *, keeps_blanks: bool = False) -> str:
 
 
 def read_bytes(path: str, max_bytes: int = TEXT_MAX_BYTES) -> bytes:
-    """Return the content of a file or pipe. Raises: OSError, also if the content exceeds `max_bytes`.
+    """Return the content of a file or pipe. Raises: OSError if it cannot be read or is larger than `max_bytes`.
 
     A file is read on every call. A pipe can be read only once, so its content is cached for this process and its forks.
     """
@@ -136,7 +139,8 @@ def _read_once(path: str, *_identity: int) -> bytes:
 
 def _encoding(start: bytes) -> str:
     encoding = next((name for bom, name in _BOMS if start.startswith(bom)), "utf-8")
-    # UTF-16 without a byte order mark: all our formats begin with an ASCII character.
+    # Detect UTF-16 without a byte order mark. Every supported file format begins with an ASCII character, which has a
+    # zero byte in UTF-16.
     if encoding == "utf-8" and b"\0" in start[:2]:
         return "utf-16-be" if start.startswith(b"\0") else "utf-16-le"
     return encoding
