@@ -82,7 +82,7 @@ class WebIdentity(NamedTuple):
         return {name.lower(): values for name, values in found.items() if values}
 
     def all_values(self) -> dict[str, tuple[str, ...] | None]:
-        """Return the condition values for evaluating a role's trust policy. Unlike `values`, they include every claim."""
+        """Return the condition values for a role's trust policy. Unlike `values`, they include every claim."""
         found = {f"{self.provider}:{name}".lower(): _strings(value) or None for name, value in self.claims.items()}
         return {**found, f"{self.provider}:oaud".lower(): _strings(self.claims["aud"]), **self.values()}
 
