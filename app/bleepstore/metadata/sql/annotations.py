@@ -1,7 +1,10 @@
 """Object annotations in the SQL engines.
 
-A trigger (schema.py) deletes a payload together with the last annotation that refers to it. Deleting a version leaves
-its annotations behind. The sweep finds them by scanning all annotated versions in sequence order.
+Several annotations can share one payload. A trigger (schema.py) deletes the payload together with the last annotation
+that refers to it.
+
+Deleting a version does not delete its annotations. The sweep finds such leftovers by scanning the `annotations` table
+in sequence order, and checking whether each version still exists.
 """
 
 from __future__ import annotations
@@ -85,7 +88,8 @@ PUT_ANNOTATION: Final = Mutation(
     grows=True,
 )
 
-# Staged annotations are stored under a negative sequence, which no version has. It encodes their expiry time.
+# Staged annotations have no version yet, so they are stored under a negative sequence number, which no version has.
+# That number encodes the time at which they expire.
 STAGE_ANNOTATION: Final = Mutation(
     "", plan("SELECT 1", rejection="NULL", target=":sequence"), PUT_ANNOTATION.steps, grows=True
 )

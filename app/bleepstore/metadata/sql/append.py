@@ -62,8 +62,8 @@ APPEND: Final = Mutation(
                 :part_checksum_algorithm, :part_checksum_value, :part_checksum_type, :part_seal)
             """
         ),
-        # Clients never send CompleteMultipartUpload for an append's upload, so no response is stored in `completed`.
-        # That NULL distinguishes it from the uploads that clients complete.
+        # Clients never send CompleteMultipartUpload for an upload that appends use, so its `completed` column, which
+        # normally stores the response, stays NULL. The plan recognises such uploads by that NULL.
         Step("UPDATE uploads SET state = 'completed', parts_count = parts_count + 1 WHERE upload_id = :upload_id"),
         Step(
             f"""

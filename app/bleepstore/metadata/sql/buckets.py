@@ -1,6 +1,6 @@
 """SQL for buckets and their configuration documents.
 
-A bucket's id and generation are sequence numbers, so they are never reused.
+A bucket's id and its generation are both taken from the database's sequence counter, so neither is ever reused.
 """
 
 from __future__ import annotations

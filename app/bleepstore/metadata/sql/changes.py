@@ -45,8 +45,8 @@ DELETE FROM changes WHERE sequence IN
      ORDER BY sequence LIMIT :limit)
 """
 
-# Acquires or renews a lease. Any holder may take over an expired lease, so a TTL of 0 releases it. A lease with more
-# than twice the TTL remaining may also be taken over, because it was written while the clock was wrong.
+# Acquires or renews a lease. Anyone may take over an expired lease, so renewing with a TTL of 0 releases it. A lease
+# with more than twice the TTL remaining must have been written with a wrong clock, and may also be taken over.
 LEASE: Final = Mutation(
     "",
     None,

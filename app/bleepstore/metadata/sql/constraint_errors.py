@@ -47,7 +47,10 @@ _ERRORS: dict[str, Callable[[], S3Error]] = {
 
 
 def refusal_in(message: str) -> str | None:
-    """Return the rejection (a CHECK constraint's name) in a database error message, or None if there is none."""
+    """Return the name of the CHECK constraint that rejected a mutation, given the database's error message.
+
+    Return None if the message names none of these constraints.
+    """
     name = message.rpartition(" ")[2]
     return name if name in _ERRORS or name in (REPEATED, NOTHING_TO_DO) else None
 

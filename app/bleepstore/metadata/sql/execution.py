@@ -18,7 +18,8 @@ from bleepstore.metadata.sql.mutation import LOG_CHANGE, Mutation, Outcome, Plan
 class SimpleWrites(Protocol):
     """An engine's shortcut for unconditional, unversioned writes. Embedded SQLite provides one (`SimpleWriter`).
 
-    Each method returns the result or the S3 error, or None if the request must run as a mutation instead.
+    Each method returns the write's result or its S3 error. It returns None if the write does not qualify for the
+    shortcut and must run as an ordinary `Mutation`.
     """
 
     def publish(self, new: NewVersion, columns: tuple[Any, ...], op_id: str) -> Published | Exception | None: ...
@@ -27,7 +28,10 @@ class SimpleWrites(Protocol):
 
 
 class Request:
-    """One change to the database. `size_bytes` is the number of inline bytes that it writes."""
+    """A request to change the database: a mutation and its parameters.
+
+    `size_bytes` is the number of inline bytes that the request writes.
+    """
 
     __slots__ = ("_params", "mutation", "op_id", "size_bytes")
     members: Sequence[Request] = ()  # empty unless the request is a Batch
@@ -52,7 +56,10 @@ class Request:
         return None
 
     def slot(self) -> int | None:
-        """Return the index of the generation counter that this request invalidates, or None (generations.py)."""
+        """Return the index of the generation counter to advance when this request commits (generations.py).
+
+        Advancing the counter invalidates cached reads. Return None if the request affects no cache.
+        """
         return slot_of(self.mutation, self.params)
 
     def _named(self) -> values.Named:
@@ -60,10 +67,12 @@ class Request:
 
 
 class Batch(Request):
-    """Several requests that are applied atomically. Batches may be nested.
+    """Several write requests, the batch's *members*, that are applied atomically. Batches may be nested.
 
-    The `rows` of a batch's outcome are the plan rows of its members. If a member has nothing to do or repeats an
-    earlier request, the whole batch is undone, and the outcome is that of its first member.
+    In the batch's `Outcome`, `rows` contains the `PlanRow` of each member.
+
+    If any member turns out to have nothing to do, or to be a retry of a request that has already committed, the whole
+    batch is rolled back. The batch's outcome is then reported as if its first member had run alone and met that case.
     """
 
     __slots__ = ("members",)
@@ -91,7 +100,7 @@ class PublishRequest(Request):
         super().__init__(objects.publish_of(new), None, op_id, 0 if inline is None else len(inline))
         self._new = new
         self._condition = condition
-        # Compute the columns in the submitter, not in the writer, so that the write lock is held only briefly.
+        # Compute the columns in the caller's thread, so that the writer holds the write lock only briefly.
         is_simple = condition is None and content.manifest is None and new.lock is None
         self._columns = values.columns_of(new) if is_simple else None
 
@@ -127,9 +136,10 @@ class RemoveRequest(Request):
 
 
 def execute(connection: apsw.Connection, request: Request, is_logging: bool, now_ms: int) -> Outcome | Exception:
-    """Execute a request in a savepoint. Return its outcome, or roll it back and return the error.
+    """Execute a write request in a savepoint. Return its outcome, or roll it back and return the error.
 
-    If the connection is no longer in a transaction afterwards, all requests of the group commit have been rolled back.
+    Some errors make SQLite roll back the whole transaction, including the other requests of the group commit. The
+    caller can detect this because the connection is then no longer in a transaction.
     """
     connection.execute("SAVEPOINT request")
     try:
@@ -184,9 +194,10 @@ def _log(connection: apsw.Connection, request: Request, now_ms: int) -> None:
 
 
 def _rejected(connection: apsw.Connection, request: Request, name: str) -> Outcome | Exception:
-    """Return the S3 error for a request that a CHECK constraint rejected.
+    """Return the result of a request that violated the CHECK constraint `name`, which is normally an S3 error.
 
-    A request that repeats an earlier one, or has nothing to do, gets an Outcome instead of an error.
+    Two constraints do not signal errors: the request has already been committed by an earlier attempt, or it has
+    nothing to do. For these, return an Outcome.
     """
     if name not in (REPEATED, NOTHING_TO_DO):
         return s3_error(name)
@@ -204,7 +215,10 @@ def _undo(connection: apsw.Connection) -> None:
 
 
 def _error_for_submitter(error: Exception, connection: apsw.Connection) -> Exception:
-    """Return the error to report to the submitter. An error that affects the whole transaction is left unchanged."""
+    """Convert a database error that affects only one request into ServiceUnavailable, for that request's caller.
+
+    A full disk, an error that ended the transaction, and any error that is not from SQLite are returned unchanged.
+    """
     if isinstance(error, apsw.FullError) or not isinstance(error, apsw.Error) or not connection.in_transaction:
         return error
     return ServiceUnavailable(f"The metadata database failed: {error}")

@@ -3,12 +3,13 @@
 A version row refers either to a blob or to an upload, whose part rows refer to blobs. When a reference is dropped, an
 entry is added to the `garbage` table. The sweep then works in three steps, and can resume after a crash at any point:
 
- 1. It condemns the blob, in a commit that finds no other reference to it. No publish accepts a condemned blob (I3).
+ 1. It condemns the blob, in a commit that first checks that nothing else refers to it. A condemned blob cannot be
+    published (I3).
  2. It deletes the blob's bytes.
- 3. It deletes the rows that led it to the blob (FORGET).
+ 3. It deletes the garbage entry or part row through which it found the blob (FORGET).
 
-While a blob has a garbage entry of kind "blob", it can be condemned only through that entry, after the entry's own
-grace period.
+A blob can be both a part of an upload that is being swept and the subject of its own garbage entry (of kind "blob").
+Only its own entry can then condemn it, so that the grace period of that entry is respected.
 """
 
 from __future__ import annotations
@@ -51,13 +52,13 @@ CONDEMN_BLOB: Final = Mutation(
     frees=True,
 )
 
-# The caller reads the part numbers beforehand. They stay valid, because no parts are added to an upload that is being
-# swept.
+# Selects the parts whose numbers the caller read before this commit. The numbers cannot be outdated, because no parts
+# are added to an upload that is being swept.
 _NUMBERS: Final = "number IN (SELECT value FROM json_each(:numbers))"
 _STILL_GARBAGE: Final = "EXISTS (SELECT 1 FROM garbage WHERE id = :id)"
 _CONDEMN_PARTS: Final = (
-    # If another row refers to a part's blob, delete the part without condemning the blob. If several parts in this
-    # batch share a blob, only the last of them is kept.
+    # If another row refers to a part's blob, delete the part row without condemning the blob. If several parts in this
+    # batch share a blob, keep only the last part row, through which the next step condemns the blob.
     Step(
         f"""
         DELETE FROM parts WHERE upload_id = :upload_id AND {_NUMBERS} AND {_STILL_GARBAGE} AND (

@@ -6,9 +6,9 @@ Every process that uses the database maps this file. Before COMMIT, the writer m
 and buckets odd. After COMMIT, it advances them to the next even number. A cached read is valid only while its counters
 are even and have the values that they had *before* the read.
 
-A change has therefore invalidated all caches by the time it is acknowledged, and during a commit all processes read
-from the database. If a writer dies between the two steps, its counters stay odd, and the affected reads go to the
-database until the next write.
+So while a commit is in progress, all processes read the affected keys from the database, and by the time it is
+acknowledged, all outdated cache entries are invalid. If a writer dies before it has made its counters even again, the
+affected reads bypass the cache until the next write advances those counters.
 """
 
 from __future__ import annotations
@@ -48,7 +48,11 @@ class Slots:
             values[slot] |= 1
 
     def end(self, slots: Iterable[int]) -> None:
-        """Advance these counters to the next even number. Call this after COMMIT, unless its outcome is unknown."""
+        """Advance these counters to the next even number, which allows caching again.
+
+        Call this after COMMIT. If it is unknown whether the commit succeeded, do not call it, so that the counters stay
+        odd.
+        """
         values = self.values
         for slot in slots:
             values[slot] = (values[slot] | 1) + 1
@@ -67,7 +71,7 @@ def slot_of_key(bucket: str, key: str) -> int:
 
 
 def slot_of(mutation: Mutation, params: Params) -> int | None:
-    """Return the index of the generation counter that a mutation invalidates, or None if no cache is affected."""
+    """Return the index of the generation counter that a mutation must advance, or None if it affects no cache."""
     if mutation.kind in KINDS_OF_KEYS:
         return slot_of_key(str(params["bucket"]), str(params["key"]))
     if mutation.kind in KINDS_OF_BUCKETS:

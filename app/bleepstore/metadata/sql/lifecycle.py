@@ -1,8 +1,10 @@
 """SQL for lifecycle rules: scans of versions by age, and scheduled rechecks (metadata/features/lifecycle.py).
 
-Sequence numbers grow with every commit, so the `versions` table is already ordered by age. A scan reads the rows of all
-buckets and filters them, because an index by bucket would add a page of the write-ahead log to every write. Scheduled
-rechecks are stored in the `reminders` table.
+Sequence numbers grow with every commit, so the `versions` table is already ordered by age. To scan one bucket, a query
+reads the rows of all buckets and filters them. An index by bucket would avoid that, but every write would then add
+another page to the write-ahead log.
+
+Scheduled rechecks are stored in the `reminders` table.
 """
 
 from __future__ import annotations
@@ -76,8 +78,8 @@ DELETE_BUCKET_REMINDERS: Final = Step("DELETE FROM reminders WHERE bucket_id = (
 _HAS_RULES: Final = f"EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = plan.bucket_id AND kind = '{DOCUMENT}')"  # noqa: S608
 _NOW: Final = "INSERT INTO reminders (bucket_id, due_ms, key) SELECT plan.bucket_id, 0, :key FROM plan"
 REMIND_OF_CHANGE: Final = Step(f"{_NOW} WHERE {_HAS_RULES} ON CONFLICT DO NOTHING")
-# The last step of a removal. It schedules a lifecycle recheck of the key if an older version has become current, or if
-# the current row is a delete marker, which may have no versions left under it.
+# The last step of a removal by version id. It schedules a lifecycle recheck of the key in two cases: an older version
+# has become current, or the current row is a delete marker, which may now be the key's only row.
 REMIND_OF_REMOVAL: Final = Step(
     f"""
     {_NOW} WHERE :version_id IS NOT NULL AND {_HAS_RULES} AND (plan.promoted IS NOT NULL OR EXISTS (

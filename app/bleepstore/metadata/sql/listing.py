@@ -152,7 +152,8 @@ def _current(
 ) -> Page[T]:
     """Read a page of current objects, using the `walk` statement if there is a delimiter and `flat` otherwise.
 
-    The statement fetches one more entry or common prefix than the page holds, to detect whether the page is truncated.
+    To detect whether the page is truncated, the statement fetches one item (object or common prefix) more than the
+    limit.
     """
     if query.limit < 1:
         return Page(())
@@ -180,7 +181,10 @@ def _current_rows(columns: list[list[Any]]) -> Iterable[CurrentRow]:
 
 
 def _checksums(encoded: list[int | str | None]) -> tuple[Iterable[str | None], Iterable[str | None]]:
-    """Return the checksum algorithms and checksum types of a page's entries. Most pages have only one kind."""
+    """Decode the index's compact checksum column into two columns: each entry's algorithm and its checksum type.
+
+    On most pages, all entries have the same algorithm and type, so that case is optimised.
+    """
     kinds = {each: _CHECKSUM_KINDS.get(each) or str(each).split(" ") for each in set(encoded)}
     if len(kinds) == 1:
         algorithm, type_ = kinds[encoded[0]]
@@ -205,10 +209,13 @@ def _versions(
 
 
 def _resume_sequence(read: Read, bucket_id: int, key: str, version_id: str) -> int | None:
-    """Return the sequence after which the next page begins, or None if it begins with the key's newest version.
+    """Return the sequence number at which a version listing resumes within `key`, given the version id marker.
 
-    If the marker's version has been deleted and its id contains no timestamp, the page repeats versions rather than
-    risk skipping any.
+    The page starts with the key's next version below that number. None means that it starts with the key's newest
+    version.
+
+    If the marker's version has been deleted, its position is derived from the timestamp in its id. If the id has no
+    timestamp, the result is None: the page then repeats versions rather than risk skipping any.
     """
     named: Params = {"bucket_id": bucket_id, "key": key, "id": version_id}
     found = read(listing_statements.SEQUENCE_OF, named)
@@ -258,7 +265,10 @@ def _is_common_prefix(query: ListQuery | VersionQuery | UploadQuery) -> bool:
 
 
 def _is_inside(query: VersionQuery | UploadQuery) -> bool:
-    """Return whether the remaining versions or uploads of the marker key, `query.after`, belong in this listing."""
+    """Return whether the listing can resume in the middle of the key `query.after`, where the previous page ended.
+
+    That is possible if `query.after` begins with the query's prefix and is not itself a common prefix.
+    """
     return query.after.startswith(query.prefix) and not _is_common_prefix(query)
 
 

@@ -4,13 +4,13 @@ Without a delimiter, a page is a range of an index (the `flat_*` statements). Wi
 from entry to entry and skips all keys of a common prefix at once (the `walk_*` statements). Either way, the cost
 depends on the size of the page and not on the size of the bucket.
 
-Each statement returns one row, with a JSON array per column:
+Each statement returns the whole page as a single row, with one JSON array per column:
 
     current objects        the common prefixes (NULL if flat), the entries' keys, the requested columns
     versions and uploads   whether an item is a common prefix (NULL if flat), its key or prefix, the requested columns
 
-SQLite therefore takes one step per page and needs the GIL only once. With one step per entry, the scan thread would
-have to wait for a busy gevent hub to release the GIL at every entry.
+The reason is the GIL, which the scan thread must reacquire for each row that SQLite returns. With one row per entry,
+the thread would have to wait at every entry until a busy gevent hub released the GIL.
 """
 
 from __future__ import annotations
@@ -31,8 +31,9 @@ from bleepstore.metadata.sql.schema import (
 # The columns of a brief listing, after the key. They repeat the expressions of the covering index (schema.py), so that
 # SQLite reads no table rows. listing.py decodes them.
 #
-# The index records only whether the owner is root, so a listing with owners reads the rows of all other owners'
-# objects. WITH_OWNER uses `CASE x WHEN 1`, because SQLite would evaluate `CASE WHEN x` from the table row.
+# The index records only whether the owner is root. A listing that shows owners must therefore read the table row of
+# every object that root does not own. WITH_OWNER uses `CASE x WHEN 1`, because SQLite would evaluate `CASE WHEN x` from
+# the table row instead of the index.
 CURRENT_SHOWN: Final = (
     "modified_ms",
     "size_bytes",
@@ -68,12 +69,13 @@ def flat_current(columns: Sequence[str]) -> str:
 def walk_current(columns: Sequence[str]) -> str:
     """Return the statement for a page of current objects with a delimiter.
 
-    Most folders contain mainly objects or mainly subfolders, and many contain only objects. A page that begins with an
-    object is therefore first read as an index range (`run`), which takes less than half the time of walking from key to
-    key. The walk begins at the first common prefix (`stop`).
+    Reading a range of the index takes less than half the time of walking from key to key, but cannot skip the keys
+    under a common prefix. Most folders contain mainly objects or mainly subfolders, and many contain only objects. So
+    if a page begins with an object, the statement reads a range (`run`) up to the first common prefix (`stop`), and
+    walks only from there.
 
-    Entries and common prefixes are returned separately. An outer join would keep them in a single order, but it would
-    read each entry's table row.
+    Objects and common prefixes are returned as separate arrays. An outer join could return them as one sorted list, but
+    it would read each object's table row.
     """
     shown = ("version.key", *columns)
     return f"""
@@ -102,9 +104,10 @@ def walk_current(columns: Sequence[str]) -> str:
     """  # noqa: S608 - called with constants
 
 
-# Version listings merge two indexes, ordered by key and then by `rank`, descending. In versions_hidden, `rank` is the
-# sequence. In versions_listed, it is the ETag, which is that index's next column after the key. In descending order
-# SQLite sorts numbers after strings and blobs, so the current object comes first and neither index needs sorting.
+# Version listings merge two indexes: versions_listed (current objects) and versions_hidden (all other rows). The merge
+# is ordered by key and then by `rank`, descending. So that neither index needs sorting, `rank` is each index's next
+# column after the key: the ETag in versions_listed, and the sequence in versions_hidden. In descending order, SQLite
+# puts strings and blobs before numbers, so a key's current object comes before its other rows.
 def flat_versions(columns: Sequence[str]) -> str:
     return _page(
         None,
@@ -166,12 +169,18 @@ def _arrays(columns: Sequence[str]) -> str:
 
 
 def _cut(key: str) -> str:
-    """Return an expression for the delimiter's byte position in the key after the prefix, or 0 if it has none."""
+    """Return an SQL expression for the byte position of the first delimiter in `key`, counted from the prefix's end.
+
+    The expression is 0 if no delimiter follows the prefix.
+    """
     return f"instr(substr(CAST({key} AS BLOB), :prefix_bytes + 1), CAST(:delimiter AS BLOB))"
 
 
 def _next_start(cut: str) -> str:
-    """Return an expression for where the walk continues: after an entry, or after all keys of a common prefix."""
+    """Return an SQL expression for the lowest key at which the recursive listing query may find its next item.
+
+    After an object, that is the next possible key. After a common prefix, it is the first key outside that prefix.
+    """
     return f"""
     CASE {cut} WHEN 0 THEN walk.key || :nul
     ELSE CAST(substr(CAST(walk.key AS BLOB), 1, :prefix_bytes + {cut} - 1) AS TEXT) || :past END
@@ -187,15 +196,19 @@ ELSE CAST(substr(CAST(walk.key AS BLOB), 1, :prefix_bytes + walk.cut - 1 + :deli
 
 
 def _first_listed(start: str) -> str:
-    """Return an expression for the first current object's key at or after `start`, or NULL. It reads only the index."""
+    """Return an SQL expression for the first key at or after `start` that has a current object, or NULL if none does.
+
+    The expression reads only the index.
+    """
     return f"""
     (SELECT key FROM versions WHERE bucket_id = :bucket_id AND key >= {start} AND key < :end AND {LISTED}
      ORDER BY key LIMIT 1)
     """  # noqa: S608 - called with constants
 
 
-# The next two recursive queries begin with a seed row. If the previous page ended within a key, the seed is the version
-# or upload at which it ended. Otherwise the seed's `cut` is NULL, and the walk begins at `:start`.
+# The next two recursive queries begin with a seed row. If the previous page ended among the versions or uploads of one
+# key, the seed is the last version or upload of that page. Otherwise the seed's `cut` is NULL, and the walk begins at
+# `:start`.
 _BEGIN_OR_NEXT: Final = f"CASE WHEN walk.cut IS NULL THEN :start ELSE {_next_start('walk.cut')} END"
 
 _VERSIONS: Final = f"""

@@ -33,7 +33,7 @@ MOVE_BLOB: Final = Mutation(
     "",
     plan(
         "SELECT version.blob AS blob FROM (SELECT 1) AS one LEFT JOIN versions AS version"
-        # Match the key too, because a renamed row has a different generation counter.
+        # Match the key too. If the row was renamed, the move would invalidate the cache entries of the wrong key.
         " ON version.sequence = :sequence AND version.key = :key",
         rejection=_DECIDE,
     ),
@@ -61,9 +61,11 @@ READ_BACKENDS: Final = "SELECT name FROM backends ORDER BY name"
 
 
 class Move(Request):
-    """A request to move a blob. Until the deadline `sure_until_s`, the copy is trusted to exist.
+    """A request to point a row at a copy of its blob.
 
-    The deadline is checked under the write lock, when no other process can sweep.
+    Until the deadline `sure_until_s`, a copy that is not recorded as condemned is known to exist (see
+    `MetadataStore.move_blob`). The deadline is checked under the write lock, so no other process can sweep between the
+    check and the commit.
     """
 
     __slots__ = ("_base_params", "_sure_until_s")
@@ -78,7 +80,10 @@ class Move(Request):
 
 
 class MoveVersion(Move):
-    """A request to move a version's blob. It invalidates the key's cache entries, which hold the old reference."""
+    """A request to point a version at a copy of its blob.
+
+    It invalidates the key's cache entries, because they contain the old blob reference.
+    """
 
     __slots__ = ("_version",)
 

@@ -4,11 +4,11 @@ The first statement, the *plan*, finds the affected rows and decides what to do 
 the only row of the `plan` table and takes the next sequence number. If a precondition fails, the statement violates one
 of that table's named CHECK constraints, which rejects the mutation.
 
-The remaining statements, the *steps*, change the rows that the plan row identifies. A step has no effect if its column
-in the plan row is NULL, so an engine that can read the plan row skips it.
+The remaining statements, the *steps*, change the rows that the plan row identifies. A step may depend on one column of
+the plan row, and has no effect if that column is NULL. An engine that can read the plan row skips such a step.
 
-No Python logic is needed between the statements. They therefore also work in an engine that takes a whole batch at
-once, or in PostgreSQL.
+No Python code has to run between the statements. Mutations therefore also work in an engine that must send all
+statements of a transaction at once, or in PostgreSQL.
 """
 
 from __future__ import annotations
@@ -22,7 +22,10 @@ Params = Mapping[str, Value]
 
 
 class PlanRow(NamedTuple):
-    """The row of the `plan` table. `target`, `doomed`, `superseded` and `promoted` are sequences of `versions` rows."""
+    """The decision that a mutation's plan statement has written to the `plan` table.
+
+    `target`, `doomed`, `superseded` and `promoted` each identify a row of `versions` by its sequence number.
+    """
 
     sequence: int  # the sequence number of this mutation
     bucket_id: int | None
@@ -57,12 +60,13 @@ class Step:
 class Mutation:
     """An atomic change to the database: an optional plan statement, followed by steps.
 
-    kind     Its name in the change log. Empty if the mutation does not change the store's content.
+    kind     The mutation's name in the change log. Empty if it does not change the store's content.
     answer   A query that runs last, in the same transaction, and produces the result.
-    recall   A query that runs instead of `answer` if the mutation is repeated or has nothing to do.
-    grows    The mutation is rejected while the disk is almost full.
-    frees    Blobs are deleted or ownership markers are written as a consequence. The commit must therefore be on
-             disk before it is acknowledged, regardless of the `synchronous` setting.
+    recall   A query that produces the result instead of `answer` if an earlier attempt has already committed the
+             mutation, or if the mutation has nothing to do.
+    grows    True if the mutation needs disk space. It is then rejected while the disk is almost full.
+    frees    True if the caller goes on to delete blobs or write ownership markers. The commit must then be on disk
+             before it is acknowledged, regardless of the `synchronous` setting.
     """
 
     kind: str
@@ -83,7 +87,11 @@ class Outcome(NamedTuple):
 
 
 def plan(found: str, rejection: str, **columns: str) -> str:
-    """Return a plan statement. `found` is a SELECT of one row, and the other arguments are expressions over it."""
+    """Build a mutation's plan statement, which writes the mutation's decision to the `plan` table.
+
+    `found` is a SELECT that returns one row. The other arguments are SQL expressions over that row. `rejection` yields
+    the reason for rejecting the mutation, or NULL, and each keyword argument yields the plan column of that name.
+    """
     unknown = set(columns) - set(COLUMNS)
     assert not unknown, unknown
     sets = [f"{name} = {columns.get(name, 'NULL')}" for name in COLUMNS if name != "sequence"]

@@ -1,7 +1,8 @@
 """Mutations that publish, remove and update object versions.
 
-A key's current row is its newest row, the one with the highest sequence. If a bucket's versioning is off or suspended,
-a new version replaces the version with the id "null", which need not be the key's newest.
+A key's current row is its newest row, the one with the highest sequence number. If a bucket's versioning is off or
+suspended, a new version replaces the key's version with the id "null". That version is not always the newest, because
+versioning may have been enabled since it was written.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ def _named(version_id: str) -> str:
 def protected(sequence: str, unless: str = "0", at_ms: str = ":now_ms") -> str:
     """Return an SQL condition that is true if Object Lock protects the row (domain/object_lock.py).
 
-    `unless` is an SQL condition that bypasses governance retention.
+    The parameter `unless` is an SQL condition. If it is true, retention in governance mode is ignored.
     """
     return f"""
     EXISTS (SELECT 1 FROM versions WHERE sequence = {sequence} AND lock IS NOT NULL AND (lock ->> 2
@@ -57,14 +58,18 @@ FOUND: Final = f"""
 
 
 def earlier_attempt(version_id: str) -> str:
-    """Return an expression for the sequence of the row that an earlier attempt of the same request added."""
+    """Return an SQL expression that finds the version added by an earlier attempt of the same request.
+
+    The expression yields that version's sequence number, or NULL if no earlier attempt has committed.
+    """
     return f"CASE WHEN {same_as_newest(version_id)} THEN newest.sequence ELSE ({_named(version_id)}) END"
 
 
 def precondition_checks(etag: str, size_bytes: str, modified_ms: str, of: str = "") -> str:
-    """Return the WHEN clauses that reject a request if an object with these values fails one of its preconditions.
+    """Return the SQL WHEN clauses that check a request's preconditions, such as If-Match, against one object.
 
-    `of` is the prefix of the preconditions' parameter names.
+    `etag`, `size_bytes` and `modified_ms` are SQL expressions for the object's values. The parameter `of` is a prefix
+    for the names of the SQL parameters that hold the preconditions, such as "source_".
     """
     return f"""
     WHEN :{of}if_match IS NOT NULL AND {etag} NOT IN (SELECT value FROM json_each(:{of}if_match)) THEN 'precondition_failed'
@@ -95,7 +100,7 @@ _CONDITION_ON_NAMED: Final = f"""
 MODIFIED_MS: Final = "CASE WHEN newest_ms > :now_ms THEN newest_ms ELSE :now_ms END"
 
 # Deletes the row that is replaced or removed. Its content becomes garbage, unless the new row refers to the same bytes.
-# Garbage ids are never reused, because a delayed sweep could otherwise condemn new garbage under an old id.
+# Garbage ids are never reused. Otherwise a delayed sweep, still holding an old id, could condemn newer garbage.
 DROP_DOOMED: Final = (
     Step(
         """
@@ -196,7 +201,8 @@ PUBLISH_BLOB: Final = Mutation(
     recall=PUBLISHED_BEFORE,
     grows=True,
 )
-# An upload that is being swept is no longer 'completed', even if some of its parts still exist (I3).
+# Publishes a version that reuses the parts of a completed upload. Once the sweep has started on an upload, its state is
+# not 'completed' any more, so the publish is rejected even if some of the parts still exist (I3).
 PUBLISH_MANIFEST: Final = Mutation(
     "publish",
     _publish_plan("""

@@ -53,7 +53,10 @@ def of_version(new: NewVersion, condition: Condition | None) -> Named:
 
 
 def columns_of(new: NewVersion) -> tuple[Value, ...]:
-    """Return the columns that a simple write binds by position, for a version with inline bytes or one blob."""
+    """Return a new version's column values, in the order in which a simple write binds them to its INSERT.
+
+    The version's content must be inline bytes or a single blob.
+    """
     content, checksum = new.content, new.checksum
     return (
         new.key,

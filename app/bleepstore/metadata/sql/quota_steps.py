@@ -1,8 +1,9 @@
 """Mutation steps that update users' usage counters and reject writes that would exceed a quota.
 
-They precede the steps that change rows. They are needed only if the plan's `is_counted` column is set, because most
-writes are by root, to buckets without a quota. Simple writes (metadata/sqlite/simple_writes.py) skip these steps and
-apply the rule in domain/quotas.py directly.
+These steps run before the steps that change rows. Most writes do not need them, because they are made by root in
+buckets without a quota. The plan therefore sets its `is_counted` column only when the steps are needed.
+
+Simple writes (metadata/sqlite/simple_writes.py) do not use these steps, and call domain/quotas.py directly.
 """
 
 from __future__ import annotations
@@ -39,10 +40,12 @@ UNION ALL SELECT -1, CASE WHEN version_id = 'null' AND (SELECT versioning FROM p
 
 
 def exceeds(used: str, max_bytes: str, max_objects: str) -> str:
-    """Return an SQL condition that is true if adding the row `more` to the row `used` exceeds a limit.
+    """Return an SQL condition that is true if a change in usage would exceed `max_bytes` or `max_objects`.
 
-    This is the negation of `admits` in domain/quotas.py. It exists because rqlite must decide inside its SQL batch.
-    tests/unit/metadata/sql/test_quota_steps.py keeps the two equal.
+    The parameter `used` is the alias of the row with the current usage. The statement must alias the change as `more`.
+
+    The condition is the negation of `admits` in domain/quotas.py. An SQL version is needed because no Python code can
+    run inside an rqlite transaction. tests/unit/metadata/sql/test_quota_steps.py checks that the two agree.
     """
     return f"""
     (more.size_bytes > 0 AND {used}.size_bytes + more.size_bytes > {max_bytes}
@@ -53,8 +56,9 @@ def exceeds(used: str, max_bytes: str, max_objects: str) -> str:
 def _quota_steps(added: str = "", anticipated: str = "") -> tuple[Step, ...]:
     """Return the steps that check quotas and update users' usage for one mutation.
 
-    `added` selects the usage of the new version. `anticipated` selects changes that the next mutation will make, which
-    are included in the quota check but not yet counted.
+    Both parameters are SQL fragments. The fragment `added` selects the usage of the new version. The fragment
+    `anticipated` selects changes that the next mutation will make, such as deleting the source of a rename. The quota
+    check allows for those changes, but the counters are not updated for them yet.
     """
     changes = _OLD_ROWS + added
     count = Step(

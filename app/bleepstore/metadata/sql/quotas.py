@@ -1,6 +1,6 @@
-"""Reads quotas and sets users' limits in the SQL engines. quota_steps.py enforces them.
+"""Reading quotas and setting users' limits in the SQL engines. Quotas are enforced in quota_steps.py.
 
-A bucket's limits are one of its configuration documents. A user's limits are in the `user_usage` table.
+A bucket's limits are stored in one of its configuration documents. A user's limits are in the `user_usage` table.
 """
 
 from __future__ import annotations

@@ -30,7 +30,11 @@ class Reads(Protocol):
         """Return all rows of a listing statement, like `scan_rows`. The engine may run a short listing more cheaply."""
 
     def scan(self, function: Callable[..., R], *args: Any) -> R:
-        """Return `function(read, *args)`, where `read(sql, params)` returns all rows of a statement."""
+        """Call `function(read, *args)` for work that may read many rows, and return its result.
+
+        The function runs its statements through the callback `read(sql, params)`, which returns all rows of a
+        statement.
+        """
 
 
 __all__ = ["Reads"]

@@ -119,7 +119,7 @@ Query = Callable[[str, Params], list[Any]]
 
 
 class RemoteReader:
-    """Implements `Reads` with an engine's `query` and `read` methods (see RemoteSqlStore)."""
+    """Implements the `Reads` protocol for a remote SQL server, using `RemoteSqlStore.query` and `RemoteSqlStore.read`."""
 
     def __init__(self, query: Query, read: Query) -> None:
         self.rows = query
@@ -155,8 +155,9 @@ def _bucket(row: Sequence[Any]) -> Bucket:
 class RemoteSqlStore(SqlStore):
     """A metadata store on an SQL server. A subclass implements `query` and `transact`.
 
-    All methods may block, so they run in native threads (metadata/threads.py). `newest` is the number of the newest
-    operation that this process has committed.
+    All methods may block, so they run in native threads (metadata/threads.py). Each committed write request gets a
+    numbered row in the `operations` table. The attribute `newest` is the highest number that this process has
+    committed.
     """
 
     def __init__(self) -> None:
@@ -173,7 +174,10 @@ class RemoteSqlStore(SqlStore):
         """Return the rows of a read-only statement. Raises: MetadataUnavailable."""
 
     def read(self, sql: str, named: Params) -> list[Any]:
-        """Run a query on behalf of a client. Unlike `query`, this may return stale rows if the operator allows it."""
+        """Run a read-only statement for an S3 client's request, and return its rows.
+
+        Unlike `query`, this may return stale rows if the operator has configured the engine to allow that.
+        """
         return self.query(sql, named)
 
     @abstractmethod

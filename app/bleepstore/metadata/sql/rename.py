@@ -2,9 +2,9 @@
 
 A rename is two mutations in one savepoint, one for the destination key and one for the source key.
 
-In a bucket that never had versioning, the row's key is changed in place. The row keeps its sequence, under which its
-inline bytes are stored. In other buckets, the destination gets a new version, and the ordinary REMOVE mutation deletes
-the source.
+In a bucket that never had versioning, the row's key is changed in place. The row keeps its sequence number, so its
+inline bytes, which are stored under that number, need not move. In other buckets, the destination gets a new version,
+and the ordinary REMOVE mutation deletes the source.
 """
 
 from __future__ import annotations
@@ -53,8 +53,8 @@ _REFUSAL: Final = f"""
     WHEN null_row IS NOT NULL AND {protected("null_row")} THEN 'object_locked'
 """
 
-# Clients' idempotency tokens are stored as system properties. After this prefix, each name begins with the hour, so
-# that expired tokens can be found without an extra index.
+# Clients' idempotency tokens are stored as system properties. A property's name is this prefix, then the hour of the
+# rename, the bucket and the token. Expired tokens therefore sort first, and can be found without an extra index.
 _TOKENS: Final = "rename "
 _TOKEN_IS_KNOWN: Final = (
     "WHEN :token IS NOT NULL AND EXISTS (SELECT 1 FROM notes WHERE name IN (:token, :token_before)) THEN 'repeated'"
@@ -182,7 +182,11 @@ _RENAME_AS_VERSION: Final = _mutations(_AS_VERSION_PLAN, _AS_VERSION, grows=True
 
 
 def in_place(rename: Rename, op_id: str) -> Batch:
-    """Return the rename request for a bucket that never had versioning. In any other bucket it has nothing to do."""
+    """Return a write request that renames an object by changing the key of its row.
+
+    This works only in a bucket that never had versioning. In any other bucket, the request changes nothing and its
+    outcome is "nothing_to_do".
+    """
     destination = Request(_RENAME_IN_PLACE[rename.token is not None], _of_rename(rename), op_id)
     return Batch((destination, Request(_LOG_SOURCE_REMOVAL, {"bucket": rename.bucket, "key": rename.source}, op_id)))
 
@@ -195,7 +199,10 @@ def as_version(rename: Rename, op_id: str) -> Batch:
 
 
 def renamed_before(rename: Rename, outcome: Outcome) -> Published:
-    """Return the original result of a repeated rename. Raises: IdempotencyParameterMismatch."""
+    """Return the result of the first attempt, for a rename that turned out to be a retry.
+
+    Raises: IdempotencyParameterMismatch if the idempotency token was first used for a different request.
+    """
     body, version_id, modified_ms, versioning = outcome.rows[0]
     if body is not None:
         request, version_id, modified_ms, versioning = json.loads(body)

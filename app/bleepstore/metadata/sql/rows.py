@@ -1,4 +1,4 @@
-"""Converts between database rows and domain objects. Values that many rows share are cached when converted."""
+"""Converts between database rows and domain objects. Conversions of values that occur in many rows are cached."""
 
 from __future__ import annotations
 
@@ -57,7 +57,10 @@ Row = Sequence[Any]
 
 
 def newest_of(bucket_id: str, key: str) -> str:
-    """Return an expression for the sequence of a key's newest row: the current object or the newest hidden row."""
+    """Return an SQL expression for the sequence number of a key's newest row.
+
+    That row is the key's current object or, if it has none, the newest of its other rows (`schema.HIDDEN`).
+    """
     return f"""
     COALESCE(
         (SELECT sequence FROM versions WHERE bucket_id = {bucket_id} AND key = {key} AND {LISTED}),

@@ -225,8 +225,8 @@ _REST = (
 
 # From this migration on, each row is in exactly one of two indexes: versions_listed has the current objects, and
 # versions_hidden has all other rows, newest first. A key's newest row is its entry in versions_listed or, if it has
-# none, its first entry in versions_hidden. So a row of a bucket that was never versioned is in only one index by key. A
-# second one would cost a page of the write-ahead log for each key written.
+# none, its first entry in versions_hidden. In a bucket that was never versioned, a write therefore updates only one
+# index by key. A second index would add a page to the write-ahead log for each key written.
 _ONE_INDEX_BY_KEY = (
     f"CREATE UNIQUE INDEX versions_hidden ON versions (bucket_id, key, sequence DESC) WHERE {HIDDEN}",
     "DROP INDEX versions_by_key",
@@ -247,8 +247,9 @@ CASE checksum_algorithm || ' ' || checksum_type WHEN 'CRC64NVME FULL_OBJECT' THE
 ELSE checksum_algorithm || ' ' || checksum_type END
 """
 LISTED_CLASS: Final = "nullif(attributes ->> 2, 'STANDARD')"
-# Root's canonical id, which is the same on every server. Without other users, root owns everything. With other users, a
-# listing that shows owners has to read the rows of their objects.
+# Root's canonical id, which is the same on every server. If there are no other users, root owns every object. The
+# listing index records only whether root is the owner, so a listing that shows owners reads the rows of other users'
+# objects.
 ROOT_ID: Final = "4a02dc76939eaf76a21730475fb3bba112ab523e861bbdba9b900811368290d7"
 LISTED_IS_ROOTS: Final = f"owner_id = '{ROOT_ID}'"
 

@@ -1,6 +1,7 @@
-"""The base class of the SQL metadata engines. It implements the reads, and the writes that are one mutation each.
+"""The base class of the SQL metadata engines. It implements all reads, and the writes that need only one mutation.
 
-An engine defines how statements are run, by implementing `submit` and `submit_all` (writing.py) and `_opened`.
+A subclass defines how statements are run. It implements `submit` and `submit_all` for writes (writing.py), and the
+property `_opened` for reads (reads.py).
 """
 
 from __future__ import annotations

@@ -19,26 +19,29 @@ MANIFESTS_MAX = 100  # versions that `spare` checks for references to an upload'
 
 
 def spare(read: Read, write: Write, entry: Garbage) -> bool:
-    """Drop a garbage entry for unlisted parts if a version uses one of those parts. Return whether it was dropped.
+    """Drop a garbage entry if it wrongly covers parts that a version uses. Return whether the entry was dropped.
 
-    For blobs and manifests, the commit that condemns them checks for live references itself. For unlisted parts, that
-    commit trusts the upload's row, so this function checks the versions. The newest versions suffice, because appends
-    only add parts.
+    Only entries for *unlisted* parts need this check. These are the parts that a client uploaded but left out of
+    CompleteMultipartUpload. The commit that condemns them trusts the part list in the upload's row, whereas the commit
+    that condemns a blob or a manifest checks for live references itself.
+
+    It is enough to check the upload's newest versions. Appends only add parts, so those versions use every part that
+    older ones use.
     """
     if entry.kind is not GarbageKind.UNLISTED:
         return False
     used = _numbers_in(read(garbage.VERSION_RUNS, {"upload_id": entry.ref, "limit": MANIFESTS_MAX}))
     if used <= _numbers_in(read(garbage.UPLOAD_RUNS, {"upload_id": entry.ref})):
         return False
-    # Any parts that really are unlisted are deleted after the upload's last version is removed.
+    # If some parts really are unlisted, they are deleted with the other parts, once no version uses the upload.
     return bool(write(garbage.DROP_UNLISTED_ENTRY, {"id": entry.id}))
 
 
 def condemn(read: Read, write: Write, garbage_id: int, now_ms: int) -> list[BlobRef]:
     """Condemn and return the next batch of a garbage entry's blobs, which the caller may then delete.
 
-    An empty list means that the entry is finished and has been removed. The reads in this function only choose the
-    batch. The commit decides which blobs may be deleted.
+    An empty list means that the entry has no blobs left and has been removed. This function reads outside the commit
+    only to select candidates for the batch. The commit itself decides which of them may be deleted.
     """
     blobs: list[BlobRef] = []
     while not blobs:
@@ -75,9 +78,9 @@ def _numbers(read: Read, upload_id: str) -> str:
 
 
 def _unlisted(read: Read, upload_id: str) -> str:
-    """Return a batch of the part numbers that the completed upload's manifest omits, as a JSON array.
+    """Return, as a JSON array, a batch of the numbers of parts that were uploaded but left out of the completed object.
 
-    The parts and runs of a completed upload no longer change, so the result stays valid.
+    A completed upload's parts and part list never change, so the result cannot become outdated.
     """
     listed = _numbers_in(read(garbage.UPLOAD_RUNS, {"upload_id": upload_id}))
     rows = read(garbage.PART_NUMBERS, {"upload_id": upload_id, "limit": PART_NUMBER_MAX})
@@ -85,7 +88,10 @@ def _unlisted(read: Read, upload_id: str) -> str:
 
 
 def _numbers_in(rows: Sequence[Any]) -> set[int]:
-    """Return all part numbers in these rows, each of which holds a JSON array of part runs."""
+    """Return the set of part numbers that these database rows list.
+
+    Each row has one column, a JSON array of runs. A run begins with its first part number and its number of parts.
+    """
     numbers: set[int] = set()
     for runs in {row[0] for row in rows}:
         for first, count, _ in json.loads(runs):

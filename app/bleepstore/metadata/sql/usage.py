@@ -1,11 +1,11 @@
 """Per-bucket usage counters. They are updated in the commit that changes the usage, so no query has to count rows.
 
-`bucket_usage` has one row per bucket. `objects` counts the current objects, `versions` counts all rows except delete
-markers, and `size_bytes` is the total size of those versions.
+The table `bucket_usage` has one row per bucket. Its column `objects` counts the current objects, `versions` counts all
+versions except delete markers, and `size_bytes` is the total size of those versions.
 
 Simple writes (metadata/sqlite/simple_writes.py) accumulate their changes and update each bucket once per transaction.
-Every other mutation that adds or removes versions runs the steps below before it changes the rows. verify.py recounts
-the rows and compares the result with the counters.
+Every other mutation that adds or removes versions runs this module's steps before it changes `versions`. verify.py
+recounts the rows and compares the result with the counters.
 """
 
 from __future__ import annotations
@@ -22,12 +22,18 @@ _OF_BUCKET: Final = "WHERE bucket_id = (SELECT bucket_id FROM plan)"
 
 
 def _if(which: str) -> str:
-    """Return a WHERE clause that matches nothing if the plan column `which` is NULL. Some engines never skip steps."""
+    """Return a WHERE clause that selects the bucket's usage row, unless the plan column named by `which` is NULL.
+
+    Embedded SQLite skips a step whose plan column is NULL. Remote engines run every step, so the SQL must check too.
+    """
     return f"{_OF_BUCKET} AND (SELECT {which} FROM plan) IS NOT NULL"  # noqa: S608 - called with constants
 
 
 def _row(which: str, what: str) -> str:
-    """Return a subquery that evaluates `what` on the version whose sequence is in the plan column `which`."""
+    """Return a subquery that evaluates the SQL expression `what` on one row of `versions`.
+
+    The parameter `which` names the plan column that holds the row's sequence number, such as "doomed".
+    """
     return f"(SELECT {what} FROM versions WHERE sequence = (SELECT {which} FROM plan))"  # noqa: S608 - called with constants
 
 

@@ -111,8 +111,8 @@ _USAGE_WITHOUT_BUCKET: Final = """
 SELECT 'there are usage counters for bucket ' || bucket_id || ', which does not exist' FROM bucket_usage
 WHERE bucket_id NOT IN (SELECT id FROM buckets) LIMIT :limit
 """
-# Recounts the usage of all users in one statement, so that no write can come between reading the counters and counting.
-# It reads every version, although users are few. A row of zeros is equivalent to a missing row.
+# Reads all users' usage counters and recounts their usage in one statement, so that no write can come in between. The
+# statement reads every version, however few users there are. A row of zeros is equivalent to a missing row.
 _MISCOUNTED_USERS: Final = f"""
 SELECT 'the usage counters of user ' || user_id || ' are wrong' FROM (
     SELECT user_id, objects, size_bytes FROM user_usage
@@ -123,9 +123,9 @@ SELECT 'the usage counters of user ' || user_id || ' are wrong' FROM (
 
 
 def problems(read: Read) -> list[str]:
-    """Return one message per problem in the database, with at most PROBLEMS_MAX of each kind.
+    """Check the file's pages and then the rows, and return one message per problem, at most PROBLEMS_MAX of each kind.
 
-    The check of the file's pages runs as a single long read.
+    The page check cannot be split into batches, so it runs as a single long read.
     """
     found = _pages(read)
     if found:
@@ -142,10 +142,12 @@ def problems_of_rows(read: Read) -> list[str]:
 
 
 def recheck(read: Read) -> list[str]:
-    """Return the problems that can make a needed blob look like an orphan: damaged pages and inconsistent rows.
+    """Check for damage that could make a blob in use look like an orphan, and return one message per problem.
 
-    Raises: ServiceUnavailable if a table's check was interrupted because it kept the write-ahead log from being
-    emptied.
+    This checks the pages of each table, and then the consistency of the version rows.
+
+    Raises: ServiceUnavailable if the writer interrupted the check of a table. The writer does so when a long read
+    prevents it from truncating the write-ahead log.
     """
     found: list[str] = []
     try:

@@ -27,7 +27,10 @@ ELSE newest.version_id END
 
 
 def after_newest(version_id: str) -> str:
-    """Return the SQL form of `version_id_after`. The statement must select NEWEST_ID as `newest_id`."""
+    """Return an SQL expression for `version_id`, its timestamp advanced if needed to sort after the key's newest id.
+
+    This is the SQL form of `version_id_after` in domain/names.py. The statement must select NEWEST_ID as `newest_id`.
+    """
     return f"""
     CASE WHEN newest_id > {version_id} AND {_has_time("newest_id")} AND {_has_time(version_id)}
     THEN printf('%0{VERSION_TIME_DIGITS}d', substr(newest_id, 1, {VERSION_TIME_DIGITS}) + 1)
@@ -37,7 +40,10 @@ def after_newest(version_id: str) -> str:
 
 
 def same_as_newest(version_id: str) -> str:
-    """Return the SQL form of `is_same_version_id`, which compares `version_id` with the id of the key's newest row."""
+    """Return an SQL condition that is true if the key's newest row has the id `version_id`, ignoring the timestamp.
+
+    This is the SQL form of `is_same_version_id` in domain/names.py.
+    """
     tail = VERSION_TIME_DIGITS + 1
     return f"NULLIF(substr(newest.version_id, {tail}), '') = substr({version_id}, {tail})"
 
