@@ -1,8 +1,10 @@
-"""A per-process cache of point reads: buckets, and current versions with the bytes of small objects.
+"""A per-process cache of buckets and of current versions, including the bytes of small objects.
 
-The version cache is limited in bytes and evicts the least recently used entry. Each entry records the shared generation
-counters ("slots", metadata/sql/generations.py) that it depends on, with their values from before the read. The entry is
-valid only while the counters still have those values.
+The version cache is limited in bytes and evicts the least recently used entry.
+
+Writers in all processes advance shared generation counters ("slots", metadata/sql/generations.py) when they change a
+key or bucket. Each entry records the values that its counters had before the database was read, and is valid only while
+the counters still have those values.
 """
 
 from __future__ import annotations
@@ -70,7 +72,10 @@ class PointCache:
         return Stamp(key_slot, self._values[key_slot], bucket_slot, self._values[bucket_slot])
 
     def keep(self, bucket: str, key: str, lookup: Lookup, stamp: Stamp, *, inline: bool) -> None:
-        """Cache a lookup that was read after `stamp` was taken, unless a commit was in progress at that time."""
+        """Cache the result of a lookup. The caller must have obtained `stamp` before it read the database.
+
+        Nothing is cached if `stamp` shows that a commit to the key or its bucket was in progress.
+        """
         if lookup.version is None or (stamp.key_generation | stamp.bucket_generation) & 1:
             return
         size_bytes = _size_of(lookup)

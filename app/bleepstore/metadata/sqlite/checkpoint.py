@@ -1,13 +1,17 @@
 """Checkpoints that keep the write-ahead log (WAL) short. The writer runs them after completing a group of requests.
 
-    over wal_checkpoint_bytes   PASSIVE in two steps, each time the WAL has grown by that amount
+A checkpoint has two steps. The first does nearly all of the work, in the background and without the write lock
+(checkpoint_thread.py). It can never catch up with the writers, so the second step takes the write lock and copies the
+frames written in the meantime. The WAL can then restart from its beginning.
+
+The SQLite checkpoint mode depends on the size of the WAL:
+
+    over wal_checkpoint_bytes   PASSIVE in both steps, each time the WAL has grown by that amount
     over wal_restart_bytes      RESTART as the second step, at most once a second, waiting at most 50 ms for readers
     over wal_limit_bytes        interrupt long reads, try TRUNCATE, and reject writes until it succeeds
 
-The first step does nearly all of the work. It runs in the background without the write lock (checkpoint_thread.py). The
-second step holds the write lock and copies the frames written in the meantime, so that the WAL can restart from its
-beginning. A background thread alone would never catch up with the writers. If the WAL grows by another half of
-wal_checkpoint_bytes during the first step, the writer waits for that step.
+If the WAL grows by another half of wal_checkpoint_bytes during the first step, the writer waits for that step to
+finish.
 
 Two processes never checkpoint at the same time. The second step needs the write lock, and a first step gives up if
 another process is already checkpointing.
@@ -35,10 +39,14 @@ _FRAME_HEADER_BYTES: Final = 24
 
 
 class WalKeeper:
-    """Decides when a checkpoint is due, and runs it.
+    """Decides when a checkpoint of the write-ahead log (WAL) is due, and runs it.
 
-    `interrupt(older_than_s)` aborts this process's long reads. Without `background`, both steps run under the write
-    lock. `record_content` is called under the write lock once the whole WAL has been copied into the database file.
+    The constructor takes these collaborators:
+
+     * `interrupt(older_than_s)` aborts this process's long reads.
+     * `background` is the thread that does most of a checkpoint's work without the write lock. If it is None, the whole
+       checkpoint runs under the write lock.
+     * `record_content` is called under the write lock once the whole WAL has been copied into the database file.
     """
 
     def __init__(
@@ -94,20 +102,21 @@ class WalKeeper:
         return Health(True)
 
     def check_size(self) -> None:
-        """Compare the size of the WAL with its limit. Call it before each group of writes.
+        """Set `is_over_limit` according to the size of the WAL file. Call this before each group of writes.
 
-        This calls stat only if the last commit was near the limit, or if there has been no commit yet. Since Linux
-        6.13, a write after a stat updates the file's timestamp. The next sync must then write the inode too, and takes
-        a third longer.
+        The method avoids stat() unless the WAL was near its limit at the last commit, or there has been no commit yet.
+        The reason is that since Linux 6.13, the first write after a stat() updates the file's timestamp. The next sync
+        must then write the inode too, which makes it a third slower.
         """
         limit_bytes = self._bounds.wal_limit_bytes
         is_near = self.is_over_limit or not 0 < self._used_bytes <= limit_bytes // 2
         self.is_over_limit = is_near and self.file_bytes() > limit_bytes
 
     def checkpoint(self, connection: apsw.Connection) -> None:
-        """Run the checkpoint step that is due. Call it under the write lock, outside a transaction.
+        """Start a background checkpoint, or finish the checkpoint in this thread, whichever is due.
 
-        Errors are counted rather than raised, and the step is retried later.
+        Call this under the write lock, outside a transaction. Errors are counted rather than raised, and the work is
+        retried later.
         """
         self._steps_s, self._was_busy = [], False
         if self._background is not None and not self._background.is_begun and not self.is_over_limit:
@@ -128,13 +137,14 @@ class WalKeeper:
         self._checkpointed_bytes = self._used_bytes
 
     def last_result(self) -> tuple[list[float], bool]:
-        """Return the durations of the steps that the last `checkpoint` call completed, and whether SQLite was busy."""
+        """Return how long each step of the last `checkpoint` call took, and whether SQLite was busy."""
         return self._steps_s, self._was_busy
 
     def wait(self) -> None:
-        """Wait for a running background checkpoint, under the write lock.
+        """Wait until any running background checkpoint has ended. Call this under the write lock.
 
-        The caller is responsible for the second step.
+        This does not copy the frames that were written during the background checkpoint. The caller must run a
+        checkpoint of its own for those.
         """
         if self._background is not None and self._background.is_begun:
             self._background.wait()

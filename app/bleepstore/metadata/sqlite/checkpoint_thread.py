@@ -24,7 +24,10 @@ BUSY_NAP_S: Final = 0.002
 
 
 class CheckpointThread:
-    """Runs background checkpoints for one process's writer. `connect` opens a write connection, which is reused."""
+    """Runs background checkpoints for one process's writer.
+
+    The callback `connect` opens a write connection, which is kept open for later checkpoints.
+    """
 
     def __init__(self, connect: Callable[[], apsw.Connection]) -> None:
         self._connect = connect
@@ -41,11 +44,14 @@ class CheckpointThread:
         self.is_begun = True
 
     def is_done(self) -> bool:
-        """Return whether the checkpoint is done, so that `end` returns at once."""
+        """Return whether the background checkpoint has finished, in which case `end` will not block."""
         return not self._outcomes.empty()
 
     def end(self) -> None:
-        """Wait for the checkpoint. Raises: its error, such as BusyError if another process is running one."""
+        """Wait for the background checkpoint to finish.
+
+        Raises: the checkpoint's error, such as BusyError if another process was running a checkpoint.
+        """
         error = self.wait()
         if error is not None:
             raise error
@@ -62,7 +68,7 @@ class CheckpointThread:
         self._close_connection()
 
     def _run(self) -> None:
-        """Run the checkpoint thread. It always reports an outcome, so that `wait` cannot hang."""
+        """Run one checkpoint in the background thread. Always queue an outcome, so that `wait` cannot hang."""
         began_s = time.monotonic()
         with self.gate:
             outcome = self._attempt()

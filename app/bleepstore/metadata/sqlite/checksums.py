@@ -2,8 +2,10 @@
 
 SQLite itself keeps no checksums in the database file. Its cksumvfs extension stores one in the last eight bytes of each
 page, and verifies it whenever the page is read from the file or the WAL. The extension ships with apsw's wheels. If it
-is available, new files get checksums. Such a file can then be opened only with the extension, because pages written
-without it would appear damaged. Source: "The Checksum VFS Shim", sqlite.org.
+is available, new database files get checksums.
+
+The engine refuses to open a file with checksums unless the extension is loaded. Pages written without the extension
+would have wrong checksums, and would later appear damaged. Source: "The Checksum VFS Shim", sqlite.org.
 """
 
 from __future__ import annotations
@@ -37,7 +39,7 @@ def load() -> bool:
 
 
 def _extensions(directory: str) -> list[str]:
-    """Return the files that may be the extension. Their suffix depends on the platform."""
+    """Return the candidate paths of the extension's shared library, whose suffix depends on the platform."""
     if not os.path.isdir(directory):
         return []
     return [os.path.join(directory, name) for name in os.listdir(directory) if name.startswith("cksumvfs.")]

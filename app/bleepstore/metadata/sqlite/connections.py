@@ -1,7 +1,8 @@
 """Connections to the database file, and a pool of read connections.
 
-Only SQLite may open the database file, its -wal and its -shm. Closing any other descriptor of them would drop all POSIX
-locks that this process holds on the file. File sizes therefore come from os.stat.
+Only SQLite may open the database file and its -wal and -shm files. If other code opened and closed one of them, POSIX
+would release all locks that this process holds on that file, including SQLite's. File sizes therefore come from
+os.stat.
 """
 
 from __future__ import annotations
@@ -52,8 +53,8 @@ def sync_log(connection: apsw.Connection) -> None:
     """Make all earlier commits durable, on a connection with `synchronous = NORMAL`. Call it outside a transaction."""
     connection.execute("PRAGMA synchronous = FULL")
     try:
-        # A commit that writes a page syncs the log up to that page. SQLite writes no page if nothing changes, so change
-        # a scratch column, which is never read after the mutation that set it.
+        # A commit that writes a page also syncs everything before that page in the log. SQLite writes no page if
+        # nothing changes, so change a scratch column of `plan`, whose value no later mutation reads.
         connection.execute("BEGIN IMMEDIATE")
         connection.execute("UPDATE plan SET modified_ms = ifnull(modified_ms, 0) + 1")
         connection.execute("COMMIT")
@@ -77,9 +78,9 @@ def _open(path: str, cache_kib: int, vfs: str | None = None) -> apsw.Connection:
     connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE, vfs=vfs, statementcachesize=STATEMENTS_MAX)
     # After a crash the first of several workers recovers the WAL, and the others wait for it here.
     connection.set_busy_timeout(OPEN_WAIT_MS)
-    # Without this setting, a SQLite build with STAT4 replans a statement for every bound value that might affect the
-    # use of a partial index. A point read then takes 22 µs instead of 5, and the plan statement of a publish takes 141
-    # µs instead of 9.
+    # Enable the query planner stability guarantee. Without it, a SQLite build with STAT4 replans a statement for every
+    # bound value that might affect the use of a partial index. A point read then takes 22 µs instead of 5, and the plan
+    # statement of a publish takes 141 µs instead of 9.
     connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
     # Do not use mmap: an unreadable page on a failing disk would cause SIGBUS instead of an error.
     for pragma in ("mmap_size = 0", "temp_store = MEMORY", "foreign_keys = OFF", "trusted_schema = OFF"):

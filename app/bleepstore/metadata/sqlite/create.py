@@ -17,9 +17,9 @@ UNUSABLE = (apsw.NotADBError, apsw.CorruptError, apsw.IOError, apsw.CantOpenErro
 
 
 def create_or_migrate(path: str, ballast: str) -> None:
-    """Run `migrate`. On a full disk, delete the file `ballast` and try again.
+    """Create or migrate the database. If the disk is full, delete the ballast file to make room, and try again.
 
-    Raises: SchemaMismatch, ServiceUnavailable.
+    `ballast` is the path of that file. Raises: SchemaMismatch, ServiceUnavailable.
     """
     try:
         try:

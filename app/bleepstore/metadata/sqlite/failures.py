@@ -24,7 +24,10 @@ class TransactionLost(Exception):
 
 
 def fail(tickets: list[Ticket], error: Exception) -> None:
-    """Give each ticket its own copy of the error, because raising one instance in many places mixes up tracebacks."""
+    """Fail the queued requests (`tickets`) with `error`.
+
+    Each ticket gets its own copy of the error, because raising one instance in many places mixes up the tracebacks.
+    """
     for ticket in tickets:
         ticket.error = copy.copy(error)
 

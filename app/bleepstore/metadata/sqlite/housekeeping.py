@@ -16,9 +16,10 @@ VACUUM_ABOVE_SHARE: Final = 0.2  # vacuum only if more than this share of the pa
 
 
 class Housekeeping:
-    """Runs housekeeping at most every EVERY_S, or after every group of writes during a space shortage or a vacuum.
+    """Restores the ballast file and returns free database pages to the file system.
 
-    Call its methods under the write lock, outside a transaction.
+    The work is normally due every EVERY_S. While disk space is short or a vacuum is in progress, it is due after every
+    group of writes. Call the methods under the write lock, outside a transaction.
     """
 
     def __init__(self, space: DiskSpace, clock_s: Callable[[], float] = time.monotonic) -> None:
@@ -29,10 +30,10 @@ class Housekeeping:
         self._is_short = False
 
     def shortage(self) -> str | None:
-        """Return why requests that need disk space must be rejected now, or None if there is enough space.
+        """Return the reason for rejecting writes that need disk space, or None if there is enough space.
 
-        Such requests are also rejected until the ballast is restored, because deletes depend on it when the disk is
-        full.
+        If the ballast file was deleted, this tries to recreate it. Such writes are rejected until that succeeds,
+        because without the ballast, deletes would fail the next time that the disk is full.
         """
         shortage = self._space.shortage()
         if shortage is None and not self._space.has_ballast() and not self._space.restore_ballast():

@@ -64,7 +64,8 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile) -
         connection.execute("PRAGMA journal_mode = WAL").fetchall()
         connection.execute("PRAGMA synchronous = FULL")
         checksums.require(path, connection)
-        # Until the final checkpoint completes, the file matches neither the old content record nor the new one.
+        # The migration changes the file, so clear the state file's record of its content. `_begin_epoch` writes the new
+        # record after its checkpoint.
         state.write(StateRecord.CONTENT, None)
         state.sync()
         _apply(connection, migrations)
@@ -76,9 +77,10 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile) -
 
 
 def _begin_epoch(connection: apsw.Connection, state: StateFile) -> None:
-    """Give the file a new epoch and record its content, so that wal_check.py can detect a replaced file.
+    """Give the database a new random id (its epoch), and record its content in the state file.
 
-    If the disk is full or another program is reading the database, the server runs without that check.
+    wal_check.py uses that record to detect that the database file has been replaced. If the disk is full or another
+    program is reading the database, no record is written, and the server runs without this protection.
     """
     with suppress(apsw.FullError, apsw.BusyError):
         wal_check.begin_epoch(connection)
@@ -88,7 +90,10 @@ def _begin_epoch(connection: apsw.Connection, state: StateFile) -> None:
 
 
 def _request_check_if_needed(path: str, state: StateFile) -> None:
-    """Request a check of the rows before the next search for orphans, unless the last server shut down cleanly."""
+    """Mark the database as needing an integrity check, unless the last server shut down cleanly.
+
+    The mark is stored in the state file. `MetadataStore.recheck` runs the check before the next search for orphans.
+    """
     is_new = not os.path.exists(path)
     was_clean_shutdown = state.read(StateRecord.CONTENT) is not None and not sqlite_files.has_log(path)
     if is_new:

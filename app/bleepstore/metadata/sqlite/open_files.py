@@ -1,11 +1,12 @@
 """Checks that the metadata database's files were not deleted, replaced or overwritten while they are open.
 
 The writer runs the check before each transaction, and again before it acknowledges the requests. `FileWatch`
-(util/sqlite_files.py) detects deleted and replaced files. A database file that was overwritten in place keeps its
-inode, so its content is also checked whenever its time or size changes. Normally only checkpoints write to it.
+(util/sqlite_files.py) detects deleted and replaced files by their inodes. A database file that was overwritten in place
+keeps its inode, so its content is also checked whenever its modification time or size changes. That is seldom, because
+normally only checkpoints write to the file.
 
-All processes that use a database hold a shared lock on its state file, and the first one records which files it has
-opened. A later process can then notice that it has opened different files, for example because `-shm` was deleted.
+All processes that use a database hold a shared lock on its state file. The first process records there which files it
+has opened. A later process can then notice that it has opened different files, for example because `-shm` was deleted.
 """
 
 from __future__ import annotations
@@ -61,9 +62,13 @@ class OpenFiles:
         self._content: tuple[int, int] | None = None  # time and size of the database file when it was last checked
 
     def enter(self) -> None:
-        """Lock the state file. Call it before opening the database.
+        """Register this process as a user of the database, by locking the state file.
 
-        Raises: ForeignLog if this is the first process and the log belongs to another file; ServiceUnavailable.
+        Call it before opening the database.
+
+        The first process also checks that the write-ahead log belongs to the database file.
+
+        Raises: ForeignLog if the log belongs to another file; ServiceUnavailable.
         """
         until_s = self._clock_s() + ENTER_MAX_S
         while not self._try_lock(fcntl.LOCK_EX):
@@ -76,7 +81,11 @@ class OpenFiles:
         wal_check.require_own_log(self._path, self.state)
 
     def record_files(self) -> None:
-        """Record which files are open, or read what the first process recorded. Call it after opening the database."""
+        """Establish which files `check` should expect. Call it after opening the database.
+
+        The first process writes the identities of its open files to the state file. Later processes read them from
+        there.
+        """
         recorded = None if self._is_first else self.state.read(StateRecord.FILES)
         expected = recorded or {suffix: identity_or_missing(name) for suffix, name in self._names.items()}
         opened = {name: expected.get(suffix) for suffix, name in self._names.items()}
@@ -102,13 +111,17 @@ class OpenFiles:
             self._content = (database.st_mtime_ns, database.st_size)
 
     def can_save_deleted_log(self) -> bool:
-        """Return whether only SQLite's log files were deleted, so that the open log can still be saved."""
+        """Return whether the commits in a deleted write-ahead log can still be copied into the database file.
+
+        That is possible if only SQLite's log files were deleted, because this process still has them open.
+        """
         return self._watch.is_log_deleted() and self._watch.can_save_log()
 
     def leave(self) -> None:
         """Unlock the state file. Call it before closing the database.
 
-        The last process to close the database removes the log, so the next process must not rely on the recorded files.
+        SQLite deletes the write-ahead log when the last process closes the database. Unlocking first means that a
+        process that starts at this moment records the files afresh, instead of expecting the deleted log.
         """
         fcntl.flock(self.state.fd, fcntl.LOCK_UN)
 

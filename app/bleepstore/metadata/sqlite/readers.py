@@ -52,9 +52,10 @@ _BUCKET_STAMP: Final = "SELECT id, generation FROM buckets WHERE name = ?1"
 
 
 class Reader:
-    """Runs point reads and short scans in the calling thread, and other scans in the scan pool.
+    """Runs the SQLite engine's reads, choosing a thread for each.
 
-    A point read that has to wait continues in the disk pool.
+    Point reads (one bucket or version) and short scans run in the calling thread. Other scans run in the thread pool
+    for scans. If a point read finds the database busy, it is retried in the thread pool for disk I/O.
     """
 
     def __init__(self, path: str) -> None:
@@ -140,9 +141,10 @@ class Reader:
     # -- scans ---------------------------------------------------------------------------------------------------
 
     def scan_rows(self, sql: str, params: Params) -> Sequence[Any]:
-        """Run one statement in the scan pool and return its raw rows. The caller should convert them in its own thread.
+        """Run one statement in the thread pool for scans, and return its raw rows.
 
-        Converting them in the pool would make that thread and the hub contend for the GIL.
+        The caller should convert the rows to objects in its own thread. Converting them in the pool would make the
+        pool's thread compete with the hub for the GIL.
         """
         rows: Sequence[Any] = self.scan(_all_rows, sql, params)
         return rows
@@ -156,7 +158,11 @@ class Reader:
         return self.scan_rows(sql, params) if found is None else found
 
     def scan(self, function: Callable[..., R], *args: Any) -> R:
-        """Return `function(read, *args)`, run in the scan pool. `read(sql, params)` returns all rows of a statement."""
+        """Call `function(read, *args)` in the thread pool for scans, and return its result.
+
+        The function runs its statements through the callback `read(sql, params)`, which returns all rows of a
+        statement.
+        """
         result: R = runtime.offload_scan(self._scan, function, args)
         return result
 
@@ -196,8 +202,8 @@ def _look_up(
     row = _look_up_row(connection, bucket, key, version_id, inline)
     kept = reader.kept(row[0], row[1])
     if kept is None:
-        # This process has not read the bucket since it last changed. If the generation read now matches the row's, the
-        # bucket has not changed since the row was read.
+        # This process has no copy of this generation of the bucket, so read the bucket separately. If it still has the
+        # generation that was read with the version, the two reads are consistent.
         kept = _read_bucket(connection, bucket)
         if (kept.id, kept.generation) != (row[0], row[1]):
             row, kept = _look_up_both(connection, bucket, key, version_id, inline)
@@ -212,7 +218,10 @@ def _look_up(
 def _look_up_both(
     connection: apsw.Connection, bucket: str, key: str, version_id: str | None, inline: bool
 ) -> tuple[tuple[Any, ...], Bucket]:
-    """Read the row and the bucket in one transaction. Used when the bucket changed between two separate reads."""
+    """Read a version's row and its bucket in one transaction, so that they are consistent.
+
+    This is the fallback for `_look_up`, which reads them separately and may find that the bucket changed in between.
+    """
     connection.execute("BEGIN")
     try:
         return _look_up_row(connection, bucket, key, version_id, inline), _read_bucket(connection, bucket)

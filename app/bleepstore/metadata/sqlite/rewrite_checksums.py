@@ -1,11 +1,12 @@
 """Recomputes the page checksums after another program has written to the database.
 
 Programs such as sqlite3 do not maintain our page checksums (checksums.py). If such a program opens the database of a
-killed server, it copies the log into the database file, and those pages then appear damaged. So do copies that it
-makes.
+killed server, it copies the write-ahead log into the database file, and the copied pages then appear damaged. Any copy
+of the database that such a program makes appears damaged too.
 
-If the file shows signs of this, the server checks the whole file at start-up and recomputes all checksums. Any other
-checksum mismatch is treated as damage, unless the operator runs `bleepstore fsck --renew-checksums`.
+At start-up, the server looks for signs that another program has written the file. If it finds them, it checks the whole
+file's integrity and recomputes all checksums. Any other checksum mismatch is treated as damage, unless the operator
+runs `bleepstore fsck --renew-checksums`.
 """
 
 from __future__ import annotations
@@ -71,9 +72,10 @@ def renew(path: str, state: StateFile) -> None:
 
 
 def _was_written_elsewhere(path: str, state: StateFile) -> bool:
-    """Return whether the file has no log and differs from the content that the state file records.
+    """Return whether another program seems to have written or replaced the database file.
 
-    In that case, another program has copied the log into the file, or the file was replaced by a copy.
+    The sign is that there is no write-ahead log, and yet the file's content differs from the record in the state file.
+    Either another program has copied the log into the file, or the file was replaced by a copy.
     """
     recorded = state.read(StateRecord.CONTENT)
     if not os.path.exists(path) or not recorded or sqlite_files.has_log(path):

@@ -23,7 +23,7 @@ LONG_SCANS_MAX: Final = 1_024
 
 
 class ShortScans:
-    """Runs listings on the connections for point reads."""
+    """Runs short listings in the calling thread, on connections borrowed from the pool for point reads."""
 
     def __init__(self, readers: Readers, clock_s: Callable[[], float] = time.monotonic) -> None:
         self._readers = readers

@@ -12,9 +12,11 @@ _USER: Final = "SELECT size_bytes, objects, max_bytes, max_objects FROM user_usa
 
 
 class Account:
-    """The usage of one bucket or user. `size_bytes` and `objects` are the changes that have not been written yet.
+    """Tracks the usage of one bucket or user during a transaction.
 
-    `limits` is None if there is no quota. Otherwise `stored` is the usage in the database, as (bytes, objects).
+    `size_bytes` and `objects` are the pending changes in usage, which have not been written to the database yet. If
+    there is a quota, `limits` holds it, and `stored` is the usage in the database, as (bytes, objects). Without a
+    quota, `limits` is None.
     """
 
     __slots__ = ("limits", "objects", "size_bytes", "stored")
@@ -38,7 +40,7 @@ class Account:
 
 
 def limit_bucket(execute: Any, account: Account, bucket_id: int, document: str) -> None:
-    """Apply a bucket's quota document to its account, and read the bucket's stored usage."""
+    """Load a bucket's limits from its quota document into `account`, along with the usage stored in the database."""
     account.limits, account.stored = quotas.load(document), execute(_BUCKET_USAGE, (bucket_id,)).get
 
 

@@ -94,7 +94,11 @@ class SimpleWriter:
             self._clear_accounts()
 
     def resume(self, sequence: int | None, *, is_logging: bool) -> None:
-        """Continue after a mutation, which may have changed a bucket. `sequence` is the number that it took, if any."""
+        """Prepare for further simple writes after an ordinary mutation has run in the same transaction.
+
+        The mutation may have changed a bucket, so the cached buckets and users are discarded. `sequence` is the
+        sequence number that the mutation used, or None if it used none.
+        """
         if sequence is not None:
             self._sequence = self._settled = sequence
         self._is_logging = is_logging
@@ -196,9 +200,9 @@ class SimpleWriter:
         return bucket
 
     def _count_users(self, writer: str | None, size_bytes: int, old_writer: str | None, old_bytes: int) -> bool:
-        """Charge a new object to its writer, and credit the replaced object to the user who wrote it.
+        """Add a new object to its writer's usage, and subtract the replaced object from the usage of `old_writer`.
 
-        Return False, without counting anything, if the new object would exceed its writer's quota.
+        Return False, and change nothing, if the new object would exceed its writer's quota.
         """
         if writer == old_writer:
             size_bytes, objects = size_bytes - old_bytes, 0

@@ -37,7 +37,8 @@ STEP_PAGES: Final = 1_024
 STEP_INSTRUCTIONS: Final = 1_000_000  # SQLite virtual machine steps: a few milliseconds
 TRIES_MAX: Final = 3
 LOCK_MAX_S: Final = 0.25
-# The share of its headroom that the log may use before writers are slowed down, at the start and the end of the copy.
+# Writers are slowed down once the log has used this share of the space that it may grow by. The share rises from
+# FIRST_SHARE at the start of the copy to LAST_SHARE at its end.
 FIRST_SHARE: Final = 0.25
 LAST_SHARE: Final = 0.75
 CACHE_KIB: Final = 2_048
@@ -78,7 +79,7 @@ SELECT buckets.name || '/' || found.key FROM (
 
 class SqliteCopy(MetadataCopy):
     def __init__(self, path: str, progress: Callable[[float], object]) -> None:
-        """Open the copy at `path`. `progress` is called during every long statement."""
+        """Open the database copy at `path`. During long statements, `progress` is called periodically."""
         self._path = path
         self.size_bytes = os.stat(path).st_size
         # The copy is never changed again. Without `immutable`, SQLite would create a log next to it.
@@ -178,9 +179,11 @@ def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[fl
 
 
 def _begin_with_checksums(target: apsw.Connection, page_size: int) -> None:
-    """Write a first page that enables checksums, so that the VFS computes them for all pages of the copy.
+    """Enable page checksums in the empty target database, before any pages are copied into it.
 
-    Pages from the write-ahead log have no correct checksums yet, and the backup may write the real first page last.
+    Pages that come from the write-ahead log do not have correct checksums yet, so the checksum VFS must compute them as
+    it writes the copy. It does so only once the file's first page enables checksums. SQLite's backup may copy the real
+    first page last, so this function writes a temporary one.
     """
     target.reserve_bytes(reserve=checksums.RESERVED_BYTES)
     target.execute(f"PRAGMA page_size = {page_size}").fetchall()
@@ -188,7 +191,7 @@ def _begin_with_checksums(target: apsw.Connection, page_size: int) -> None:
 
 
 def _catch_up(backup: apsw.Backup, log: _Log, write_lock: FairWriteLock) -> None:
-    """Continue the copy while holding the write lock, so that the log does not grow."""
+    """Copy pages while holding the write lock, which pauses the writers and keeps the write-ahead log from growing."""
     write_lock.enter()
     try:
         until_s = time.monotonic() + LOCK_MAX_S

@@ -39,9 +39,10 @@ class Bounds:
 
 
 def bounds_for(disk_bytes: int, reserve_bytes: int | str) -> Bounds:
-    """Return the limits for a disk. `reserve_bytes` is the configured value: a number, or "auto".
+    """Return the reserve, the ballast size and the WAL limits for a disk of `disk_bytes`.
 
-    "auto" means 5 % of the disk, but at most 1 GiB. Its minimum is 64 MiB or a quarter of the disk, whichever is less.
+    `reserve_bytes` is the configured reserve: a number, or "auto". "auto" means 5 % of the disk, but at most 1 GiB and
+    at least 64 MiB. On a disk smaller than 256 MiB, the minimum is a quarter of the disk instead.
     """
     if isinstance(reserve_bytes, str):
         least = min(_SMALL_RESERVE_BYTES, disk_bytes // 4)
@@ -100,7 +101,7 @@ class DiskSpace:
         return True
 
     def restore_ballast(self) -> bool:
-        """Create the ballast if the disk has room for it and the reserve. Return whether it was created."""
+        """Create the ballast file, if that would leave at least the reserve free. Return whether it was created."""
         if self.free_bytes() < self.bounds.reserve_bytes + self.bounds.ballast_bytes:
             return False
         try:

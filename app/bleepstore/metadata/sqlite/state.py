@@ -1,6 +1,8 @@
 """The state file, `<database>.state`, which records the expected state of the database's files.
 
-    offset 0     {"epoch": …, "schema": …, "sequence": …}   the minimum content of the database file, without its log
+It holds three JSON records:
+
+    offset 0     {"epoch": …, "schema": …, "sequence": …}   identifies the database file and its last full checkpoint
     offset 512   {"-wal": "device:inode", …}                the files that all processes using the database have open
     offset 1024  {"check": "due"}                           the rows must be checked before the next search for orphans
 
@@ -27,7 +29,10 @@ class StateRecord(IntEnum):
 
 
 class StateFile:
-    """The state file, opened by one process. Callers may lock `fd`. Raises: OSError."""
+    """One process's handle on the state file, which the constructor opens (it may raise OSError).
+
+    Callers may take file locks on the descriptor `fd`.
+    """
 
     def __init__(self, path: str) -> None:
         self.fd = file_modes.open_file(f"{path}.state", os.O_RDWR)

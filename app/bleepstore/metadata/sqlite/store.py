@@ -56,11 +56,11 @@ class SqliteStore(SqlStore):
         wait_max_s: float = runtime.QUEUE_WAIT_MAX_S,
         cache_max_bytes: int = 0,
     ) -> None:
-        """Store the settings. No file is opened before `open` is called.
+        """Configure the engine. No file is opened until `open` is called.
 
-        `reserve_bytes` is a number or "auto" (space.py). `wait_max_s` is how long a write may wait before it starts.
-        `cache_max_bytes` limits the cache of small objects, and 0 disables it. With a cache, only one thread may call
-        `look_up` and `bucket`.
+        `reserve_bytes` is the disk space to keep free, as a number or "auto" (space.py). `wait_max_s` is how long a
+        write may wait in the queue. `cache_max_bytes` limits the cache of small objects, and 0 disables it. The cache
+        is not thread-safe: if it is enabled, only one thread may call `look_up` and `bucket`.
         """
         self.path = path
         self.shared = is_safe_for_multiple_writers(apsw.sqlite_lib_version())
@@ -188,7 +188,7 @@ class SqliteStore(SqlStore):
             yield
 
     def check(self) -> Health:
-        """Send the writer a request that changes no content, and report whether writes work now."""
+        """Report whether writes currently work, by sending the writer a test request that changes no stored data."""
         writer = self._opened_writer
         # After a failure, only a write that changes a page shows whether the problem is over.
         mutation = _PROBE if writer.health().ok else _TOUCH

@@ -1,11 +1,15 @@
 """Checks that the write-ahead log belongs to the metadata database file (see util/sqlite_files.py).
 
-Each start gives the database file a new random epoch, and each complete checkpoint records the file's last sequence in
-the state file (state.py). A file with a different epoch or a lower sequence is a foreign file or an older copy. A copy
-made by VACUUM or by SQLite's backup API also has a different schema number.
+The state file (state.py) records three numbers, which are compared with those in the database file:
 
-The epoch is stored as SQLite's application id. Like the schema number, it is on the first page, so it can be read
-whatever the state of the other pages.
+ * The *epoch* is a random number that the file gets at each start of the server. If it differs, the file belongs to
+   another store or is a copy from before the last start.
+ * The *sequence* is the file's last sequence number, recorded after each complete checkpoint. If the file's sequence is
+   lower, the file is an older copy.
+ * The *schema number* differs in a copy made by VACUUM or by SQLite's backup API.
+
+The epoch is stored as SQLite's application id. Like the schema number, it is on the first page, so it can be read even
+if other pages are unreadable.
 """
 
 from __future__ import annotations
@@ -45,8 +49,8 @@ def content_of(connection: apsw.Connection) -> Content:
 def record_content(state: StateFile, connection: apsw.Connection) -> None:
     """Record the database file's epoch, schema number and sequence in the state file.
 
-    Call it after a complete checkpoint, while no other process writes. Only then does the file contain everything that
-    the connection sees.
+    The values are read through `connection`, which also sees commits that are only in the write-ahead log. So call this
+    only after a complete checkpoint, while no other process writes, when the file itself contains every commit.
     """
     state.write(StateRecord.CONTENT, content_of(connection)._asdict())
 
@@ -60,8 +64,9 @@ def open_without_log(path: str, vfs: str | None = None) -> apsw.Connection:
 def difference(path: str, state: StateFile) -> str | None:
     """Describe how the database file differs from the state file's record. Return None if no difference is found.
 
-    This reads the file without its log. A checkpoint may be changing the file, or a crash may have interrupted one, so
-    unreadable content does not count as a difference.
+    This reads the file without its write-ahead log. A file that cannot be opened, or is not a database, counts as
+    different. Other read errors do not, because they also occur while a checkpoint is changing the file, or after a
+    crash has interrupted a checkpoint.
     """
     recorded = state.read(StateRecord.CONTENT)
     try:
@@ -86,7 +91,7 @@ def difference(path: str, state: StateFile) -> str | None:
 
 
 def require_own_log(path: str, state: StateFile) -> None:
-    """Check the log before SQLite opens the database and replays it. Raises: ForeignLog."""
+    """Check that the write-ahead log belongs to the database file, before SQLite replays it. Raises: ForeignLog."""
     message = sqlite_files.foreign_log_message(path, f"{path}.state", lambda: difference(path, state))
     if message is not None:
         raise ForeignLog(message)

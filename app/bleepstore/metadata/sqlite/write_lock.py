@@ -1,10 +1,10 @@
-"""A fair lock between processes for writing to the database, built from two file locks.
+"""A fair lock between processes for writing to the database, built from two file locks, `next` and `turn`.
 
     lock `next`; lock `turn`; unlock `next`; write; unlock `turn`
 
-A process that has just written must acquire `next` again, and a waiting process already holds it. So no process writes
-twice in a row while another one waits. SQLite's busy handler would poll instead, and with a single lock the last writer
-could win repeatedly.
+While one process writes, the process that is next in line holds `next` and waits for `turn`. To write again, the first
+process must acquire `next`, so it cannot overtake the waiting process. With a single lock, the process that wrote last
+could win repeatedly. SQLite's busy handler is no alternative, because it polls.
 """
 
 from __future__ import annotations

@@ -1,14 +1,16 @@
-"""The writer: one thread in each process that commits queued requests in groups (group commit).
+"""The writer: one thread in each process that commits queued write requests in groups (group commit).
 
-It waits for the write lock (write_lock.py), executes the queued requests in one transaction, and completes them only
-after COMMIT (I9). The changes of a group become visible together. A rejected request does not affect the others. It
-runs either in its own savepoint, or as a simple write (simple_writes.py), which is rejected before it changes anything.
+The writer waits for the write lock (write_lock.py), executes the queued requests in one transaction, and reports their
+results only after COMMIT (I9). The changes of a group become visible together.
+
+A rejected request does not affect the others in its group. An ordinary request runs in its own savepoint, which is
+rolled back. A simple write (simple_writes.py) needs no savepoint, because it is rejected before it changes anything.
 
 There are three kinds of failure:
 
-* A request fails and SQLite is still in the transaction. Only that request fails.
-* SQLite has left the transaction, or BEGIN failed. Nothing took effect, and the whole group is rejected.
-* COMMIT failed. The outcome is unknown, unless the disk was full, in which case the group is rejected.
+ * A request fails and SQLite is still in the transaction. Only that request fails.
+ * SQLite has left the transaction, or BEGIN failed. Nothing took effect, and the whole group is rejected.
+ * COMMIT failed. The outcome is unknown, unless the disk was full, in which case the group is rejected.
 """
 
 from __future__ import annotations
@@ -36,8 +38,8 @@ from bleepstore.metadata.sqlite.simple_writes import SimpleWriter
 from bleepstore.metadata.sqlite.space import DiskSpace
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 
-# A group has at most GROUP_ROWS_MAX requests. When one of the other two limits is reached, the writer commits and
-# begins the next transaction without releasing the write lock.
+# A group has at most GROUP_ROWS_MAX requests. When a transaction exceeds GROUP_BYTES_MAX or GROUP_MS_MAX, the writer
+# commits it, and continues the group in a new transaction without releasing the write lock.
 GROUP_ROWS_MAX: Final = 256
 GROUP_BYTES_MAX: Final = 4 << 20
 GROUP_MS_MAX: Final = 20
@@ -51,7 +53,7 @@ class WriterObserver(Protocol):
         """Record a COMMIT of `writes` requests and its duration."""
 
     def busy(self) -> None:
-        """Count an attempt that found SQLite busy."""
+        """Count one occasion on which SQLite was busy when the writer tried to begin a transaction or to checkpoint."""
 
     def checkpointed(self, seconds: float) -> None:
         """Record one step of a checkpoint and its duration."""
@@ -77,7 +79,11 @@ class Writer:
         files: OpenFiles | None = None,
         is_lazy: bool = False,
     ) -> None:
-        """`files` is checked before and after each transaction. Set `is_lazy` if commits are not synced by default."""
+        """Set up the writer without starting its thread.
+
+        The parameter `files` detects replaced database files, and is consulted before and after each transaction. Set
+        `is_lazy` if the connection does not sync every commit (`synchronous = NORMAL`).
+        """
         self._watch = watch
         self._files = files
         self._is_lazy = is_lazy
@@ -125,7 +131,10 @@ class Writer:
         return self._thread.submit(request, self._wait_max_s)
 
     def submit_all(self, requests: Sequence[Request]) -> list[Ticket]:
-        """Submit many requests, which share commits. Return their tickets, each with a result or an error."""
+        """Submit several write requests, which may share commits, and wait for all of them.
+
+        Return one ticket per request, which holds the request's result or its error.
+        """
         return self._thread.submit_all(requests, self._wait_max_s)
 
     def probe(self, request: Request, wait_max_s: float) -> Health:
@@ -142,7 +151,10 @@ class Writer:
         return self._thread.depth()
 
     def health(self) -> Health:
-        """Report the writer's health as of its last transaction. Only `probe` tests whether a new one would succeed."""
+        """Report the writer's health, based on its most recent transaction.
+
+        This does not attempt a write. Use `probe` to test whether a new transaction would succeed.
+        """
         since_s = self._busy_since_s
         if since_s is not None and time.monotonic() - since_s > 1:
             holder = self._write_lock.holder()
@@ -157,7 +169,11 @@ class Writer:
     # -- in the thread -------------------------------------------------------------------------------------------
 
     def _prepare(self) -> None:
-        """Acquire the write lock and begin a transaction. Until then, submitters can still withdraw their requests."""
+        """Acquire the write lock and begin a transaction for the next group of requests.
+
+        The requests stay in the queue during this call, so a caller that has waited too long can still withdraw its
+        request.
+        """
         self._busy_since_s = time.monotonic()
         try:
             self._write_lock.enter()
@@ -209,10 +225,10 @@ class Writer:
         return None
 
     def _save_log(self, error: FilesReplaced) -> None:
-        """Stop writing, because files of the database were replaced.
+        """Stop writing because database files were deleted or replaced, and rescue the write-ahead log if possible.
 
-        If only SQLite's log was deleted, this process still has it open. The acknowledged writes in it are then copied
-        into the database file.
+        If only the log was deleted, this process still has it open. A checkpoint then copies the acknowledged writes
+        from the log into the database file.
         """
         self._are_replaced, self._last_failure = True, error.detail
         if self._connection is not None and self._files is not None and self._files.can_save_deleted_log():
@@ -241,7 +257,10 @@ class Writer:
     def _transaction(
         self, tickets: list[Ticket], *, has_savepoints: bool = False, may_retry: bool = True
     ) -> list[Ticket]:
-        """Execute as many requests as fit into the open transaction, and commit. Return the remaining tickets."""
+        """Execute queued requests in the open transaction until it reaches its size or time limit, and commit.
+
+        Return the tickets of the requests that have not been executed yet.
+        """
         connection = self._connection
         assert connection is not None
         now_ms, until_s, size_bytes = self._now_ms(), time.monotonic() + GROUP_MS_MAX / 1000, 0
@@ -300,8 +319,8 @@ class Writer:
         done, rest = tickets[: len(outcomes)], tickets[len(outcomes) :]
         slots = _slots_of(done, outcomes)
         if self._slots.values[IDENTITIES_SLOT] & 1:
-            # A writer died during its commit. Identities change so rarely that their generation counter could stay odd,
-            # and disable caching, for a long time.
+            # The identities counter is odd, so a writer died during its commit. Make the counter even with this commit.
+            # Identities change so rarely that it could otherwise stay odd, and disable caching, for a long time.
             slots.append(IDENTITIES_SLOT)
         self._slots.begin(slots)
         began_s = time.perf_counter()
@@ -335,7 +354,10 @@ class Writer:
         return rest
 
     def _sync_and_check(self, connection: apsw.Connection, done: list[Ticket]) -> None:
-        """Sync an unsynced commit if it allows blobs to be deleted. Then check that the files are still in place.
+        """Before a commit is acknowledged, sync it if necessary and check that the database files are in place.
+
+        With `synchronous = NORMAL`, SQLite does not sync commits. A commit is then synced here if one of its mutations
+        has `frees` set, because callers delete blobs after such a commit.
 
         Raises: FilesReplaced, apsw.Error.
         """
@@ -347,7 +369,8 @@ class Writer:
     def _start_over(self, tickets: list[Ticket], error: Exception, may_retry: bool) -> list[Ticket]:
         """Handle a transaction that failed without changing anything. Return the tickets that still have no outcome.
 
-        On a full disk, delete the ballast and retry once, so that deletes succeed. Otherwise reject all tickets.
+        If the disk is full, delete the ballast file and retry the transaction once, so that its deletes can succeed.
+        After any other error, reject all requests.
         """
         self._last_failure = f"a transaction failed: {error}"
         self._discard_connection()
@@ -416,9 +439,11 @@ class Writer:
 
 
 def _fail_as_unknown(done: list[Ticket], rest: list[Ticket], error: Exception) -> list[Ticket]:
-    """Fail `done` with OutcomeUnknown, and reject `rest`, which was never executed. Return an empty list of tickets.
+    """Fail a group of requests after a commit whose outcome is unknown. Return an empty list, as no tickets remain.
 
-    The generation counters stay odd, so all processes bypass their caches for the affected keys and buckets.
+    The requests in `done` were part of the commit, and fail with OutcomeUnknown. Those in `rest` were never executed,
+    and are rejected. The generation counters stay odd, so all processes bypass their caches for the affected keys and
+    buckets.
     """
     fail(done, outcome_unknown(error))
     fail(rest, rejection_for(error))
