@@ -4,7 +4,8 @@ An engine stores buckets and their configuration documents, object versions, mul
 records, the change log and leases. These rules apply to all of its methods:
 
 * Each method is one atomic step that checks its own preconditions (I3, I7). It is safe to repeat with the same `op_id`.
-* An S3 error means that nothing has changed. The exception is `OutcomeUnknown`: the change may have happened (I9).
+* If a method raises an S3 error, nothing has changed. The exception is `OutcomeUnknown`, which means that the change
+  may have happened (I9).
 * Methods may block, but an engine that runs under gevent must not block the gevent hub (I8).
 * Results are ordered by the UTF-8 bytes of their keys (I6).
 * A read sees every commit that was acknowledged before the read began.
@@ -70,14 +71,14 @@ class MetadataStore(
     * `shared`: several processes may use the same data.
     * `inline_max_bytes`: the largest object body that can be stored in a row.
     * `is_volatile`: the rows are lost when the process ends.
-    * `keeps_notes`: `note`, `put_note`, `progress` and `some_blobs` work. Without them, the store cannot check that it
-      owns its storage locations.
-    * `doubts_copies`: `move_blob` and `move_part` accept `sure_until_s`. Without it, a move copies a blob separately
-      for each row that refers to it.
+    * `keeps_notes`: `note`, `put_note`, `progress` and `some_blobs` work. Without these methods, the store cannot check
+      that it owns its storage locations.
+    * `doubts_copies`: `move_blob` and `move_part` accept `sure_until_s`, so rows that share a blob can share its copy.
+      Otherwise, moving a bucket copies such a blob separately for each row.
     * `locks`: the engine enforces Object Lock.
     * `is_remote`: the data is on a server that may be temporarily unavailable. `migrate` needs that server, but `open`
       does not.
-    * `writes_at_once`: how many concurrent writes one request may have in progress.
+    * `writes_at_once`: how many metadata writes one S3 request may have in progress at a time.
     * `backup_advice`: tells the operator how to back up an engine that does not implement `copy`.
     """
 
@@ -109,7 +110,10 @@ class MetadataStore(
         """
 
     def open_existing(self) -> None:
-        """Like `open`, but never create a store on a database server. Raises: MetadataMissing if there is none."""
+        """Open the engine like `open`, but without initialising a database server that contains no BleepStore data yet.
+
+        Raises: MetadataMissing in that case.
+        """
         self.open()
 
     @abstractmethod
@@ -118,9 +122,9 @@ class MetadataStore(
 
     @contextmanager
     def standing_aside(self) -> Iterator[None]:
-        """Return a context in which this process holds no lock that others need, so that it can safely be suspended.
+        """Return a context manager inside which this process can be suspended without blocking other processes.
 
-        Entering the context blocks until those locks are released.
+        Entering it waits until this process has released the engine's inter-process locks, such as the write lock.
         """
         yield
 
@@ -132,7 +136,7 @@ class MetadataStore(
         """
 
     def trouble(self) -> str:
-        """Return why writes are currently failing, for the log, or "" if they work. Does no I/O and never blocks."""
+        """Return a log message that explains why writes are failing, or "" if they work. Does no I/O and never blocks."""
         return ""
 
     @abstractmethod
@@ -142,9 +146,10 @@ class MetadataStore(
     # -- system properties ("notes") -----------------------------------------------------------------------------
 
     def note(self, name: str) -> str | None:
-        """Return the value of a system property (a "note": a named string about the store itself), or None.
+        """Return the value of a system property, or None if it is unset.
 
-        In an engine with `keeps_notes`, STORE_NOTE exists from the first `open` on. It holds this store's unique id.
+        A system property ("note") is a named string that the store keeps about itself. If the engine sets
+        `keeps_notes`, the property STORE_NOTE holds the store's unique id, and exists once the engine has been opened.
         """
         return None
 
@@ -153,14 +158,18 @@ class MetadataStore(
         return False
 
     def progress(self) -> int:
-        """Return a counter that grows with every change to an object, and falls only when older metadata is restored.
+        """Return a counter that increases with every change to an object.
 
-        An engine without such a counter always returns 0.
+        The counter decreases only if older metadata is restored, so callers use it to detect such a restore. An engine
+        without such a counter always returns 0.
         """
         return 0
 
     def some_blobs(self, backend: str | None, limit: int) -> Sequence[BlobRef]:
-        """Return up to `limit` referenced blobs of a backend, in any order. None selects the main backend."""
+        """Return a sample of up to `limit` blobs that the metadata refers to in one storage backend, in any order.
+
+        If `backend` is None, the sample is from the main backend.
+        """
         return ()
 
     # -- for fsck, export and the change feed --------------------------------------------------------------------
@@ -171,28 +180,34 @@ class MetadataStore(
 
     @abstractmethod
     def scan_parts(self, after: tuple[str, int], limit: int) -> Sequence[tuple[str, Part]]:
-        """Return (upload id, part) for all uploads' parts, ordered by upload id and number, starting after `after`."""
+        """Return up to `limit` parts from all multipart uploads, as (upload id, part).
+
+        The parts are ordered by upload id and part number, and start after the pair `after`.
+        """
 
     @abstractmethod
     def verify(self) -> Sequence[str]:
         """Check the engine's data for consistency, and return one sentence for each problem found."""
 
     def recheck(self) -> Sequence[str]:
-        """Verify the data if the last shutdown was not clean and the data has not been checked since.
+        """Check the data for damage if the server has shut down uncleanly since the last check.
 
-        Returns problems as `verify` does. An empty result means that nothing is wrong or that no check is due. Call
-        this before searching for orphans, because the blobs of lost rows look like orphans. It takes minutes for
-        millions of objects, so call it in a scan thread while requests continue. Raises: ServiceUnavailable if the
-        check was interrupted and must be repeated later.
+        Return the problems as `verify` does. An empty result means that nothing is wrong or that no check is due.
+
+        Call this before searching for orphans: if damage has destroyed a row, its blob looks like an orphan. The check
+        takes minutes for millions of objects, so run it in a scan thread while the server keeps serving requests.
+
+        Raises: ServiceUnavailable if the check was interrupted and must be repeated later.
         """
         return ()
 
     @abstractmethod
     def usage(self, largest: int) -> Usage:
-        """Return the total usage of all buckets, with details for the `largest` biggest buckets by bytes.
+        """Return the total usage of all buckets, and the individual usage of the buckets that store the most bytes.
 
-        The result includes every acknowledged commit. An engine may have to count rows, so callers should cache the
-        result for longer than the call took.
+        The parameter `largest` is the number of buckets to report individually. The result includes every acknowledged
+        commit. Some engines have to count rows, which is slow, so callers should cache the result for longer than the
+        call took.
         """
 
     def file_bytes(self) -> Mapping[str, int]:
@@ -204,9 +219,10 @@ class MetadataStore(
 
     @abstractmethod
     def register_consumer(self, name: str) -> int:
-        """Start retaining changes for this consumer, and return the sequence after which its changes begin.
+        """Register a reader of the change log, so that the engine retains changes until that reader acknowledges them.
 
-        If the consumer is already registered, return its current position.
+        Return the consumer's position: the sequence number after which it should start reading. A consumer that is
+        already registered keeps its position.
         """
 
     @abstractmethod
@@ -234,10 +250,13 @@ class MetadataStore(
         raise ServiceUnavailable(f"The metadata engine {self.name} cannot be copied. {self.backup_advice}")
 
     def restore(self, pieces: Iterable[bytes], edit_notes: EditNotes = dict) -> None:
-        """Load the bytes of a `copy` into an empty engine, completely or not at all. Call this before `open`.
+        """Restore a snapshot made by `copy` into an empty engine, completely or not at all. Call this before `open`.
 
-        The copy may come from this release or an older one. Leases are not restored. `edit_notes` receives all system
-        properties by name, and returns those that the restored store should have. Raises: ServiceUnavailable.
+        `pieces` yields the snapshot's bytes. The snapshot may come from this release or an older one. Leases are not
+        restored. The callback `edit_notes` receives the snapshot's system properties by name, and returns the
+        properties that the restored store should have.
+
+        Raises: ServiceUnavailable.
         """
         raise ServiceUnavailable(f"The metadata engine {self.name} cannot be restored from a copy.")
 
@@ -247,8 +266,8 @@ class MetadataStore(
     def lease(self, name: str, holder: str, now_ms: int, ttl_ms: int) -> bool:
         """Acquire or renew a lease for `holder`. Return False while another holder has a valid lease.
 
-        A `ttl_ms` of 0 releases the lease. A lease that expires more than twice `ttl_ms` from now was written with a
-        wrong clock, and is not valid.
+        A `ttl_ms` of 0 releases the lease. If an existing lease would expire more than twice `ttl_ms` from now, its
+        holder's clock must have been wrong, so that lease is treated as invalid.
         """
 
 

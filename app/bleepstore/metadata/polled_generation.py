@@ -1,8 +1,9 @@
-"""A local copy of a generation counter that several machines share through a database server.
+"""Detects changes made on other machines, by polling a generation counter on the shared database server.
 
-While the counter is in use, each process polls it every REFRESH_S. A value is trusted for LIFETIME_S from the start of
-the read. A change is acknowledged only after LIFETIME_S, when no process trusts the old value any more. Only durations
-matter, so the machines' clocks need not agree.
+Each process keeps a local copy of the counter, and refreshes it every REFRESH_S while it is in use. The copy expires
+LIFETIME_S after the read that fetched it began. A process that changes the counter waits LIFETIME_S before it
+acknowledges the change, so every copy of the old value has expired by then. Only durations matter, so the machines'
+clocks need not agree.
 """
 
 from __future__ import annotations
@@ -23,7 +24,11 @@ UNKNOWN: Final = 1  # an odd generation forbids caching (`MetadataStore.identiti
 
 
 class PolledGeneration:
-    """Polls a shared counter. `read` fetches it and may block, so it runs in a thread that `value` starts."""
+    """Keeps a local copy of a shared counter up to date by polling it.
+
+    The callback `read` fetches the counter and may block. It therefore runs in a background thread, which the method
+    `value` starts on demand.
+    """
 
     def __init__(self, read: Callable[[], int], monotonic: Callable[[], float] = time.monotonic) -> None:
         self._read = read
@@ -36,7 +41,11 @@ class PolledGeneration:
         self._reading = Lock()
 
     def value(self) -> int:
-        """Return the counter times two (always even), or UNKNOWN if the local copy has expired. Never blocks."""
+        """Return the current generation, or UNKNOWN if the local copy of the counter has expired. Never blocks.
+
+        The generation is twice the counter, because callers treat an odd generation (such as UNKNOWN) as "do not
+        cache".
+        """
         now_s = self._used_s = self._monotonic()
         if not self._is_running:
             self._start()

@@ -12,9 +12,12 @@ from bleepstore.runtime import Threads
 
 THREADS_MAX: Final = 32  # per process; further calls wait for a free thread
 WAIT_MAX_S: Final = 10.0
-WRITES_AT_ONCE: Final = 16  # per request, so that it leaves threads for others and does not queue behind itself
+# Concurrent writes per S3 request. The limit leaves threads for other requests, and keeps a request's writes from
+# waiting for each other.
+WRITES_AT_ONCE: Final = 16
 
-# These methods are not offloaded. They never block, or are called from a thread or before the hub starts.
+# These methods run in the caller's thread. Each either never blocks, or is only called outside the hub or before the
+# hub starts.
 _DIRECT: Final = frozenset(
     {
         "close",
@@ -36,8 +39,10 @@ S = TypeVar("S", bound=type[MetadataStore])
 def in_threads(*, except_for: Collection[str] = ()) -> Callable[[S], S]:
     """Return a class decorator that runs an engine's public methods in a dedicated thread pool.
 
-    It skips the methods in `except_for`. It also skips default implementations inherited from `MetadataStore`, because
-    those call other methods, several at a time. A method that is called from a thread runs directly in that thread.
+    Two groups of methods are not wrapped: those named in `except_for`, and default implementations inherited from
+    `MetadataStore`. The defaults only call other methods, several at a time, and those calls use the pool.
+
+    If the caller is already in a native thread other than the hub's, a wrapped method runs directly in that thread.
     """
 
     def decorated(engine: S) -> S:

@@ -1,7 +1,8 @@
-"""The engine interface for annotations: named texts that are attached to one version of an object.
+"""The engine interface for annotations: named pieces of text that are attached to one version of an object.
 
-Changing an annotation does not create a new version. Annotations become invisible as soon as their version is deleted,
-by whatever operation. The sweep then deletes their rows in batches, because one version can have a gigabyte of them.
+Changing an annotation does not create a new version. When any operation deletes a version, its annotations become
+invisible immediately. The sweep deletes their rows later, in batches, because one version can have a gigabyte of
+annotations.
 """
 
 from __future__ import annotations
@@ -13,13 +14,14 @@ from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.domain.types import Condition, NewVersion, Published, Version
 
-STAGED_MS: Final = 3_600_000  # how long staged annotations are kept until their version is published
+STAGED_MS: Final = 3_600_000  # staged annotations expire if their version is not published within this time
 
 
 class Annotations:
     """Optional engine methods for annotations. An engine that implements them sets `annotates`.
 
-    Each `version` argument is a row as the caller read it, and is identified by its sequence.
+    Each `version` argument is a version that the caller has read earlier. The engine identifies it by its sequence
+    number.
     """
 
     annotates = False
@@ -48,17 +50,20 @@ class Annotations:
         """
 
     def publish_annotated(self, new: NewVersion, condition: Condition | None, op_id: str, source: Version) -> Published:
-        """Publish a version with copies of the annotations of `source`.
+        """Publish a version as `MetadataStore.publish` does, and give it copies of the annotations of `source`.
 
-        `source` is either a version, which the new one may replace, or the result of `stage_annotations`. Raises: the
-        errors of `MetadataStore.publish`; ConditionalRequestConflict if the source has been deleted.
+        `source` is either an existing version or the result of `stage_annotations`. It may be the very version that the
+        new version replaces.
+
+        Raises: the errors of `MetadataStore.publish`; ConditionalRequestConflict if the source has been deleted.
         """
         raise S3NotImplemented("This server's metadata engine has no annotations.")
 
     def stage_annotations(self, version: Version, given: Iterable[tuple[Annotation, bytes]], now_ms: int) -> Version:
-        """Store annotations and their payloads for a copy of `version` that will be published within STAGED_MS.
+        """Store annotations in advance for a copy of `version` that has not been published yet.
 
-        Return the `source` to pass to `publish_annotated`. Raises: NoSuchBucket.
+        `given` yields each annotation with its payload. Return a placeholder version, which the caller must pass to
+        `publish_annotated` as `source` within STAGED_MS. Raises: NoSuchBucket.
         """
         raise S3NotImplemented("This server's metadata engine has no annotations.")
 

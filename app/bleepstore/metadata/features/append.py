@@ -17,15 +17,18 @@ class Appending:
     appends = False
 
     def append(self, append: Append, op_id: str) -> Published:
-        """Add a part to an upload, and publish a version that consists of the upload's parts.
+        """Append to an object: add a part to its multipart upload, and publish a version made of the upload's parts.
 
         The new version inherits the attributes, tags, ACL, lock and annotations that the current object has at commit
-        time. It replaces or supersedes that object as in `publish`. The upload must be open, or completed by an earlier
-        append.
+        time. It replaces or supersedes that object as in `publish`. The upload must either be open, or have been
+        completed by an earlier append.
 
-        Raises: NoSuchBucket, NoSuchKey, PreconditionFailed, ObjectLocked, BlobCondemned. Raises
-        ConditionalRequestConflict if the current object differs from `append.seen`, if the upload has ended, or if it
-        already has a part with this number or a higher one.
+        Raises: NoSuchBucket, NoSuchKey, PreconditionFailed, ObjectLocked, BlobCondemned. Also raises
+        ConditionalRequestConflict in these cases:
+
+         * The current object's sequence number is not `append.seen`.
+         * The upload is neither open nor completed by an append.
+         * The upload already has a part with this number or a higher one.
         """
         raise S3NotImplemented("This server's metadata engine cannot append to objects.")
 

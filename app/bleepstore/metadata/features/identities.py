@@ -11,7 +11,10 @@ IDENTITY_EDITS_MAX = 50  # records that one commit may change
 
 
 class IdentityEdit(NamedTuple):
-    """A compare-and-set of one record: set it to `text` if its value is `expected`. None means an absent record."""
+    """A compare-and-set of one IAM record: set the record to `text` if its current value is `expected`.
+
+    In both fields, None means that the record does not exist.
+    """
 
     kind: str
     name: str
@@ -43,9 +46,10 @@ class Identities:
         raise S3NotImplemented("This server's metadata engine keeps no users.")
 
     def identities_generation(self) -> int:
-        """Return a counter that has changed in every process by the time a change to any record is acknowledged.
+        """Return a counter with which callers can tell whether their cached IAM records are still valid. Never blocks.
 
-        An odd value means that a change may be in progress, so records must not be cached. Never blocks.
+        Every change to a record changes the counter, and all processes see the new value before the change is
+        acknowledged. An odd value means that a change may be in progress, so records must not be cached.
         """
         return 0
 

@@ -1,9 +1,10 @@
 """The engine interface for lifecycle rules: versions in write order, and scheduled rechecks ("reminders") of keys.
 
 A rule acts when a version reaches a certain age. A lifecycle scan therefore reads a bucket's versions in write order,
-stops at the first that are too young, and later resumes from there. A rule can also start to apply to a version that
-the scan has already passed: when its tags or lock change, or when it becomes current again. For these changes, the
-engine itself schedules a recheck of the key.
+stops when it reaches versions that are too young, and later resumes from there.
+
+A rule can also start to apply to a version that the scan has already passed. This happens when the version's tags or
+lock change, or when it becomes current again. For these changes, the engine itself schedules a recheck of the key.
 """
 
 from __future__ import annotations
@@ -15,7 +16,10 @@ from bleepstore.domain.types import Bucket, Version
 
 
 class Written(NamedTuple):
-    """A batch of a bucket's versions in sequence order. The batch omits none up to sequence `up_to`."""
+    """A batch of a bucket's versions in sequence order, as returned by `written_after`.
+
+    The bucket has been read completely up to the sequence number `up_to`, so the next batch starts after it.
+    """
 
     versions: Sequence[Version]
     up_to: int
@@ -31,14 +35,15 @@ class Reminder(NamedTuple):
 class Aging:
     """Optional engine methods for lifecycle rules. An engine that implements them sets `ages`.
 
-    While a bucket has a "lifecycle" document, these operations add an immediately due `Reminder` in their commit:
+    If a bucket has a "lifecycle" configuration document, the following operations also schedule a recheck of the key.
+    They add a `Reminder` in the same commit, and it is due immediately.
 
      * `update_version`;
      * `rename`, for the new key;
      * `remove` with a version id, if it makes another version current or leaves a delete marker current.
 
-    An engine sets `checks_premises` if `remove` checks `Removal.premise` in its commit and evaluates Object Lock at
-    `Removal.locks_at_ms`.
+    An engine also sets `checks_premises` if its `remove` does two things: it checks `Removal.premise` in the commit,
+    and it evaluates Object Lock as of the time `Removal.locks_at_ms`.
     """
 
     ages = False
@@ -53,12 +58,15 @@ class Aging:
         return ()
 
     def written_after(self, bucket: Bucket, sequence: int, limit: int) -> Written:
-        """Return up to `limit` of a bucket's versions with sequences above `sequence`.
+        """Return up to `limit` of a bucket's versions whose sequence numbers are above `sequence`, in that order.
 
-        Each call does a bounded amount of work, so it may return no versions even though more exist. The end is reached
-        when `up_to` equals `sequence`. A version that is committed later always has a higher sequence than any `up_to`
-        returned before, except that in a `shared` engine it may fall among the sequences of the last minute. Returns
-        nothing for a deleted bucket.
+        To continue, pass the result's `up_to` as the next `sequence`. Each call does a bounded amount of work, so it
+        may return no versions even though more exist. The caller has reached the end when `up_to` equals `sequence`. A
+        deleted bucket has no versions.
+
+        A version that is committed after a call normally has a sequence number above that call's `up_to`, so the caller
+        cannot miss it. The exception is a `shared` engine, where the new number may lie among those assigned in the
+        last minute.
         """
         return Written((), sequence)
 

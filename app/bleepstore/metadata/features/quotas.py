@@ -13,11 +13,11 @@ class Quotas:
     """Optional engine methods for quotas. An engine that implements them sets `has_quotas`.
 
     A bucket's limits are stored in its "quota" document (domain/quotas.py). A commit that publishes, completes, appends
-    or renames raises QuotaExceeded if it increases the bytes or objects of a bucket or user beyond a limit. A commit
+    or renames raises QuotaExceeded if it would take a bucket or a user over its limit on bytes or objects. A commit
     that only deletes is never rejected. Quotas are exact, even for a user who writes to several buckets concurrently.
 
-    A version counts against the user who wrote it (`writer`), whoever owns it. A version without a `writer` counts
-    against its owner. The root user has no quota.
+    A version counts against the quota of the user who wrote it (`writer`), not of its owner. Only a version without a
+    `writer` counts against its owner. The root user has no quota.
     """
 
     has_quotas = False
@@ -27,7 +27,7 @@ class Quotas:
         raise S3NotImplemented(NO_QUOTAS)
 
     def user_quota(self, user_id: str) -> Quota:
-        """Return a user's limits and current usage. A user without writes or limits is not an error."""
+        """Return a user's limits and current usage. This also works for a user who has no limits and no objects."""
         raise S3NotImplemented(NO_QUOTAS)
 
     def limit_user(self, user_id: str, limits: Limits) -> None:

@@ -23,18 +23,19 @@ class Renaming:
     def rename(self, renames: Sequence[Rename], op_id: str) -> Sequence[Published]:
         """Rename up to `renames_max` objects of one bucket atomically, in one commit.
 
-        If the bucket has never had versioning, the row itself gets the new key and replaces any object at that key. Its
-        other fields, including the modification time, stay the same. In other buckets, the new key gets a new version
-        with the same content, attributes, tags, ACL and encryption, and the source is deleted as by `remove` without a
-        version id.
+        If the bucket has never had versioning, the existing row gets the new key and replaces any object at that key.
+        The row's other fields, including the modification time, stay the same.
+
+        In other buckets, the new key gets a new version with the source's content, attributes, tags, ACL and
+        encryption. The source is then deleted in the same way as by `remove` without a version id.
 
         In both cases, the change log records a "publish" of the new key and a "remove" of the source. If the bucket has
-        lifecycle rules, a recheck of the new key is scheduled. A rename with an already used idempotency token changes
-        nothing and returns the original result.
+        lifecycle rules, a recheck of the new key is scheduled. If a rename's idempotency token has been used before,
+        nothing changes and the original result is returned.
 
         Raises: NoSuchBucket, NoSuchKey (the source has no current object, or `condition` needs one at the new key),
-        PreconditionFailed, ObjectLocked, ConditionalRequestConflict (the source differs from `seen`),
-        IdempotencyParameterMismatch (the token was used for another request).
+        PreconditionFailed, ObjectLocked, ConditionalRequestConflict (the source's sequence number is not
+        `Rename.seen`), IdempotencyParameterMismatch (the token was used for another request).
         """
         raise S3NotImplemented("This server's metadata engine cannot rename objects.")
 

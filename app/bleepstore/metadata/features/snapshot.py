@@ -13,8 +13,8 @@ from bleepstore.domain.types import BlobRef
 class CopiedBlob(NamedTuple):
     """A blob that a row of the snapshot refers to, with its size in storage.
 
-    `digest` is the MD5 of the stored bytes if it looks like an MD5. For an encrypted blob, it is `CRC64NVME:` followed
-    by that checksum.
+    For an unencrypted blob, `digest` is the ETag. If that has the format of an MD5, it is the MD5 of the stored bytes.
+    For an encrypted blob, `digest` is `CRC64NVME:` followed by the CRC64NVME checksum of the stored bytes.
     """
 
     ref: BlobRef
@@ -29,11 +29,17 @@ class MetadataCopy(ABC):
 
     @abstractmethod
     def blobs(self, backend: str | None) -> Iterator[CopiedBlob]:
-        """Return the blobs that the snapshot needs from one backend, ordered by reference. None is the main backend."""
+        """Yield the blobs in one storage backend that the snapshot refers to, ordered by reference.
+
+        If `backend` is None, yield those in the main backend.
+        """
 
     @abstractmethod
     def backends(self) -> Sequence[str]:
-        """Return the backend names that may prefix the snapshot's blob references; see `MetadataStore.backends`."""
+        """Return the names of all storage backends, other than the main one, that the snapshot's blobs may be in.
+
+        A blob reference in such a backend begins with the backend's name. See `MetadataStore.backends`.
+        """
 
     @abstractmethod
     def total(self) -> tuple[int, int]:

@@ -22,10 +22,11 @@ class GarbageMethods(ABC):
         """Return the garbage that was recorded before `before_ms`, oldest first."""
 
     def spare(self, piece: Garbage) -> bool:
-        """Check a garbage record against the live rows, at a bounded cost. The sweep calls this before `condemn`.
+        """Double-check that no live row needs the blobs of a garbage record. The sweep calls this before `condemn`.
 
-        Return True if `condemn` would have released a blob that a row still needs, which means that the engine's
-        bookkeeping was wrong. In that case, also correct the bookkeeping so that `condemn` keeps the blob.
+        The check does a bounded amount of work, and normally returns False. If `condemn` would release a blob that a
+        row still needs, the engine's bookkeeping is wrong. In that case, correct the bookkeeping so that `condemn`
+        keeps the blob, and return True.
         """
         return False
 
@@ -33,9 +34,11 @@ class GarbageMethods(ABC):
     def condemn(self, garbage_id: int, now_ms: int) -> Sequence[BlobRef]:
         """Condemn up to GARBAGE_SLICE_MAX blobs of one garbage record, and return them for the caller to delete.
 
-        A condemned blob can never be published. Blobs that a row refers to again are removed from the garbage instead.
-        Repeated calls return the same blobs until `forget` is called. An empty result means that the record is
-        finished.
+        A condemned blob can never be published. If a version or part has started to refer to a blob again, that blob is
+        dropped from the garbage record and is not condemned.
+
+        Repeated calls return the same blobs until `forget` is called. An empty result means that the record has no
+        blobs left.
         """
 
     @abstractmethod
@@ -55,9 +58,10 @@ class GarbageMethods(ABC):
 
     @abstractmethod
     def expire_condemned(self, before_ms: int, limit: int) -> int:
-        """Delete up to `limit` records of blobs that were condemned before `before_ms`, and return their number.
+        """Delete up to `limit` records of blobs that were condemned before `before_ms`. Return how many were deleted.
 
-        `before_ms` must be so long ago that no attempt to publish such a blob can still be in progress.
+        Such a record is what prevents its blob from being published. `before_ms` must therefore be so far in the past
+        that no attempt to publish the blob can still be in progress.
         """
 
 
@@ -66,28 +70,34 @@ class MoveMethods(ABC):
 
     @abstractmethod
     def move_blob(self, version: Version, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
-        """Point a version's row at `new`, a copy of its blob, and return whether the row now refers to the copy.
+        """Point a version's row at `new`, a copy of its blob. Return whether the row refers to the copy afterwards.
 
-        The old blob becomes garbage. `version` is the row as the caller read it. If the row is gone or refers to a
-        third blob, nothing changes and the result is False. The row keeps its other fields and its position in every
-        ordering, and the change feed does not record the move. Safe to repeat.
+        The old blob becomes garbage. `version` is the row as the caller read it. If the row has since been deleted, or
+        refers to neither the old blob nor the copy, nothing changes and the result is False. The row keeps its other
+        fields and its position in every ordering, and the change log does not record the move. Safe to repeat.
 
-        `sure_until_s` is a deadline on this machine's monotonic clock. After it, the sweep may have deleted the copy so
-        long ago that no record of it remains. The commit then accepts the copy only if some row already refers to it.
-        An engine may limit that check to the rows of the same bucket. Raises: BlobCondemned.
+        Until a row refers to the copy, the sweep may condemn and delete it as an orphan. The commit rejects a condemned
+        copy, but the record of that condemnation eventually expires. `sure_until_s` is the time, on this machine's
+        monotonic clock, until which any such record is certain to exist. After that time, the commit accepts the copy
+        only if another row already refers to it. An engine may search for that row in the same bucket only.
+
+        Raises: BlobCondemned.
         """
 
     @abstractmethod
     def move_part(self, upload_id: str, part: Part, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
-        """Like `move_blob`, but for a part of a multipart upload.
+        """Point a part of a multipart upload at `new`, a copy of its blob.
+
+        See `move_blob` for the rules and the result.
 
         `part` is the part as the caller read it. The change applies to the upload and to every object that consists of
-        its parts. Also returns False if the upload was aborted. A concurrent CompleteMultipartUpload is not affected.
+        its parts. The result is also False if the upload was aborted. A concurrent CompleteMultipartUpload is not
+        affected.
         """
 
     @abstractmethod
     def remember_backend(self, name: str) -> None:
-        """Add a name permanently to the list that `backends` returns. Safe to repeat."""
+        """Permanently record the name of a storage backend, so that `backends` returns it. Safe to repeat."""
 
     @abstractmethod
     def backends(self) -> Sequence[str]:

@@ -12,7 +12,10 @@ class BucketMethods(ABC):
 
     @abstractmethod
     def create_bucket(self, new: NewBucket, op_id: str) -> Bucket:
-        """Create a bucket. Engines without Object Lock (`locks`) may ignore `new.versioning`.
+        """Create a bucket.
+
+        An engine that does not support Object Lock (see `locks`) may ignore the initial versioning state,
+        `new.versioning`.
 
         Raises: BucketAlreadyOwnedByYou, BucketAlreadyExists (the bucket has another owner).
         """
@@ -30,7 +33,7 @@ class BucketMethods(ABC):
 
     @abstractmethod
     def list_buckets(self, query: BucketQuery) -> Page[Bucket]:
-        """Return a page of buckets, ordered by name. Their `documents` are empty."""
+        """Return a page of buckets, ordered by name. Their configuration documents (`documents`) are not loaded."""
 
     @abstractmethod
     def set_versioning(self, name: str, versioning: Versioning, op_id: str) -> None:

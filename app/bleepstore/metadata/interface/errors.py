@@ -7,20 +7,25 @@ from contextlib import contextmanager
 
 from bleepstore.domain.errors import S3Error, ServiceUnavailable, SlowDown
 
-RACES_MAX = 100  # consecutive races that a caller may lose (`attempts_at`)
+RACES_MAX = 100  # how often a caller tries when concurrent changes keep interfering (`attempts_at`)
 
 
 class OutcomeUnknown(ServiceUnavailable):
-    """The commit may or may not have happened. The caller must keep the blob and leave its fate to the sweep (I9)."""
+    """The engine cannot tell whether a commit succeeded.
+
+    The caller must not delete the blob that it was publishing, because a version may refer to it. If the commit failed,
+    the sweep deletes the blob later (I9).
+    """
 
     default = "The metadata server did not answer. The outcome is unknown."
 
 
 @contextmanager
 def after_commit() -> Iterator[None]:
-    """Convert S3 errors that are raised after a commit into OutcomeUnknown.
+    """Wrap code that runs after a commit, and convert any S3 error that it raises into OutcomeUnknown.
 
-    Callers treat any other S3 error as a rejected write, and would delete the blob that was just published.
+    Callers take every other S3 error to mean that the write was rejected. They would then delete the blob that the
+    commit has just published.
     """
     try:
         yield
@@ -29,9 +34,9 @@ def after_commit() -> Iterator[None]:
 
 
 def attempts_at(what: str) -> Iterator[int]:
-    """Yield attempt numbers for a loop that retries whenever another process has changed `what` concurrently.
+    """Yield attempt numbers for a loop that retries an operation after a conflict with a concurrent change.
 
-    Raises: SlowDown after RACES_MAX attempts.
+    The parameter `what` names the contended data in the error message. Raises: SlowDown after RACES_MAX attempts.
     """
     yield from range(RACES_MAX)
     raise SlowDown(f"Other requests or servers keep changing {what}. Please try again.")

@@ -43,21 +43,21 @@ class ObjectMethods(ABC):
     def known(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
         """Return the result of `look_up` from this process's cache, or None if it is not cached. Never blocks.
 
-        The same object is returned on every call for as long as the cached result is valid.
+        While the cache entry is valid, every call returns the identical `Lookup` instance.
         """
         return None
 
     @abstractmethod
     def publish(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
-        """Make a version visible in one commit (I3).
+        """Make a new version the current version of its key, in one commit (I3).
 
-        The previous current version becomes noncurrent. If the new version replaces the "null" version, the old "null"
-        version becomes garbage. `modified_ms` is `new.created_ms`, but never earlier than that of the key's newest
-        version.
+        The previous current version becomes noncurrent. If the new version has the id "null", it replaces any existing
+        "null" version, whose content becomes garbage. The version's `modified_ms` is `new.created_ms`, or the time of
+        the key's newest version if that is later.
 
-        With `new.completes`, the same commit completes the multipart upload, and parts that are not in the manifest
-        become garbage. This raises NoSuchUpload if the upload is already completed, and ConditionalRequestConflict if
-        its part list has changed.
+        If `new.completes` is set, the same commit completes that multipart upload, and parts that are not in the
+        manifest become garbage. The commit raises NoSuchUpload if the upload is already completed, and
+        ConditionalRequestConflict if the upload's part list has changed.
 
         Raises: NoSuchBucket, PreconditionFailed, NoSuchKey (`if_match` without a current object), NoSuchUpload,
         ConditionalRequestConflict, BlobCondemned.
@@ -86,20 +86,23 @@ class ObjectMethods(ABC):
     def remove(self, removal: Removal, condition: Condition | None, op_id: str) -> Removed:
         """Delete the current object or one version.
 
-        With `version_id`, that version is deleted, and the newest remaining one becomes current. If the version does
-        not exist, nothing is written and no error is raised. Without `version_id`, the bucket's versioning state
-        decides:
+        With `removal.version_id`, that version is deleted, and the newest remaining one becomes current. If the version
+        does not exist, nothing is written and no error is raised. Without a version id, the effect depends on the
+        bucket's versioning state:
 
          * Unversioned: the "null" version is deleted.
          * Enabled: a delete marker is added.
          * Suspended: a delete marker with the id "null" replaces the "null" version.
 
-        The condition applies to the current object, or to the version that `version_id` names. If that version is a
-        delete marker, every condition that compares a value fails.
+        `condition` is checked against the named version or, without a version id, against the current object. If the
+        named version is a delete marker, it has no ETag, size or time to compare, so any such comparison fails.
 
-        An engine with lifecycle support (`ages`) also checks `removal.newest`; see also `checks_premises`. An engine
-        with Object Lock (`locks`) does not delete a version that is protected at `removal.created_ms`. `publish`
-        applies the same rule at `new.created_ms`.
+        Engines with optional features make further checks:
+
+         * `ages` (lifecycle rules): the engine checks `removal.newest`.
+         * `checks_premises`: the engine checks `removal.premise`.
+         * `locks` (Object Lock): the engine does not delete a version that is protected at `removal.created_ms`.
+           Likewise, `publish` does not replace a version that is protected at `new.created_ms`.
 
         Raises: NoSuchBucket, PreconditionFailed, ObjectLocked; NoSuchKey or NoSuchVersion if the condition needs an
         object and there is none.
@@ -141,6 +144,8 @@ class ObjectMethods(ABC):
     def list_versions(self, query: VersionQuery, *, brief: bool = False) -> Page[Version] | Page[ListedVersion]:
         """Return a page of versions and delete markers: keys ascending, newest first within a key.
 
-        `last_id` is a version id. If the version `after_version_id` has been deleted, the page continues with the next
-        older one; see specs/listing.md. Raises: NoSuchBucket.
+        The page's `last_id` is a version id, which the caller passes as `query.after_version_id` to get the next page.
+        If that version has been deleted in the meantime, the page starts with the next older one; see specs/listing.md.
+
+        Raises: NoSuchBucket.
         """

@@ -35,9 +35,9 @@ class UploadMethods(ABC):
 
     @abstractmethod
     def abort_upload(self, bucket: str, key: str, upload_id: str, op_id: str, now_ms: int) -> None:
-        """Remove an open upload at once; its parts become garbage.
+        """Abort an open multipart upload. The upload disappears immediately, and its parts become garbage.
 
-        Raises: NoSuchBucket, NoSuchUpload (also if it is completed).
+        Raises: NoSuchBucket, NoSuchUpload (also if the upload is already completed).
         """
 
     @abstractmethod
