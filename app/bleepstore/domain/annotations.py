@@ -1,5 +1,6 @@
-"""Object annotations: named text payloads on a version, which clients can change without rewriting the object.
+"""Object annotations: named text payloads attached to an object version.
 
+Clients can change an annotation without rewriting the object.
 Source: "Annotating your objects", AWS S3 user guide; PutObjectAnnotation, AWS S3 API reference.
 """
 
@@ -54,9 +55,10 @@ class UnsupportedMediaType(S3Error):
 
 
 class Annotation(NamedTuple):
-    """An annotation without its payload. `size_bytes`, `etag` and `checksum` describe the payload as it was sent.
+    """The metadata of an annotation. The payload is not included.
 
-    `seal` is set if the payload is encrypted. Payloads are encrypted with the data key of their object.
+    `size_bytes`, `etag` and `checksum` describe the payload as the client sent it. If the payload is encrypted, it uses
+    the data key of its object, and `seal` holds its salt and ciphertext checksum.
     """
 
     name: str

@@ -10,11 +10,15 @@ from bleepstore.domain.types import Checksum, Condition, Manifest, Part
 
 
 class Append(NamedTuple):
-    """A request to append a part to a key's current object. `seen` is the sequence that the object must still have.
+    """A request to append a part to the current version of an object.
 
-    `manifest` is the complete new content, ending with `part`. `size_bytes`, `etag` and `checksum` describe that
-    content. `retention` is the bucket's default retention for new versions. If `writer` is set, the whole object counts
-    towards that user's quota after the append.
+    `seen` is the sequence number that the version had when it was read. The append fails if that number has changed.
+
+    `manifest` lists all parts of the object after the append, ending with `part`. `size_bytes`, `etag` and `checksum`
+    also describe the whole object after the append.
+
+    `retention` is the bucket's default retention for new versions. If `writer` is set, the whole object counts towards
+    that user's quota after the append.
     """
 
     bucket: str

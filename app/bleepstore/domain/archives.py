@@ -156,7 +156,10 @@ def zip_end(files: int, offset: int, size_bytes: int) -> bytes:
 
 
 def _dos_time(modified_s: int) -> tuple[int, int]:
-    """Return the DOS time and date. The format has no time zone, so UTC is used. `_stamp` holds the exact time."""
+    """Convert a time to ZIP's DOS time and date fields, in UTC because these fields have no time zone.
+
+    The exact time is stored in an extra field (see `_stamp`).
+    """
     year, month, day, hour, minute, second, *_ = time.gmtime(max(modified_s, _DOS_EPOCH_S))
     return hour << 11 | minute << 5 | second // 2, min(year - 1980, 127) << 9 | month << 5 | day
 

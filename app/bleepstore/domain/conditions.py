@@ -1,7 +1,10 @@
 """Conditional requests: the If-… headers of reads, copies, writes and deletes.
 
-The `get` argument returns a header's value by its lower-case name, or None. Dates are compared in whole seconds. Reads
-ignore a date that cannot be parsed, as at AWS. Writes and deletes reject it, because ignoring it could destroy data.
+The functions here take a callable, `get`, that returns a header's value by its lower-case name, or None.
+
+Dates are compared in whole seconds. If a date cannot be parsed, a read ignores it, as at AWS. A write or delete is
+rejected instead, because ignoring the condition could destroy data.
+
 Source: RFC 9110, section 13; "Conditional requests", AWS S3 user guide.
 """
 
@@ -45,9 +48,10 @@ def evaluate_read(get: GetHeader, etag: str, modified_ms: int) -> None:
 
 
 def range_holds(if_range: str | None, etag: str, modified_ms: int) -> bool:
-    """Return whether If-Range is absent or matches the object. If not, the whole object is sent instead of the range.
+    """Return whether a Range header should be honoured: true if If-Range is absent or matches the object.
 
-    A weak ETag or a date that cannot be parsed never matches (RFC 9110, section 13.1.5).
+    If the result is false, the whole object is sent. A weak ETag or a date that cannot be parsed never matches (RFC
+    9110, section 13.1.5).
     """
     if if_range is None:
         return True
@@ -66,20 +70,22 @@ def evaluate_copy_source(get: GetHeader, etag: str, modified_ms: int) -> None:
 
 
 def write_condition(get: GetHeader) -> Condition | None:
-    """Return the precondition of a PutObject, CompleteMultipartUpload or CopyObject on its destination.
+    """Parse the conditional headers of a PutObject, CompleteMultipartUpload or CopyObject request.
 
-    It applies to the current object, and combines If-None-Match with If-Match, or with If-Unmodified-Since if there is
-    no If-Match. If-Modified-Since applies only to reads (RFC 9110, section 13.1.3).
+    The condition applies to the current object at the destination key. It combines If-None-Match, If-Match and
+    If-Unmodified-Since, but If-Unmodified-Since is ignored if If-Match is present. If-Modified-Since is always ignored,
+    because it applies only to reads (RFC 9110, section 13.1.3).
 
-    Raises: InvalidArgument for a malformed value. If it were ignored, the client would assume that it had been checked.
+    Raises: InvalidArgument for a malformed value, so that the client does not assume that its condition was checked.
     """
     return _condition(get, "")
 
 
 def rename_conditions(get: GetHeader) -> tuple[Condition | None, Condition | None]:
-    """Return the preconditions of a RenameObject on its source and on its destination.
+    """Parse the conditional headers of a RenameObject request into (source condition, destination condition).
 
-    Both also support If-Modified-Since, which is ignored if If-None-Match is present. Raises: InvalidArgument.
+    Unlike other writes, a rename supports If-Modified-Since on both objects. That header is ignored if If-None-Match is
+    present. Raises: InvalidArgument.
     """
     source, target = (_with_modified_since(get, prefix) for prefix in ("x-amz-rename-source-", ""))
     return source, target
@@ -114,9 +120,10 @@ def _condition(get: GetHeader, prefix: str) -> Condition | None:
 
 
 def delete_condition(get: GetHeader) -> Condition | None:
-    """Return the precondition of a DeleteObject: that of a write, plus the object's size and modification time.
+    """Parse the conditional headers of a DeleteObject request.
 
-    Raises: InvalidArgument for a malformed value.
+    A delete supports the same conditions as a write (`write_condition`), and can also require a specific object size
+    and modification time. Raises: InvalidArgument for a malformed value.
     """
     condition = write_condition(get)
     size, modified = get("x-amz-if-match-size"), get("x-amz-if-match-last-modified-time")
@@ -130,7 +137,7 @@ def delete_condition(get: GetHeader) -> Condition | None:
 
 
 def _failed_match(get: GetHeader, prefix: str, etag: str, modified_ms: int) -> str:
-    """Return the name of the If-Match or If-Unmodified-Since header that the object fails, or ""."""
+    """Check If-Match or If-Unmodified-Since. Return the name of the header that fails, or "" if none does."""
     match = get(prefix + "if-match")
     if match is not None:
         tags = parse_etags(match)
@@ -143,7 +150,7 @@ def _failed_match(get: GetHeader, prefix: str, etag: str, modified_ms: int) -> s
 
 
 def _failed_none_match(get: GetHeader, prefix: str, etag: str, modified_ms: int) -> str:
-    """Return the name of the If-None-Match or If-Modified-Since header that the object fails, or ""."""
+    """Check If-None-Match or If-Modified-Since. Return the name of the header that fails, or "" if none does."""
     none_match = get(prefix + "if-none-match")
     if none_match is not None:
         # Compare weakly: a client may have received this object with a weak ETag, for example from a compressing proxy.

@@ -33,7 +33,10 @@ def iso_date(moment_ms: int) -> str:
 
 
 def iso_dates(moments_ms: Iterable[int]) -> list[str]:
-    """Return `iso_date` for each time. Only the day is cached, because a listing has few days but many seconds."""
+    """Format many times as `iso_date` does.
+
+    The times in a listing fall on few distinct days but many distinct seconds, so only the date part is cached.
+    """
     return [
         f"{_iso_day(moment_s // _DAY_S)}{_ISO_MINUTES[moment_s // 60 % 1_440]}{_ISO_SECONDS[moment_s % 60]}"
         for moment_s in [moment_ms // 1000 for moment_ms in moments_ms]

@@ -116,7 +116,10 @@ def element_name(algorithm: str) -> str:
 
 
 def is_checksum(algorithm: str, value: str) -> bool:
-    """Return whether `value` is a base64 digest of the right length. Composite values ("…-N") are not accepted."""
+    """Return whether `value` is a base64 digest of the right length for `algorithm`.
+
+    A composite checksum, which ends in "-N", is not accepted.
+    """
     try:
         return len(base64.b64decode(value, validate=True)) == DIGEST_BYTES[algorithm]
     except (binascii.Error, ValueError):
@@ -225,7 +228,7 @@ class _XxHash:
 
 @cache
 def _crc_function(algorithm: str) -> Crc:
-    """Return the function (data, CRC so far) -> CRC. Raises: KeyError."""
+    """Return a function that updates a running CRC: `f(data, previous_crc)`. Raises: KeyError."""
     if algorithm == "CRC32":
         return zlib.crc32
     from awscrt import checksums
@@ -236,7 +239,10 @@ def _crc_function(algorithm: str) -> Crc:
 
 @cache
 def _combine_function(algorithm: str) -> Callable[[int, int, int], int]:
-    """Return the function (CRC of A, CRC of B, size of B in bytes) -> CRC of A and B. Raises: KeyError."""
+    """Return a function that computes the CRC of two concatenated byte strings, A and B, from their CRCs.
+
+    The function takes the CRC of A, the CRC of B and the size of B in bytes. Raises: KeyError.
+    """
     from awscrt import checksums
 
     functions: dict[str, Callable[[int, int, int], int]] = {

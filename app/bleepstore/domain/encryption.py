@@ -26,8 +26,9 @@ SSE_S3: Final = "AES256"
 SSE_KMS: Final = "aws:kms"
 SSE_C: Final = "SSE-C"
 
-# The bucket key flag is only reported back and does not affect encryption. It is stored among the object's headers,
-# which every engine and every earlier release preserves. Earlier releases could not read a new field of `Encryption`.
+# S3's bucket key flag does not affect encryption here, and is only echoed to clients. It is stored among the object's
+# headers, which every engine and every earlier release preserves. A new field in `Encryption` would be unreadable for
+# earlier releases.
 BUCKET_KEY: Final = "x-amz-server-side-encryption-bucket-key-enabled"
 
 
@@ -42,12 +43,14 @@ class Seal(NamedTuple):
 
 
 class Encryption(NamedTuple):
-    """The encryption state stored in the row of a version or an upload.
+    """The encryption state that is stored in the metadata of a version or a multipart upload.
 
-    The format of `wrapped_key` determines which key provider unwraps it (`MasterKeys.recognises`). `key_id` names the
-    master key, and is empty for a customer-provided key. `context` is the encryption context for the key management
-    service, as a base64-encoded JSON object. `seal` covers the version's own bytes. Each part has its seal in its own
-    row.
+    `wrapped_key` is the encrypted data key. Its format determines which key provider unwraps it (see
+    `MasterKeys.recognises`). `key_id` names the master key, and is empty for a customer-provided key. `context` is the
+    encryption context for the key management service, as a base64-encoded JSON object.
+
+    `seal` holds the salt and checksum of the version's blob or inline content. The parts of a multipart object each
+    have their own seal, which is stored with the part.
     """
 
     kind: str
@@ -58,7 +61,10 @@ class Encryption(NamedTuple):
 
 
 class EncryptionSpec(NamedTuple):
-    """The encryption that a client or a bucket's default requests. An empty `key_id` selects the default master key."""
+    """The encryption settings for a new object, taken from the request or from the bucket's default.
+
+    An empty `key_id` selects the default master key.
+    """
 
     kind: str
     key_id: str = ""
@@ -67,7 +73,7 @@ class EncryptionSpec(NamedTuple):
 
 
 class DataKey(NamedTuple):
-    """A plaintext data key and the matching `Encryption`. It must never be stored or logged."""
+    """A plaintext data key, with the `Encryption` record that holds its wrapped form. Never store or log the key."""
 
     key: bytes
     encryption: Encryption
@@ -117,7 +123,7 @@ def context_pairs(context: str) -> dict[str, str]:
 
 
 def bucket_key_in(headers: Iterable[tuple[str, str]]) -> tuple[tuple[str, str], ...]:
-    """Return the bucket key header from the stored headers of an object or upload, or () if there is none."""
+    """Return the stored header that holds S3's bucket key flag, as a tuple of one header, or () if it is absent."""
     return tuple(header for header in headers if header[0] == BUCKET_KEY)
 
 

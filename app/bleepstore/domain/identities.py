@@ -71,7 +71,10 @@ def frozen(value: Any) -> Any:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PolicyTarget(IdentityRecord):
-    """A user, group or role. `policies` names its managed policies, and `inline` maps names to its inline policies."""
+    """An identity that can have policies: a user, a group or a role.
+
+    `policies` holds the names of the attached managed policies. `inline` holds the inline policies by name.
+    """
 
     policies: tuple[str, ...] = ()
     inline: Mapping[str, str] = field(default_factory=dict)
@@ -81,8 +84,8 @@ class PolicyTarget(IdentityRecord):
 class User(PolicyTarget):
     """An IAM user. `boundary` names the managed policy that is the user's permissions boundary.
 
-    `is_fixed` marks a user who is defined in the server's configuration and can only be changed there. It is never
-    stored.
+    `is_fixed` is true for a user who is defined in the server's configuration. Such a user can only be changed there,
+    and is never stored in the metadata.
     """
 
     kind = Kind.USER
@@ -130,8 +133,9 @@ class PolicyVersion(NamedTuple):
 class ManagedPolicy(IdentityRecord):
     """A managed policy, with its `versions` in ascending order.
 
-    `uses` counts the identities to which the policy is attached, and `boundaries` those that have it as their
-    permissions boundary. `is_builtin` marks a policy that ships with the server. It is never stored.
+    `uses` counts the identities to which the policy is attached. `boundaries` counts the identities that have it as
+    their permissions boundary. `is_builtin` is true for a policy that ships with the server, and such a policy is never
+    stored in the metadata.
     """
 
     kind = Kind.POLICY
@@ -180,9 +184,9 @@ class AccessKey(IdentityRecord):
     `policy`, if not empty, restricts what the user may do with this key. `inherited` holds further restrictions,
     inherited from the credentials that created the key.
 
-    Release 0.2 cannot load a record with an unknown field, so `inherited` is not stored as a field. Instead, `policy`
-    is stored as a JSON list of all restrictions. Release 0.2 reads that list as the name of a missing policy, and so
-    allows nothing.
+    For compatibility with release 0.2, which cannot load a record with an unknown field, `inherited` is not stored as a
+    field of its own. If a key has inherited restrictions, the stored `policy` field holds a JSON list of all its
+    restrictions. Release 0.2 mistakes that list for the name of a missing policy, and so denies the key all access.
     """
 
     kind = Kind.KEY
@@ -215,12 +219,14 @@ class AccessKey(IdentityRecord):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UserSessions(IdentityRecord):
-    """The revocation and rename state of a user's sessions.
+    """The record that revokes a user's sessions (temporary credentials), or tracks the user across a rename.
 
     `name` is the user's unique id. Most users have no such record.
 
-    A session is valid as long as `revocation` has the value that it had when the session started, so no clock is
-    involved. Each revocation sets a new random string, because a counter could repeat a value after a restore.
+    A session is valid only while `revocation` has the same value as when the session started, so revoking does not
+    depend on a clock. Each revocation sets a new random string. A counter would not be safe, because it could repeat a
+    value after a backup is restored.
+
     `renamed_to` is the user's current name, if the user has been renamed.
     """
 
@@ -250,7 +256,10 @@ SESSION_KEY_PREFIX = "ASIA"
 
 
 def new_id(kind: Kind) -> str:
-    """Return a new unique id, or the id of a new access key. Source: "IAM identifiers", AWS IAM user guide."""
+    """Return a new random id for an identity of this kind. For `Kind.KEY`, this is the access key id.
+
+    Source: "IAM identifiers", AWS IAM user guide.
+    """
     return random_id(_ID_PREFIXES[kind], 17 if kind is not Kind.KEY else 16)
 
 
@@ -264,7 +273,10 @@ def new_secret() -> str:
 
 
 class Actor(NamedTuple):
-    """The caller who changes an identity, for the log. Access keys that they create inherit from `origin`."""
+    """The caller who is changing an identity, as recorded in the log.
+
+    If the caller creates an access key, the key inherits the restrictions in `origin`.
+    """
 
     name: str
     access_key: str = ""

@@ -1,7 +1,7 @@
-"""The run-length index of a multipart object, which maps byte ranges to parts and parts to offsets.
+"""The index that maps a multipart object's byte ranges to parts, and its parts to offsets.
 
-All parts but the last usually have the same size, so 10,000 parts need only two runs. Part numbers ascend and may have
-gaps.
+The index is run-length encoded: a run is a series of consecutively numbered parts of the same size. Usually only the
+last part differs in size, so 10,000 parts need only two runs. Part numbers ascend and may have gaps.
 """
 
 from __future__ import annotations
@@ -74,8 +74,9 @@ def locate_part(runs: Iterable[PartRun], number: int) -> tuple[int, int] | None:
 def locate(runs: Iterable[PartRun], start: int, length: int) -> list[Stretch]:
     """Return the parts that hold the bytes [start, start + length) of the object, in order.
 
-    A gap in the part numbers starts a new stretch, so a reader never reads a part that does not belong to the object.
-    An empty range returns no stretches, and bytes beyond the end of the object are ignored.
+    The parts are grouped into stretches of consecutive part numbers. A stretch never spans a gap in the numbers, so a
+    reader never reads a part that does not belong to the object. For an empty range, the result is empty. Bytes beyond
+    the end of the object are ignored.
     """
     stretches: list[Stretch] = []
     position, end = 0, start + length

@@ -18,9 +18,9 @@ from bleepstore.domain.types import NULL_VERSION
 
 ACCOUNT_ID = "000000000000"  # the AWS account id; a single account owns the resources of all users
 KMS_ARN_PREFIX = "arn:aws:kms:"
-VAULT_MOUNT = "transit/"  # Vault's default mount; a key name means the same with or without this prefix
+VAULT_MOUNT = "transit/"  # Vault's default mount; it is optional at the start of a master key name
 KEY_MAX_BYTES = 1024
-HOST_ID = "bleepstore"  # sent as x-amz-id-2, which identifies a machine at AWS
+HOST_ID = "bleepstore"  # sent as x-amz-id-2, the header in which AWS identifies the serving host
 IDENTIFIER_LENGTH = 32  # the length of a version id or an upload id
 
 # Version ids and upload ids start with a decimal timestamp and end with random characters, so that a listing can resume
@@ -44,8 +44,9 @@ def check_bucket_name(name: str) -> None:
 
 
 def broken_bucket_rule(name: str) -> str | None:
-    """Return the first rule that the name breaks, worded to follow "A bucket's name", or None.
+    """Return a description of the first naming rule that `name` breaks, or None if the name is valid.
 
+    The description completes a sentence that starts with "A bucket's name".
     Source: "General purpose bucket naming rules", AWS S3 user guide.
     """
     if not 3 <= len(name) <= 63:
@@ -132,15 +133,16 @@ def is_version_id(text: str) -> bool:
 
 
 def has_version_time(version_id: str) -> bool:
-    """Return whether a version id starts with a timestamp. Within a key, such ids sort in version order."""
+    """Return whether a version id starts with a timestamp. An object's timestamped ids sort from oldest to newest."""
     digits = version_id[:VERSION_TIME_DIGITS]
     return len(digits) == VERSION_TIME_DIGITS and digits.isascii() and digits.isdigit()
 
 
 def version_id_after(newest: str | None, version_id: str) -> str:
-    """Return `version_id`, with its timestamp advanced if needed so that it sorts after the key's `newest` version id.
+    """Return `version_id`, adjusted if necessary to sort after `newest`, the id of the object's newest version.
 
-    This is needed when two writes to a key commit out of order, and when the clock is set back.
+    A new id can sort too early if two writes to the object commit out of order, or if the clock is set back. The
+    timestamp at the start of the id is then advanced.
     """
     if newest is None or newest < version_id or not (has_version_time(newest) and has_version_time(version_id)):
         return version_id
@@ -173,7 +175,7 @@ def new_request_id() -> str:
 
 
 def new_op_id() -> str:
-    """Return a new id for one mutation: 32 random hexadecimal digits. It is not a secret."""
+    """Return a new operation id, which identifies one metadata write: 32 random hexadecimal digits, not a secret."""
     return f"{random.getrandbits(128):032x}"
 
 
@@ -184,7 +186,10 @@ def key_name(key_id: str) -> str:
 
 
 def names_key(given: str, stored: str) -> bool:
-    """Return whether a client's key id refers to an object's `stored` master key. AWS KMS aliases are not resolved."""
+    """Return whether the master key id that a client sent (`given`) refers to the same key as the id `stored`.
+
+    AWS KMS aliases are not resolved.
+    """
     name = key_name(given)
     if stored.startswith("arn:"):
         return name in (stored, stored.rpartition("/")[2])
@@ -192,5 +197,8 @@ def names_key(given: str, stored: str) -> bool:
 
 
 def canonical_id(name: str) -> str:
-    """Return the canonical id of a configured user: 64 hexadecimal digits, derived only from the user's name."""
+    """Return the canonical id of a user who is defined in the server's configuration.
+
+    The id is 64 hexadecimal digits, derived only from the user's name.
+    """
     return hashlib.sha256(b"bleepstore canonical user id\0" + name.encode()).hexdigest()

@@ -63,7 +63,10 @@ class Retention(NamedTuple):
 
 
 class Configuration(NamedTuple):
-    """A bucket's object lock configuration. Object lock cannot be disabled, but the optional `retention` can change."""
+    """A bucket's object lock configuration, with its optional default retention.
+
+    The default retention can be changed, but object lock cannot be disabled once it is enabled.
+    """
 
     retention: Retention | None = None
 
@@ -86,7 +89,11 @@ def check_until(until_ms: int, now_ms: int) -> None:
 
 
 def check_change(old: Lock | None, new: Lock, now_ms: int, *, bypasses_governance: bool) -> None:
-    """Raise ObjectLocked if the change would shorten an active retention or change its mode without a valid bypass."""
+    """Check that a version's lock may be changed from `old` to `new`. Raises: ObjectLocked.
+
+    An active retention cannot be shortened, and its mode cannot be changed. The exception is GOVERNANCE mode, if the
+    caller bypasses it.
+    """
     if old is None or not old.retains(now_ms) or (bypasses_governance and old.mode == GOVERNANCE):
         return
     if new.mode != old.mode or (new.until_ms or 0) < (old.until_ms or 0):
@@ -94,7 +101,7 @@ def check_change(old: Lock | None, new: Lock, now_ms: int, *, bypasses_governanc
 
 
 def lock_for_new_object(requested: Lock | None, configuration: Configuration | None, created_ms: int) -> Lock | None:
-    """Return a new object's lock: the requested lock, plus the bucket's default retention if none was requested."""
+    """Return the lock for a new object. If the request sets no retention, apply the bucket's default retention."""
     retention = None if configuration is None else configuration.retention
     if retention is None or (requested is not None and requested.mode is not None):
         return requested

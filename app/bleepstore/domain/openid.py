@@ -19,7 +19,10 @@ class OpenId(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The provider's default name in ARNs, derived from `config_url`. The provider may report a different name."""
+        """The provider's default name in ARNs: `config_url` without its scheme and the well-known path.
+
+        The issuer name that the provider itself reports may differ.
+        """
         return self.config_url.partition("://")[2].removesuffix(WELL_KNOWN)
 
 

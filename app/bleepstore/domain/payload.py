@@ -27,9 +27,10 @@ class Expected(NamedTuple):
 class Payload(Protocol):
     """A request body, with one read interface for small bodies and one for large bodies.
 
-    Small bodies: `receive` waits for the network and returns raw bytes, and `decode` removes their framing.
-    Large bodies: `wait` waits for the network on the gevent hub, and `read_into` copies the available bytes in any
-    thread.
+    For a small body, `receive` waits for the network and returns raw bytes, and `decode` removes their framing.
+
+    For a large body, `wait` waits for the network on the gevent hub. `read_into` then copies the bytes that have
+    arrived, and may run in any thread.
 
     Decode all received bytes before switching from one interface to the other. `size_bytes` is the declared size
     without framing, or None if the client declared no size.
@@ -58,15 +59,16 @@ class Payload(Protocol):
         """
 
     def read_into(self, room: memoryview) -> int | None:
-        """Decode the bytes that have arrived into `room` and return the number of bytes written.
+        """Decode the bytes that have arrived, write them to the buffer `room`, and return the number of bytes written.
 
-        Return 0 if only framing has arrived, and None if nothing has. This blocks for a few milliseconds at most. Any
-        thread may call it, but calls must not overlap. Raises: as `receive` and `decode`.
+        Return 0 if only framing has arrived, and None if nothing has arrived. This blocks for a few milliseconds at
+        most. Any thread may call it, but calls must not overlap.
+        Raises: the same errors as `receive` and `decode`.
         """
 
     @property
     def is_held_back(self) -> bool:
-        """Whether the client waits for "100 Continue", which the first call of `receive` or `wait` sends."""
+        """Whether the client is waiting for "100 Continue". The first call to `receive` or `wait` sends that response."""
 
     @property
     def is_ended(self) -> bool:

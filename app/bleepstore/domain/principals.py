@@ -18,7 +18,11 @@ class CallerIdentity(Protocol):
     def arn(self) -> str: ...
     @property
     def account(self) -> Principal:
-        """The account's root user or, for a configured user's temporary credentials, that user."""
+        """The principal of the account to which the caller belongs.
+
+        This is normally the root user. A user who is defined in the server's configuration is a separate account, so
+        for that user's temporary credentials it is the user.
+        """
 
     @property
     def user(self) -> str:
@@ -26,7 +30,7 @@ class CallerIdentity(Protocol):
 
     @property
     def roles(self) -> Collection[str]:
-        """The name of the role, and "ROLE/SESSION"."""
+        """For a role session, the two names that a policy can use for it: "ROLE" and "ROLE/SESSION"."""
 
     @property
     def values(self) -> Mapping[str, tuple[str, ...] | None]: ...
@@ -51,14 +55,17 @@ class CallerIdentity(Protocol):
 
 
 class Origin(NamedTuple):
-    """The source of a caller's credentials, and the restrictions that credentials derived from them inherit.
+    """Where a caller's credentials came from, and which restrictions they pass on to credentials that they create.
 
-    `user` and `user_id` identify the user whose access key signed the request or started its chain of sessions. Both
-    are empty for users of an identity provider. `revocation` identifies the last revocation of that user's sessions.
+    `user` and `user_id` identify the user whose access key signed the request. For temporary credentials, they identify
+    the user whose access key started the first session in the chain. Both are empty for users of an identity provider.
+    `revocation` identifies the last revocation of that user's sessions.
 
-    Every access key and session that the caller creates inherits `limits` and `expires_ms`. `packed_limits` is `limits`
-    in the form stored in a session token. `role_limits` holds the session policies of a role or of an identity
-    provider's user. Access keys inherit these but, as at AWS, the next assumed role does not.
+    Every access key and session that the caller creates inherits the restricting policies in `limits` and the expiry
+    time in `expires_ms`. `packed_limits` is `limits` in the form that is stored in a session token.
+
+    `role_limits` holds the session policies of a role session or of an identity provider's user. An access key that the
+    caller creates inherits them. If the caller assumes another role, the new session does not inherit them, as at AWS.
     """
 
     user: str = ""
@@ -75,9 +82,11 @@ class Origin(NamedTuple):
 class Principal:
     """The caller of a request. The anonymous principal has an empty `id` and no access key.
 
-    All IAM users share the root user's `id`, because the resources that they create belong to the account. `values`
-    holds the condition keys from the temporary credentials of a caller who has no `member`. `origin` is empty for
-    access keys that are defined in the server's configuration.
+    All IAM users share the root user's `id`, because the resources that they create belong to the account.
+
+    `member` is the caller's IAM identity, if any. If the caller has temporary credentials but no IAM identity, `values`
+    holds the policy condition keys of those credentials. `origin` is empty for access keys that are defined in the
+    server's configuration.
     """
 
     id: str  # canonical user id: 64 hexadecimal digits
@@ -94,17 +103,26 @@ class Principal:
 
     @property
     def caller_id(self) -> str:
-        """An id that distinguishes callers within an account: a user or session ARN, or otherwise the canonical id."""
+        """An id that distinguishes callers within an account.
+
+        This is the ARN for an IAM user or a role session, and the canonical id for any other caller.
+        """
         return self.id if self.member is None or self.is_account else self.member.arn
 
     @property
     def is_account(self) -> bool:
-        """Whether the caller is an account itself, possibly with restricted permissions, and not a user or session."""
+        """Whether the caller is the owner of an account, as opposed to an IAM user or a role session in the account.
+
+        This is true even if the owner uses credentials with restricted permissions.
+        """
         return self.member is None or self.member.user == self.member.account.name
 
     @property
     def writer_id(self) -> str | None:
-        """The unique user id or canonical id whose quota the caller's writes count towards. None if anonymous."""
+        """The id of the user whose quota is charged for the caller's writes, or None if the caller is anonymous.
+
+        This is the unique id of the user in `origin` if there is one, and otherwise the canonical id.
+        """
         return self.origin.user_id or self.id or None
 
 

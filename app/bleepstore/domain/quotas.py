@@ -1,6 +1,6 @@
 """Bucket and user quotas: the limits, and the rule that decides whether a write exceeds them.
 
-Every metadata engine commits by this rule. Source: specs/quotas.md.
+Every metadata engine applies this rule when it commits a write. Source: specs/quotas.md.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from bleepstore.domain.errors import QuotaExceeded, UserQuotaExceeded
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import Bucket
 
-DOCUMENT: Final = "quota"  # the kind of the bucket configuration document that holds the limits
+DOCUMENT: Final = "quota"  # key in `Bucket.documents`
 LIMIT_MAX: Final = (1 << 63) - 1
 ROOT_ID: Final = canonical_id("root")
 
@@ -28,7 +28,10 @@ NO_LIMITS: Final = Limits()
 
 
 class Quota(NamedTuple):
-    """The limits and usage of a bucket or a user. `size_bytes` covers all versions, `objects` only current ones."""
+    """The quota limits and the usage of a bucket or a user.
+
+    `size_bytes` is the total size of all versions. `objects` counts only current versions.
+    """
 
     max_bytes: int | None
     max_objects: int | None
@@ -56,10 +59,10 @@ def counted(writer: str | None, owner_id: str) -> str | None:
 
 
 def admits(limits: Limits, used: tuple[int, int], change: tuple[int, int]) -> bool:
-    """Return whether the limits allow a change in usage. `used` and `change` are (bytes, objects).
+    """Return whether a quota allows a change in usage. `used` and `change` are (bytes, objects).
 
-    A counter that does not grow is always allowed, even above its limit. `exceeds` in metadata/sql/quota_steps.py is
-    the SQL form of this rule, and a test keeps the two equal.
+    Each limit is checked only if the change increases that quantity, so usage that is already over a limit can still
+    shrink. `exceeds` in metadata/sql/quota_steps.py implements the same rule in SQL, and a test checks that they agree.
     """
     (max_bytes, max_objects), (size_bytes, objects), (more_bytes, more_objects) = limits, used, change
     return (more_bytes <= 0 or max_bytes is None or size_bytes + more_bytes <= max_bytes) and (

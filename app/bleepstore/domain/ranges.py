@@ -28,10 +28,12 @@ class ByteRange:
 
 
 def parse_range(header: str | None, size_bytes: int) -> ByteRange | None:
-    """Return the range that a Range header selects, or None if the header is absent, malformed or has several ranges.
+    """Return the byte range that a Range header selects, or None if the whole object should be sent.
 
-    A suffix range (the last N bytes) of an empty object also returns None, because it selects the whole object. Raises:
-    InvalidRange, with a Content-Range header, for any other range that selects no bytes.
+    The result is None if the header is absent, is malformed or has several ranges. It is also None if the header asks
+    for the last N bytes of an empty object.
+
+    Raises: InvalidRange, with a Content-Range header, for any other range that selects no bytes.
     """
     bounds = _bounds(header)
     if bounds is None:

@@ -18,11 +18,14 @@ class Token(NamedTuple):
 
 
 class Rename(NamedTuple):
-    """The arguments of RenameObject, which moves the current object of `source` to a different `key`.
+    """The arguments of RenameObject, which moves the current object from the key `source` to the key `key`.
 
-    In a versioned bucket, `version_id` is the id of the new version, and `marker_id` and `owner_id` belong to the
-    delete marker left at `source`. `retention` is the bucket's default retention for new versions. `seen` is the
-    sequence of the object for which the caller was authorised, or 0 if there was no object.
+    In a versioned bucket, the rename creates a new version with the id `version_id`, and leaves a delete marker at
+    `source`. `marker_id` and `owner_id` are that marker's id and owner. `retention` is the bucket's default retention
+    for new versions.
+
+    `seen` is the sequence number that the source object had when the request was authorised, or 0 if it did not exist.
+    If `seen` is set and the source has changed since, the rename fails.
     """
 
     bucket: str
@@ -40,7 +43,10 @@ class Rename(NamedTuple):
 
 
 def inherited_lock(lock: Lock | None, retention: Lock | None) -> Lock | None:
-    """Return the lock of a derived version: the source's lock, plus the bucket's default retention if it had none."""
+    """Return the object lock for a version that is created by a rename or an append.
+
+    The version keeps the original's `lock`. If that lock has no retention, the bucket's default `retention` is added.
+    """
     if retention is None or (lock is not None and lock.mode is not None):
         return lock
     return retention._replace(legal_hold=None if lock is None else lock.legal_hold)

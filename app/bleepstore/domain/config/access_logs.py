@@ -28,7 +28,10 @@ _UNPRINTABLE = re.compile("[^ !#-~]")
 
 
 class KeyFormat(enum.StrEnum):
-    """The naming scheme for log objects. EVENT_TIME and DELIVERY_TIME are the two date sources of PartitionedPrefix."""
+    """The naming scheme for log objects.
+
+    EVENT_TIME and DELIVERY_TIME both select S3's PartitionedPrefix format. They differ in which date the key contains.
+    """
 
     SIMPLE = "SimplePrefix"
     EVENT_TIME = "EventTime"
@@ -36,7 +39,10 @@ class KeyFormat(enum.StrEnum):
 
 
 class Configuration(NamedTuple):
-    """The destination of a bucket's access logs. `key_format` is None if the client chose none, which means SIMPLE."""
+    """A bucket's logging configuration: where its access logs are delivered, and how they are named.
+
+    If `key_format` is None, the client did not choose a format, and SIMPLE is used.
+    """
 
     target_bucket: str
     target_prefix: str
@@ -70,7 +76,10 @@ class Source(NamedTuple):
 
 
 def object_key(source: Source, configuration: Configuration, event_ms: int, delivery_ms: int, unique: str) -> str:
-    """Return the key of a log object. All its records must share an `event_day`. `event_ms` is the time of any one."""
+    """Return the object key under which a batch of log records is stored.
+
+    All records in the batch must have the same `event_day`, so `event_ms` may be the time of any of them.
+    """
     key_format = configuration.key_format or KeyFormat.SIMPLE
     if key_format is KeyFormat.SIMPLE:
         return f"{configuration.target_prefix}{_stamp(delivery_ms)}-{unique}"
@@ -81,7 +90,10 @@ def object_key(source: Source, configuration: Configuration, event_ms: int, deli
 
 
 def event_day(configuration: Configuration, event_ms: int) -> int:
-    """Return a grouping key: records may share a log object only if this value is the same for all of them."""
+    """Return the value by which records are grouped into log objects.
+
+    If log objects are named by event time, this is the day of the event. Otherwise it is 0 for all records.
+    """
     return event_ms // _DAY_MS if configuration.key_format is KeyFormat.EVENT_TIME else 0
 
 

@@ -19,10 +19,10 @@ DOCUMENT: Final = CORS  # key in `Bucket.documents`; the value is written by `du
 METHODS: Final = ("GET", "PUT", "HEAD", "POST", "DELETE")
 RULES_MAX: Final = 100
 ID_MAX: Final = 255
-REQUESTED_HEADERS_MAX: Final = 200  # each is compared with every AllowedHeader; browsers request only a few
+REQUESTED_HEADERS_MAX: Final = 200  # limits the cost of matching; browsers request only a few headers
 
 _HEADER_NAME = re.compile(r"[!#$%&'+.^_`|~0-9A-Za-z-]*")  # RFC 9110 section 5.6.2, without "*"
-# Browsers ignore "*" if the request has cookies, so the common headers are also listed by name.
+# The response headers to expose. Browsers ignore "*" if the request has cookies, so common headers are also named.
 _ALL_HEADERS = (
     "*", "Accept-Ranges", "Content-Disposition", "Content-Encoding", "Content-Range", "Date", "ETag",
     "x-amz-request-id", "x-amz-version-id",
@@ -64,15 +64,16 @@ def check(rules: Sequence[Rule]) -> None:
 
 
 def server_rules(patterns: Collection[str], origin: str) -> tuple[Rule, ...]:
-    """Return a rule that allows everything if `origin` matches `server.cors_origins`, and no rules otherwise.
+    """Return the server-wide CORS rules for `origin`. `patterns` is the setting `server.cors_origins`.
 
-    As in MinIO, a pattern may contain any number of "*" and "?" wildcards.
+    If a pattern matches the origin, the result is one rule that allows everything. Otherwise the result is empty. As in
+    MinIO, a pattern may contain any number of "*" and "?" wildcards.
     """
     matching = {pattern for pattern in patterns if Glob([(pattern, True)]).matches(origin)}
     if not matching:
         return ()
-    # An origin that matches only "*" may not send cookies, because a proxy in front of the server may accept them as a
-    # login.
+    # If only the pattern "*" matches, do not let the origin send cookies: a proxy in front of the server might accept
+    # them as a login.
     return (Rule(("*" if matching == {"*"} else origin,), METHODS, ("*",), _ALL_HEADERS),)
 
 

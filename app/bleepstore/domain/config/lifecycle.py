@@ -22,7 +22,8 @@ ID_MAX: Final = 255
 NEWER_NONCURRENT_MAX: Final = 100
 DAY_MS: Final = 86_400_000
 
-# Objects below this size are not transitioned unless the rule has a size filter. BY_CLASS exempts the archive classes.
+# Objects below this size are not transitioned unless the rule has a size filter. With BY_CLASS, they can still move to
+# the archive classes.
 SMALL_MAX_BYTES: Final = 128 << 10
 ALL_CLASSES: Final = "all_storage_classes_128K"
 BY_CLASS: Final = "varies_by_storage_class"
@@ -32,7 +33,7 @@ _ARCHIVES: Final = ("GLACIER", "DEEP_ARCHIVE")
 class Action(enum.StrEnum):
     EXPIRE = "expire"  # delete the current object; a versioned bucket gets a delete marker instead
     DELETE_VERSION = "delete version"  # permanently delete a noncurrent version
-    DELETE_MARKER = "delete marker"  # remove a delete marker that has no versions left under it
+    DELETE_MARKER = "delete marker"  # remove a delete marker that is the only version of its key
     ABORT_UPLOAD = "abort upload"
     TRANSITION = "move"  # move to another storage class
 
@@ -67,8 +68,8 @@ class Filter:
 class Transition:
     """An action that moves an object to another storage class, after `days` or on a date.
 
-    For a noncurrent version, `days` counts from the creation of the next newer version. The newest `newer_noncurrent`
-    noncurrent versions are not moved.
+    For a noncurrent version, `days` counts from the creation of the next newer version. If `newer_noncurrent` is N, the
+    N most recent noncurrent versions are not moved.
     """
 
     storage_class: str
@@ -79,10 +80,12 @@ class Transition:
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """One lifecycle rule. The fields of actions that it does not have are None or empty.
+    """One lifecycle rule. If the rule does not use an action, that action's fields are None or empty.
 
-    `has_old_form` is true if the prefix was written directly in the rule instead of in a filter. Setting
-    `newer_noncurrent` without `noncurrent_days` is a MinIO extension: excess noncurrent versions expire immediately.
+    `has_old_form` is true if the client wrote the prefix directly in the rule instead of in a Filter element.
+
+    `newer_noncurrent` is the number of noncurrent versions to keep. As a MinIO extension, it may be set without
+    `noncurrent_days`. Any versions beyond that number then expire immediately.
     """
 
     id: str
@@ -124,9 +127,9 @@ class VersionPosition(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    """An action that a lifecycle rule takes on a version or an upload, and the time when it becomes due.
+    """An action that a lifecycle rule takes on a version or an upload, and the time when the action becomes due.
 
-    The action applies only if at least `newer_noncurrent` newer noncurrent versions exist.
+    If `newer_noncurrent` is N, the action applies only while at least N noncurrent versions are newer than this one.
     """
 
     due_ms: int
@@ -162,9 +165,10 @@ def verdicts(
 
 
 def due_verdict(found: Iterable[Verdict], storage_class: str, now_ms: int) -> Verdict | None:
-    """Return the action to take now: a due deletion if there is one, otherwise the transition that became due last.
+    """Choose the lifecycle action to take now, or return None if no action is due.
 
-    Return None if nothing is due, or if that transition's target is the version's present `storage_class`.
+    A deletion takes precedence. Otherwise, choose the transition that became due most recently. If the version is
+    already in that transition's target storage class, return None.
     """
     due = [each for each in found if each.due_ms <= now_ms]
     deletion = min((each for each in due if each.action is not Action.TRANSITION), default=None)

@@ -1,4 +1,8 @@
-"""Keys in `Bucket.documents` that many requests check. They are defined here so that their parsers can load lazily."""
+"""The names under which the logging and CORS configurations are stored in `Bucket.documents`.
+
+Many requests check whether a bucket has these configurations. Defining the names here lets them do so without importing
+the modules that parse the configurations.
+"""
 
 from __future__ import annotations
 

@@ -15,7 +15,11 @@ DOCUMENT: Final = "public_access_block"  # key in `Bucket.documents`
 
 
 class PublicAccessBlock(NamedTuple):
-    """The two `blocks_…` settings reject new public ACLs and policies. The other two override existing ones."""
+    """The four settings of a bucket's public access block.
+
+    The two `blocks_…` settings reject requests that set a public ACL or policy. The other two stop existing public ACLs
+    and policies from granting public access.
+    """
 
     blocks_public_acls: bool = False
     ignores_public_acls: bool = False

@@ -45,7 +45,10 @@ class Rule(NamedTuple):
 
 
 class Configuration(NamedTuple):
-    """A website configuration. Either `everything` redirects all requests, or `index_suffix` is set."""
+    """A bucket's website configuration.
+
+    A site either redirects all requests to the target in `everything`, or serves objects and has an `index_suffix`.
+    """
 
     index_suffix: str = ""
     error_key: str | None = None
@@ -53,7 +56,10 @@ class Configuration(NamedTuple):
     everything: Redirect | None = None
 
     def rule_for(self, key: str, error_status: int | None = None) -> Rule | None:
-        """Return the first rule that matches `key`. `error_status` is None before the read, or the read's error."""
+        """Return the first routing rule that matches `key` and `error_status`, or None.
+
+        Before the object is read, pass None as `error_status`. If the read fails, pass the HTTP status of the error.
+        """
         for rule in self.rules:
             if rule.error_status == error_status and key.startswith(rule.key_prefix or ""):
                 return rule

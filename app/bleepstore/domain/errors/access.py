@@ -105,7 +105,10 @@ class InvalidAccessKeyId(S3Error):
 
 
 class QuotaExceeded(S3Error):
-    """A write would exceed a quota. S3 has no quotas, so code and status are Ceph's, which clients do not retry."""
+    """A write would exceed a quota.
+
+    S3 has no quotas, so this error uses Ceph's error code and HTTP status. Clients do not retry it.
+    """
 
     code, status, default = "QuotaExceeded", 403, "The quota of the bucket would be exceeded."
 

@@ -6,10 +6,10 @@ from typing import ClassVar
 
 
 class S3Error(Exception):
-    """The base class of every response that is not a success.
+    """The base class of all S3 errors. Every unsuccessful response is raised as one of these exceptions.
 
-    `fields` become elements of the error document, in the order given. `headers` are added to the response, for example
-    a delete marker's id, or the object's size in a 416.
+    `fields` become elements of the XML error document, in the order given. `headers` are added to the response. They
+    carry, for example, the version id of a delete marker, or the object's size in a 416 response.
     """
 
     code: ClassVar[str] = "InternalError"
@@ -28,7 +28,10 @@ class InternalError(S3Error):
 
 
 class BlobMissing(InternalError):
-    """A row refers to a missing blob. This is never a 404, because the row proves that the object exists."""
+    """The metadata refers to a blob that is missing from storage.
+
+    This is an internal error and never a 404, because the metadata shows that the object exists.
+    """
 
 
 class BadDigest(S3Error):

@@ -24,7 +24,7 @@ def is_bucket_tag(name: str) -> bool:
 
 
 def bucket_tag(documents: Mapping[str, str], name: str) -> tuple[str, ...] | None:
-    """Return the value of the tag that a condition key names, or None if the bucket does not have it."""
+    """Return the value of the bucket tag that the condition key `name` refers to, or None if there is no such tag."""
     value = _tags(documents.get(_TAGGING, "[]")).get(name.partition("/")[2])
     return None if value is None else (value,)
 

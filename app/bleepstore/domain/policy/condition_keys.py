@@ -1,8 +1,9 @@
 """The condition keys that a bucket policy may use.
 
-AWS documents which requests have each key ("Availability"). PRESENT lists the keys that a request to this server can
-have, and `s3/access/policy_context.py` supplies their values. The keys in ABSENT are valid in a policy, but no request
-has them.
+PRESENT lists the keys that a request to this server can have. `s3/access/policy_context.py` supplies their values.
+ABSENT lists keys that are valid in a policy, but that no request to this server has. AWS documents which requests have
+each key under the heading "Availability".
+
 Source: "AWS global condition context keys", AWS IAM user guide; "Actions, resources, and condition keys for Amazon S3",
 service authorisation reference.
 """
@@ -44,8 +45,8 @@ NEW_BUCKET_TAG = "aws:requesttag/"
 # Key prefixes that are followed by a tag name.
 FAMILIES = (EXISTING_TAG, REQUEST_TAG, *BUCKET_TAGS, "aws:principaltag/", NEW_BUCKET_TAG)
 
-# A statement for everybody is not public if a condition restricts one of these keys to fixed values.
-# Source: "The meaning of 'public'" in "Blocking public access to your Amazon S3 storage", AWS S3 user guide.
+# A statement with the principal "*" does not count as public if a condition restricts one of these keys to fixed
+# values. Source: "The meaning of 'public'" in "Blocking public access to your Amazon S3 storage", AWS S3 user guide.
 NARROWING = frozenset(
     {"aws:sourceip", "aws:sourcearn", "aws:sourceaccount", "aws:sourceowner", "aws:sourcevpc", "aws:sourcevpce",
      "aws:principalorgid", "aws:principalarn", "aws:principalaccount", "aws:userid", "aws:username",

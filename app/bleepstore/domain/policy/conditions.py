@@ -1,7 +1,9 @@
 """Compiles and evaluates policy conditions, such as `"IpAddress": {"aws:SourceIp": ["10.0.0.0/8"]}`.
 
-All conditions of a statement must hold. A condition holds if any of its values matches the request or, for a negated
-operator, if none does. If the request lacks the key, a negated operator is true and any other operator is false.
+A statement applies only if all its conditions are true. A condition is true if any of its values matches the request.
+With a negated operator, such as StringNotEquals, it is true if none of its values matches. If the request lacks the
+condition key, a negated operator gives true and any other operator gives false.
+
 Source: "IAM JSON policy elements: Condition operators" and "Conditions with multiple context keys or values", AWS IAM
 user guide.
 """
@@ -42,7 +44,10 @@ class Quantifier(enum.Enum):
 
 
 class Condition:
-    """One operator applied to one key. Values with variables are compiled for each request, all others once."""
+    """A policy condition: one operator applied to one condition key.
+
+    Values that contain policy variables are compiled for each request. All other values are compiled once.
+    """
 
     __slots__ = (
         "_make",
@@ -65,7 +70,7 @@ class Condition:
         *,
         if_exists: bool = False,
     ) -> None:
-        """`key` is in lower case, except for the name of a tag at its end."""
+        """Compile a condition. `key` must be in lower case, except for a tag name at its end, which keeps its case."""
         self.operator = operator
         self.key = key
         self.quantifier = quantifier
@@ -73,7 +78,7 @@ class Condition:
         self._negates = operator in _NEGATED
         make = _TESTS[_NEGATED.get(operator, operator)]
         self._make: MakeTest = partial(_in_any_spelling, make) if key == _KEY_ID else make
-        # Null expects "true" or "false". A variable in that position counts as false.
+        # The Null operator expects "true" or "false". A policy variable as its value counts as "false".
         self._variable_patterns = tuple(pattern for pattern in wanted if pattern.has_variables and operator != "Null")
         known = wanted if not self._variable_patterns else [pattern for pattern in wanted if not pattern.has_variables]
         self._matches_constant = self._make(known, no_values)
@@ -87,7 +92,7 @@ class Condition:
         )
 
     def asks(self, names: tuple[str, ...]) -> bool:
-        """Return whether the condition uses a key whose lower-case name starts with one of `names`."""
+        """Return whether the condition uses a condition key that starts with one of the lower-case prefixes `names`."""
         return self.key.startswith(names) or any(pattern.asks(names) for pattern in self._variable_patterns)
 
     def holds(self, values: Values) -> bool:
@@ -107,7 +112,10 @@ class Condition:
 
 
 def _is_fixed(key: str, pattern: Pattern) -> bool:
-    """Return whether a condition value identifies specific callers. See `NARROWING` for the source."""
+    """Return whether a condition value is specific enough to keep a statement from counting as public.
+
+    The rules come from the AWS document that is cited at `NARROWING`.
+    """
     text = pattern.text
     if pattern.has_variables:
         return False
@@ -130,8 +138,8 @@ def read_condition(
 ) -> Condition:
     """Compile one condition. Raises: Malformed.
 
-    `is_accepted` skips validation of the values, because the policy is already stored. `takes_any_key` permits the
-    condition keys of other services.
+    Set `is_accepted` for a policy that is already stored, to skip the validation of its values. Set `takes_any_key` to
+    permit the condition keys of other AWS services.
     """
     quantifier, plain, if_exists = _read_operator(operator)
     check = None if is_accepted else _CHECKS.get(_NEGATED.get(plain, plain))
@@ -202,15 +210,19 @@ def _compares(read: Callable[[str], float | None], holds: Callable[[float, float
 
 
 def _in_any_spelling(make: MakeTest, wanted: Patterns, values: Values) -> Test:
-    """Return a test for a master key id that gives the same result for every spelling of the id."""
+    """Return a test that compares a master key id with the policy's values, however the id is spelled.
+
+    The same key can be named with or without the "arn:aws:kms:" prefix and Vault's mount prefix.
+    """
     tests = [(make([pattern], values), pattern.expanded(values) or "") for pattern in wanted]
     return lambda key_id: any(test(_spelled_like(text, key_id)) for test, text in tests)
 
 
 def _spelled_like(text: str, key_id: str) -> str:
-    """Rewrite a master key id to use the same prefixes as the policy value `text`.
+    """Add or remove the prefixes of a master key id, so that it is spelled in the same way as the policy value `text`.
 
-    Trying every spelling instead would widen wildcards: "a*" would match any key when spelled arn:aws:kms:NAME.
+    Matching against every possible spelling would make wildcards too broad. For example, "a*" would match every key,
+    because every key can be spelled arn:aws:kms:NAME.
     """
     name = key_name(key_id)
     if not name or ":" in name:  # the default key, or an AWS ARN

@@ -1,8 +1,10 @@
 """Matches the wildcards `*` and `?` without backtracking, so that no pattern takes exponential time.
 
 A glob is split at each `*` into runs. A run is a tuple of literal pieces, in which an empty string stands for `?`. For
-example, `ab*c?d` becomes `(("ab",), ("c", "", "d"))`. A variable's value stays a separate piece and is never copied,
-because a short pattern can refer to a long value a thousand times.
+example, `ab*c?d` becomes `(("ab",), ("c", "", "d"))`.
+
+The value of a policy variable is kept as a separate piece instead of being joined to its neighbours. Joining would copy
+the value, and a short pattern can refer to a long value a thousand times.
 """
 
 from __future__ import annotations
@@ -12,8 +14,8 @@ from functools import lru_cache
 
 Run = tuple[str, ...]
 
-# In the worst case, `str.find` takes time proportional to the product of both lengths. Above these limits, the search
-# uses bit masks instead.
+# In the worst case, `str.find` takes time proportional to the text's length times the substring's length. Above these
+# limits, the search uses bit masks instead.
 SEARCHED_MAX_CHARS = 2_048
 SHORT_PIECE_MAX_CHARS = 64
 
@@ -60,7 +62,11 @@ class Glob:
 
 
 class AnyOf:
-    """Matches a string against many globs. All literals are checked in one call, and so are all plain prefixes."""
+    """Tests whether a string matches any of several globs.
+
+    For speed, all globs without wildcards are checked in one set lookup, and all globs of the form "prefix*" in one
+    `startswith` call.
+    """
 
     __slots__ = ("_globs", "_heads", "_texts")
 
@@ -87,7 +93,7 @@ class AnyOf:
         return False
 
     def matches_below(self, text: str) -> bool:
-        """Return whether a plain prefix glob matches every string that starts with `text`."""
+        """Return whether one of the globs of the form "prefix*" matches every string that starts with `text`."""
         return text.startswith(self._heads)
 
 

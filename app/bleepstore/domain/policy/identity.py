@@ -53,11 +53,14 @@ class _IdentityReader(Reader):
         return Pattern(text, with_variables=self._has_variables)
 
     def _check_actions(self, actions: list[Pattern], resources: list[Pattern], bucket: str) -> None:
-        """Accept every action, because the server does not know which actions apply to other services' resources."""
+        """Skip the check that actions fit their resources, because the server cannot tell for other AWS services."""
 
 
 class _TrustReader(_IdentityReader):
-    """Compiles a trust policy. It calls `checks.is_user` with user names, "role/NAME" and "provider/NAME"."""
+    """Compiles a role's trust policy.
+
+    To check that a principal exists, it calls `checks.is_user` with a user name, "role/NAME" or "provider/NAME".
+    """
 
     fields = frozenset({"Sid", "Effect", "Principal", "Action", "NotAction", "Condition"})
 
@@ -73,7 +76,8 @@ class _TrustReader(_IdentityReader):
     def _principal(self, kind: str, text: str) -> Principals:
         account = _ACCOUNT_OF.match(text)
         if self._allows and account is not None and account[1] != ACCOUNT_ID:
-            # An Allow for another account matches no caller. A Deny ignores the account, to fail safe.
+            # An Allow that names another account matches no caller. In a Deny, the account id is ignored instead, so
+            # that the statement errs on the side of denying.
             return Principals()
         if kind == "Federated":
             name = text.rpartition("oidc-provider/")[2]
@@ -121,7 +125,7 @@ def allows_only_sts(policy: Policy) -> bool:
 
 
 def size_chars(text: str) -> int:
-    """Return a policy's length without white space, which is the size that the limits apply to."""
+    """Return a policy's length without white space. Policy size limits apply to this length."""
     return sum(map(len, text.split()))
 
 

@@ -20,7 +20,7 @@ from bleepstore.domain.principals import Principal
 
 # The prefix of an identity provider's name in `Principals.roles`. No role name can start with it.
 PROVIDER: Final = ":provider/"
-SERVICE: Final = ":service/"  # the same for the name of an AWS service
+SERVICE: Final = ":service/"  # the prefix of an AWS service's name in `Principals.roles`
 
 
 class Verdict(enum.Enum):
@@ -31,11 +31,13 @@ class Verdict(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Principals:
-    """The callers that a statement names: everybody, the root user, or users by canonical id or by name.
+    """The callers that a policy statement names: everybody, the root user, roles, or users by canonical id or name.
 
-    `roles` holds role names, and "ROLE/SESSION" for a single session. In a trust policy it also holds identity
-    providers. `are_federated` is true if a bucket policy's statement names an identity provider. That matches no caller
-    here, but AWS considers such a policy public.
+    `roles` holds role names, and "ROLE/SESSION" for a single session of a role. In a trust policy it also holds
+    identity providers.
+
+    `are_federated` is true if a statement in a bucket policy names an identity provider. Such a principal never matches
+    a caller on this server. It is recorded because AWS considers the policy public.
     """
 
     everybody: bool = False
@@ -48,8 +50,8 @@ class Principals:
     def cover(self, principal: Principal, *, with_account: bool = False) -> bool:
         """Return whether these principals include the caller.
 
-        If `with_account` is true, naming the account includes all its users. Otherwise it includes only the root user,
-        and the other users depend on their own policies.
+        A statement can name a whole account. If `with_account` is true, this includes all users of the account.
+        Otherwise it includes only the root user, and the other users need permission from their own policies.
         """
         if self.everybody:
             return True
@@ -64,7 +66,11 @@ class Principals:
 
 
 class PatternSet:
-    """A statement's actions or resources: the strings that match any of the patterns or, if `negated`, none of them."""
+    """The actions or the resources of a policy statement, as a set of strings.
+
+    The set contains every string that matches one of the patterns. If `negated` is true (NotAction or NotResource), it
+    contains every string that matches none of them.
+    """
 
     __slots__ = ("_constant_globs", "_heads", "_variable_patterns", "negated", "texts")
 
@@ -81,7 +87,7 @@ class PatternSet:
         return bool(self._variable_patterns)
 
     def holds(self, text: str) -> bool:
-        """Return whether the set contains `text`, ignoring patterns with variables, which need a request."""
+        """Return whether the set contains `text`. Patterns with policy variables are ignored (see `asked_by`)."""
         return self._constant_globs.matches(text) != self.negated
 
     def holds_below(self, text: str) -> bool:
@@ -92,7 +98,7 @@ class PatternSet:
         return any(pattern.asks(names) for pattern in self._variable_patterns)
 
     def asked_by(self, values: Values) -> Callable[[str], bool]:
-        """Return a version of `holds` that substitutes one request's values for the variables."""
+        """Return a function that tests whether the set contains a string, with policy variables taken from `values`."""
         if not self._variable_patterns:
             return self.holds
         substituted: AnyOf | None = None
@@ -131,29 +137,34 @@ class Statement:
 
     @property
     def is_public(self) -> bool:
-        """Whether the statement allows something to everybody. See `condition_keys.NARROWING` for the source."""
+        """Whether the statement allows something to everybody, with no condition that restricts the callers.
+
+        The definition comes from the AWS document that is cited at `condition_keys.NARROWING`.
+        """
         if self.denies or not (self.principals.everybody or self.principals.are_federated):
             return False
         return not any(condition.is_narrow for condition in self.conditions)
 
     def asks(self, names: tuple[str, ...]) -> bool:
-        """Return whether the statement uses a condition key whose lower-case name starts with one of `names`."""
+        """Return whether the statement uses a condition key that starts with one of the lower-case prefixes `names`."""
         return self.resources.asks(names) or any(condition.asks(names) for condition in self.conditions)
 
 
 class PolicyEvaluator:
     """Evaluates a policy for one caller and one action, on any number of resources.
 
-    A statement's conditions are evaluated once, when a resource first needs them. Only conditions that use `late` keys
-    are evaluated again for each resource.
+    Most conditions are evaluated only once, for the first resource that matches their statement. The exceptions are
+    conditions on "late" condition keys, whose values depend on the resource or are not known yet. Those conditions are
+    evaluated for each resource.
     """
 
     __slots__ = ("_statements",)
 
     def __init__(self, statements: Sequence[Statement], values: Values, late: tuple[str, ...] = ()) -> None:
-        """`values` returns the request's value for a condition key, which must not depend on the resource.
+        """Bind the statements to one request.
 
-        `late` lists the prefixes of the keys whose values depend on the resource or are not known yet.
+        `late` lists the prefixes of the condition keys whose values depend on the resource or are not known yet. The
+        function `values` returns the request's value for any other condition key.
         """
         self._statements = [
             _LateBoundStatement(statement, values, late)
@@ -165,8 +176,9 @@ class PolicyEvaluator:
     def verdict(self, resource: str, late_values: Values | None = None) -> Verdict:
         """Return the verdict for `resource`, which is "bucket" or "bucket/key".
 
-        `late_values` returns the values of all keys, including late ones. Without it, the result is the most favourable
-        verdict that any values of the late keys could lead to.
+        The function `late_values` must return the value of any condition key, including the late keys that were not
+        known when the evaluator was created. If it is omitted, the late keys are assumed to have the values that are
+        most favourable to the caller.
         """
         verdict = Verdict.SILENT
         for statement in self._statements:
@@ -200,7 +212,7 @@ class _BoundStatement:
 
 
 class _LateBoundStatement(_BoundStatement):
-    """A bound statement that uses late keys, whose values depend on the resource or are not known yet."""
+    """A bound statement that uses "late" condition keys, whose values depend on the resource or are not known yet."""
 
     __slots__ = ("_late_conditions", "_late_resources")
 
@@ -226,9 +238,10 @@ _ANYWHERE = PatternSet([Pattern("*")])
 class Policy:
     """A compiled policy.
 
-    `asks_request` is true if the verdict depends on more than the caller, the action and the resource. `is_public` is
-    true if the policy allows something to everybody, with no condition that restricts the callers. `size_chars` is the
-    length of its text without white space, to which the cost of evaluation is proportional.
+    `asks_request` is true if the policy has conditions or variables, so that its verdict depends on more than the
+    caller, the action and the resource. `is_public` is true if the policy allows something to everybody, with no
+    condition that restricts the callers. `size_chars` is the length of the policy's text without white space, and
+    serves as a measure of the cost of evaluating it.
     """
 
     statements: tuple[Statement, ...]
@@ -248,12 +261,16 @@ class Policy:
     ) -> Verdict:
         """Return the verdict for one resource.
 
-        For `late` keys, assume the values that are most favourable to the caller.
+        `late` lists the prefixes of condition keys whose values are not known yet. They are assumed to have the values
+        that are most favourable to the caller.
         """
         return self.ruling(principal, action, values, late).verdict(resource)
 
     def might_allow(self, principal: Principal, action: str) -> bool:
-        """Return whether any statement could allow the action on some object. Used when the keys are in the body."""
+        """Return whether any statement could allow the action on some object.
+
+        This is a preliminary check for requests that list their object keys in the body.
+        """
         return any(
             not statement.denies and statement.is_about(principal, action.lower()) for statement in self.statements
         )

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 _BITS = {4: 32, 6: 128}
 _LENGTH_DIGITS_MAX = 3
-_FIXED_BITS_MIN = {4: 8, 6: 32}  # AWS considers a policy public if it allows a network with a shorter prefix
+_FIXED_BITS_MIN = {4: 8, 6: 32}  # by IP version; AWS considers a network with a shorter prefix public
 
 
 class Network(NamedTuple):
@@ -20,7 +20,7 @@ class Network(NamedTuple):
 
     @property
     def is_public(self) -> bool:
-        """Whether the network is too large to count as a restriction."""
+        """Whether the network is so large that a policy that grants access to it counts as public."""
         return _BITS[self.version] - self.host_bits < _FIXED_BITS_MIN[self.version]
 
 

@@ -1,6 +1,7 @@
 """Compiles a bucket policy from JSON. `identity.py` does the same for the policies of users and roles.
 
-Unknown elements are rejected, because their author may have meant them to deny something.
+Unknown elements are rejected rather than ignored, because the policy's author may have meant them to deny access. A
+policy has this structure:
 
     {"Version": "2012-10-17", "Id": …, "Statement": [{
        "Sid": …, "Effect": "Allow" | "Deny",
@@ -96,7 +97,10 @@ def parse(text: bytes, bucket: str, is_user: Callable[[str], bool], pause: Calla
 
 
 def check_syntax(text: str) -> None:
-    """Raise Malformed with the line and column of a JSON syntax error. Pass the text before it is stripped."""
+    """Check that `text` is valid JSON. Raises: Malformed, with the line and column of the error.
+
+    Do not strip white space from `text` first, or the reported position will not match the client's document.
+    """
     try:
         json.loads(text.strip())
     except json.JSONDecodeError as error:
@@ -107,7 +111,7 @@ def check_syntax(text: str) -> None:
 
 
 def with_aws_id(text: str) -> str:
-    """Replace MinIO's "ID" field with "Id" in a policy's text, so that every release can load the policy."""
+    """Rename the field "ID", as MinIO spells it, to "Id", so that earlier releases can load the policy too."""
     return _MINIOS_ID.sub(r'\1"Id"', text)
 
 
@@ -265,7 +269,7 @@ class Reader:
     def _principal(self, kind: str, text: str) -> Principals:
         if kind == "Service":
             return Principals(roles=frozenset({SERVICE + text}))
-        if kind == "Federated":  # identity providers are never callers here
+        if kind == "Federated":  # a caller is never an identity provider, so this matches nobody
             return Principals(are_federated=True)
         if text == EVERYBODY and kind == "AWS":
             return Principals(everybody=True)
@@ -323,7 +327,10 @@ def _named(action: Pattern) -> tuple[bool, bool]:
 
 
 def either(entry: Mapping[str, Any], name: str) -> tuple[Any, bool]:
-    """Return the value of the field `name` or of its negation `Not…`, and whether the negation was used."""
+    """Return the value of a field such as "Action", or of its negation, such as "NotAction".
+
+    The second result is true if the statement uses the negation.
+    """
     given = [known for known in (name, f"Not{name}") if known in entry]
     if not given:
         raise Malformed(f"Missing required field {name}")

@@ -48,10 +48,12 @@ class Pattern:
         return first.partition("*")[0].partition("?")[0] if isinstance(first, str) else ""
 
     def glob(self, values: Values) -> Glob | None:
-        """Return the pattern as a glob, with the variables replaced by their values.
+        """Return the pattern as a glob, with the policy variables replaced by their values.
 
-        Wildcards in a value are literal, so a user called `*` cannot widen a policy. Return None if a variable has no
-        default and the request does not have exactly one value for it. The pattern then matches nothing.
+        Wildcard characters in a value are matched literally, so a user named `*` gains no extra access.
+
+        If the request has no value or several values for a variable, and the variable has no default, return None. The
+        pattern then matches nothing.
         """
         if not self.has_variables:
             return Glob(((self.text, True),))
@@ -60,7 +62,7 @@ class Pattern:
         return Glob(found) if len(found) == len(pieces) else None
 
     def asks(self, names: tuple[str, ...]) -> bool:
-        """Return whether the pattern uses a variable whose lower-case name starts with one of `names`."""
+        """Return whether the pattern uses a policy variable that starts with one of the lower-case prefixes `names`."""
         return self.has_variables and any(
             isinstance(piece, Variable) and piece.name.lower().startswith(names) for piece in self._pieces
         )

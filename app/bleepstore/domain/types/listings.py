@@ -33,8 +33,8 @@ class ListQuery:
     Only keys greater than `after` are listed. If `after` is itself a common prefix of this query, all keys under it are
     skipped.
 
-    If `with_owners` is false, a brief listing may omit `owner_id`, which can save one read per entry. Full rows always
-    include it.
+    If `with_owners` is false, an engine may omit `owner_id` from `Listed` entries, which can save one read per entry.
+    Listings that return full `Version` rows always include it.
     """
 
     bucket: str

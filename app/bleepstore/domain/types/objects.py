@@ -44,9 +44,10 @@ class Checksum(NamedTuple):
 
 
 class Restored(NamedTuple):
-    """The state of an object that RestoreObject brings back from the backend of its storage class.
+    """The state of a RestoreObject request for an object.
 
-    The bytes stay on the bucket's backend until `until_ms`. `is_done` is false while they are still being transferred.
+    A restore transfers the object's bytes from the backend of its storage class to the bucket's own backend, where they
+    stay until `until_ms`. `is_done` is false while the transfer is in progress.
     """
 
     until_ms: int
@@ -88,9 +89,10 @@ class Manifest:
 
 
 class Content(NamedTuple):
-    """The location of a version's bytes: in `blob`, in the parts of `manifest`, or inline in the row.
+    """Where a version's bytes are stored: in one `blob`, in the parts of a `manifest`, or `inline` in the metadata.
 
-    A delete marker has none of these. If `is_inline` is true but `inline` is None, the row was read without its bytes.
+    A delete marker has none of these. If `is_inline` is true but `inline` is None, the bytes are stored inline but the
+    query did not load them.
     """
 
     blob: BlobRef | None = None
@@ -165,10 +167,13 @@ class Version(NamedTuple):
 
 @dataclass(slots=True)
 class Lookup:
-    """A bucket and one of its versions, read from one snapshot. `version` is None if the key or version id is unknown.
+    """The result of looking up an object: its bucket and its version, both read from one metadata snapshot.
 
-    `described` caches the rendered headers of responses that return this version or its tags. It is keyed by the form
-    of the request (see `s3/pipeline.py`) and lives as long as this lookup.
+    `version` is None if the object key or version id does not exist.
+
+    `described` caches the serialised response headers for reads of this version or its tags, for as long as this lookup
+    lives. It has one entry for each response variant, such as GET or HEAD (see `Routed.form` in
+    `s3/routing/routed.py`).
     """
 
     bucket: Bucket
@@ -177,15 +182,17 @@ class Lookup:
 
 
 class Described(NamedTuple):
-    """The rendered headers of a response that returns a whole version, split around the request id.
+    """The cached, serialised headers of a response to a read of a whole version or of its tags.
 
-    `before` precedes the request id. `behind` follows it and includes the final empty line. `document` is the response
-    body, if the body is not the version's content.
+    The request id differs in every response, so the headers are stored in two pieces. `before` is sent before the
+    request id. `behind` is sent after it, and includes the empty line that ends the headers. `document` is the XML body
+    of a response that returns tags instead of the version's content.
     """
 
     before: bytes
     behind: bytes
-    place: int  # where the metrics count this response (observe/metrics/requests.py); 0 if it is not counted
+    # The offset of the metrics counter for this response (observe/metrics/requests.py); 0 if it is not counted.
+    place: int
     document: bytes | None = None
 
 
@@ -197,13 +204,17 @@ class Published(NamedTuple):
 
 
 class Premise(NamedTuple):
-    """The facts on which a lifecycle rule decided to remove a row. The row is removed only if they hold at the commit.
+    """The state on which a lifecycle rule based its decision to remove a version.
 
-    * The bucket, and therefore its set of rules, still has this `generation`.
-    * The row has this `sequence` and still has these `tags`. A version id is not enough, because "null" is reused.
-    * If `newer_min` is 0, the row is the newest of its key. Otherwise the key has at least `newer_min` newer rows and
-      still has the row `Removal.newest`, which proves that this row has not been current in the meantime.
-    * If `is_alone` is true, the key has no older row.
+    That state can change before the removal commits, so the engine removes the version only if all of this is still
+    true:
+
+    * The bucket has this `generation`, so its lifecycle rules have not changed.
+    * The version has this `sequence` and these `tags`. A version id would not identify it, because "null" is reused.
+    * If `newer_min` is 0, the version is the newest of its key.
+    * If `newer_min` is not 0, the key has at least that many newer versions. The version `Removal.newest` also still
+      exists, which proves that the version to be removed has not become current in the meantime.
+    * If `is_alone` is true, the key has no older version.
     """
 
     generation: int
@@ -216,11 +227,14 @@ class Premise(NamedTuple):
 class Removal(NamedTuple):
     """The arguments of DeleteObject, which deletes the version `version_id` or, if that is None, the current object.
 
-    A caller that has already read the key can set `newest` to the sequence of its newest row, which may be a delete
-    marker. The current object is then deleted only if that row is still the newest. A named version is deleted only if
-    no newer row has been removed, so a noncurrent version that has become current is kept.
+    `newest` guards against concurrent changes. A caller that has already read the key can set it to the sequence number
+    of the newest version that it saw, which may be a delete marker. The engine then checks the following:
 
-    The removal raises PreconditionFailed if the check of `newest` fails or if `premise` does not hold.
+    * To delete the current object, that version must still be the newest.
+    * To delete a specific version, that version or a later one must exist. This protects a noncurrent version that has
+      become current because the newer versions were removed.
+
+    The removal raises PreconditionFailed if this check fails or if `premise` is no longer true.
     """
 
     bucket: str
@@ -231,7 +245,7 @@ class Removal(NamedTuple):
     created_ms: int
     newest: int | None = None
     bypasses_governance: bool = False
-    date_ms: int | None = None  # the time by the store's clock; defaults to `created_ms`
+    date_ms: int | None = None  # the time for object lock checks (`Store.date_ms`); defaults to `created_ms`
     premise: Premise | None = None
 
     @property
@@ -250,10 +264,13 @@ class Removed(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """Preconditions on the current object, or on the version to be removed. The engine checks them inside the commit.
+    """The preconditions of a write or delete. The metadata engine checks them atomically with the commit.
 
-    `if_match` holds unquoted ETags, or ("*",). `if_none_match` holds only ETags. Dates are in whole seconds. If the
-    current version is a delete marker, the object counts as absent.
+    They apply to the current object or, if a specific version is being deleted, to that version. If the current version
+    is a delete marker, the object counts as absent.
+
+    `if_match` holds unquoted ETags, or ("*",). `if_none_match` holds only ETags, and `if_none_match_any` represents its
+    wildcard. Dates are in whole seconds.
     """
 
     if_none_match_any: bool = False
@@ -301,8 +318,8 @@ class Condition:
 class VersionChange:
     """An update to a version's metadata that leaves ETag and Last-Modified unchanged. Fields that are None are kept.
 
-    `sequence` identifies the row for which the caller was authorised. If another row has replaced it, nothing is
-    changed.
+    `sequence` is the sequence number that the version had when the request was authorised. If the version has been
+    overwritten since, the update is not applied.
     """
 
     tags: Tags | None = None
@@ -340,7 +357,10 @@ class Upload:
 
 @dataclass(frozen=True, slots=True)
 class CompletedUpload:
-    """The result of CompleteMultipartUpload, kept as long as the parts so that a retry gets the same response."""
+    """The result of CompleteMultipartUpload.
+
+    It is stored for as long as the upload's parts exist, so that a retried request gets the same response.
+    """
 
     etag: str
     version_id: str

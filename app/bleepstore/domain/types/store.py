@@ -15,7 +15,9 @@ class Versioning(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Bucket:
-    """A bucket. Its `id` is never reused, so a deleted bucket's rows cannot appear in a new bucket of the same name.
+    """A bucket and its configuration.
+
+    An `id` is never reused, so the metadata of a deleted bucket cannot appear in a new bucket of the same name.
 
     `documents` maps each kind of bucket configuration ("acl", "ownership_controls", "tagging", "policy", …) to the
     string passed to `put_document`. `generation` increases with every change to the bucket or its configuration.
@@ -58,9 +60,9 @@ class Garbage:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A change log entry for one committed mutation.
+    """An entry in the change log, which describes one committed metadata write.
 
-    Entries are written only while the log has a consumer, or if the engine needs `op_id` to recognise retries.
+    An engine writes entries only if the log has a consumer, or if it uses their `op_id` to recognise retried writes.
     """
 
     sequence: int
