@@ -64,7 +64,10 @@ def admin_blueprint(server: Server) -> flask.Blueprint:
 
 
 def _route_by_raw_path(application: flask.Flask) -> None:
-    """Route on the raw path and decode names afterwards. Otherwise "%2F" in a policy name would split the path."""
+    """Make Flask route on the undecoded path, and decode the names in the path afterwards.
+
+    If the path were decoded first, "%2F" in a policy name would become a slash and split the name in two.
+    """
     wsgi_app = application.wsgi_app
 
     def with_raw_path(environ: dict[str, Any], start_response: Any) -> Any:
@@ -111,7 +114,10 @@ def _error_response(error: Exception) -> flask.Response:
 
 
 def _fallback_view(rest: str = "") -> flask.Response:  # noqa: ARG001 - the path's variable
-    """Reject a request that matches no view. Raises: MethodNotAllowed if the path has other methods, or NotFound."""
+    """Reject a request that matches no view.
+
+    Raises: MethodNotAllowed if the path exists for another HTTP method, and NotFound otherwise.
+    """
     adapter = flask.globals.request_ctx.url_adapter
     assert adapter is not None
     allowed = []

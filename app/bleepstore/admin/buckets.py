@@ -1,4 +1,4 @@
-"""Admin API views for the usage and quotas of all buckets, and for user quotas."""
+"""Admin API views for bucket usage, bucket quotas and user quotas."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def set_user_quota(name: str) -> dict[str, Any]:
 
 
 def _limits() -> Fields:
-    """Return the quota fields of the request body. A limit that is null or absent is removed."""
+    """Return the quota limits in the request body. Omitting a limit, or setting it to null, removes it from the quota."""
     return call().fields("max_bytes", "max_objects")
 
 
@@ -87,7 +87,8 @@ def _usage() -> dict[str, BucketUsage]:
 
 
 def _described(bucket: Bucket, usage: dict[str, BucketUsage]) -> dict[str, Any]:
-    used = usage.get(bucket.name) or BucketUsage(bucket.name, 0, 0, 0)  # the bucket may be newer than `usage`
+    # The bucket may have been created after `usage` was computed.
+    used = usage.get(bucket.name) or BucketUsage(bucket.name, 0, 0, 0)
     return {
         "name": bucket.name,
         "owner": call().store.directory.display_name(bucket.owner_id),

@@ -1,4 +1,4 @@
-"""The current admin API request (`call()`): its caller, permissions and input. Also has the helpers for paging."""
+"""Access to the current admin API request (`call()`), with its caller, permissions and input, and paging helpers."""
 
 from __future__ import annotations
 
@@ -105,7 +105,11 @@ class Paging:
     def page(
         self, name: str, entries: Iterable[T], described: Callable[[T], Mapping[str, Any]], key: str = "name"
     ) -> dict[str, Any]:
-        """Return one page of `entries`, which must be sorted by the field `key` and start after `after`."""
+        """Return the JSON for one page of a listing.
+
+        `entries` must already start after the cursor `self.after`, and must be sorted by the JSON field that `key`
+        names.
+        """
         found = [described(each) for each in islice(entries, self.limit + 1)]
         shown = found[: self.limit]
         return {name: shown, "next": shown[-1][key] if len(found) > self.limit else None}

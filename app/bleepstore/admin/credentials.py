@@ -69,7 +69,7 @@ def get_credential(access_key: str) -> dict[str, Any]:
 @bp.patch("/<access_key>")
 @allowed("admin:UpdateServiceAccount")
 def update_credential(access_key: str) -> dict[str, Any]:
-    """Update the fields that the request contains. A null `expires` or `policy` removes the expiry or the policy."""
+    """Update an access key with the fields in the request. Setting `expires` or `policy` to null removes it."""
     fields = call().fields(*_CHANGEABLE)
     gives_access = any(map(fields.has, ("secret_key", "policy", "expires")))
     call().permissions.update_key(_owner(access_key), gives_access=gives_access)
@@ -97,7 +97,7 @@ def delete_credential(access_key: str) -> tuple[str, int]:
 
 
 def _owner(access_key: str) -> str:
-    """Check that an access key may be changed, and return its user.
+    """Check that an access key may be changed, and return the name of the user who owns it.
 
     Raises: NoSuchEntity, UnmodifiableEntity, AccessDenied.
     """

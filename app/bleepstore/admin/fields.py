@@ -17,7 +17,7 @@ class Fields:
     """Typed access to a request's fields. All methods except `has` treat a null field as absent."""
 
     def __init__(self, values: Mapping[str, Any], known: Collection[str], what: str = "field") -> None:
-        """Raises: ValidationError if `values` has a name that is not in `known`."""
+        """Wrap a request's fields. Raises: ValidationError if `values` has a name that is not in `known`."""
         for name in values:
             if name not in known:
                 near = nearest(shown(name), sorted(known)) if known else None

@@ -1,4 +1,7 @@
-"""Builds an `S3Request` from a Flask request outside the S3 pipeline, so that policies see the same condition keys."""
+"""Builds an `S3Request` from a Flask request that does not go through the S3 pipeline.
+
+Policies can then test the same condition keys for such a request as for an S3 request.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,7 @@ def current_request(store: Store, proxies: TrustedProxies | None, caller: Princi
 
 
 def _unavailable(*_: object) -> NoReturn:
-    """Stand in for the request's body and view. Flask handles both, so this must never be called."""
+    """A placeholder for the body reader and the view of the `S3Request`. Flask handles both, so it is never called."""
     raise InternalError
 
 

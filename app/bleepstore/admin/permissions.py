@@ -1,7 +1,8 @@
-"""Authorisation for both admin APIs. See specs/identities.md.
+"""Authorisation for BleepStore's admin API and for MinIO's. See specs/identities.md.
 
-Every operation requires an `admin:` action. An operation on identities is also rejected if a policy denies the
-equivalent IAM actions. Each view checks those IAM actions before it reads or changes anything.
+Every operation requires permission for an `admin:` action. An operation on identities has a second check: it is
+rejected if a policy explicitly denies the equivalent `iam:` actions. Each view makes this second check before it reads
+or changes anything.
 """
 
 from __future__ import annotations
@@ -34,7 +35,10 @@ from bleepstore.s3.request import S3Request
 
 @dataclass(frozen=True, slots=True)
 class Permissions:
-    """Checks the permissions of a request's caller. Methods that return nothing log a denial and raise AccessDenied."""
+    """Checks the permissions of a request's caller.
+
+    If the caller lacks a permission, the methods that return None log the denial and raise AccessDenied.
+    """
 
     request: S3Request
 
@@ -51,7 +55,7 @@ class Permissions:
     def may(self, action: str) -> bool:
         """Return whether the caller may perform an admin action, such as "admin:CreateUser".
 
-        Users from the server's configuration never may, except for the root user.
+        Apart from the root user, users who are defined in the server's configuration cannot perform admin actions.
         """
         member = self.request.principal.member
         if self.is_root or not isinstance(member, IamIdentity):
@@ -64,7 +68,10 @@ class Permissions:
             self._deny(AccessDenied(f"{self.request.principal.name} is not allowed to do {' or '.join(actions)}."))
 
     def protect_root(self, user: str) -> None:
-        """Check that only the root user manages the root user's credentials, because they grant full access."""
+        """Raise AccessDenied if `user` is the root user and the caller is not.
+
+        The root user's credentials grant full access, so nobody else may manage them.
+        """
         if user == ROOT and not self.is_root:
             self._deny(AccessDenied("Only the root user can change the access keys and sessions of the root user."))
 
@@ -73,8 +80,8 @@ class Permissions:
     ) -> None:
         """Check that no policy denies an IAM action, such as "CreateUser", on the identity `name`.
 
-        An empty `name` checks a listing. `path` is the path of an identity that does not exist yet. `policy` is the
-        policy being attached or detached.
+        For an action that lists identities, leave `name` empty. For an identity that does not exist yet, pass its IAM
+        `path`. For an action that attaches or detaches a policy, pass the policy's name as `policy`.
         """
         caller = self.request.principal
         if not caller.origin.may_call_iam:
@@ -84,7 +91,10 @@ class Permissions:
             self._deny(AccessDenied(f"A policy denies {caller.name} iam:{action} on {what}."))
 
     def is_denied(self, action: str, of: type[IdentityRecord], name: str, *, path: str = "/", policy: str = "") -> bool:
-        """Return whether a policy denies an IAM action, with arguments as in `as_iam`. Listings use this to filter."""
+        """Return whether a policy denies an IAM action. The arguments are the same as for `as_iam`.
+
+        Listings use this to omit the identities that the caller may not see.
+        """
         caller = self.request.principal
         if self.is_root or not isinstance(caller.member, IamIdentity):
             return False
@@ -121,7 +131,10 @@ class Permissions:
         self.as_iam("AddUserToGroup" if is_enabled else "RemoveUserFromGroup", Group, name)
 
     def put_account(self, name: str, *, is_enabled: bool) -> None:
-        """Authorise MinIO's add-user, which creates a user with an access key or replaces that key's secret."""
+        """Authorise MinIO's add-user operation.
+
+        That operation creates a user with an access key or, if the user exists, replaces the secret of that key.
+        """
         user = self._identities.find(User, name)
         if user is None:
             self.as_iam("CreateUser", User, name)
@@ -132,7 +145,11 @@ class Permissions:
         self.as_iam("CreateAccessKey", User, name)
 
     def delete(self, of: type[User | Group], name: str) -> None:
-        """Authorise deleting a user or group, including its policies, keys and memberships, which IAM removes first."""
+        """Authorise deleting a user or group.
+
+        The deletion also removes the identity's policies, access keys and group memberships. In IAM these are separate
+        actions, so each of them is checked too.
+        """
         self.as_iam(f"Delete{of.kind.title()}", of, name)
         found = self._identities.find(of, name)
         if found is None:
@@ -158,7 +175,8 @@ class Permissions:
     def update_key(self, user: str, *, gives_access: bool) -> None:
         """Authorise updating an access key.
 
-        IAM can only enable or disable a key. Setting its secret, policy or expiry therefore counts as creating a key.
+        IAM's UpdateAccessKey can only enable or disable a key. An update that sets the key's secret, policy or expiry
+        (`gives_access`) is therefore also checked as CreateAccessKey.
         """
         self.as_iam("UpdateAccessKey", User, user)
         if gives_access:

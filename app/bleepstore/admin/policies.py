@@ -40,7 +40,10 @@ def get_policy(name: str) -> dict[str, Any]:
 @bp.get("/<name>/attachments")
 @allowed("admin:ListUserPolicies", "admin:GetPolicy")
 def list_policy_attachments(name: str) -> dict[str, Any]:
-    """Return the identities that have a policy attached or as their permissions boundary. This scans all identities."""
+    """Return the identities that use a policy, either as an attached policy or as their permissions boundary.
+
+    This scans all identities.
+    """
     call().permissions.as_iam("ListEntitiesForPolicy", ManagedPolicy, name)
     _need(name)
     found: dict[str, Any] = {}
@@ -85,5 +88,8 @@ def _need(name: str) -> ManagedPolicy:
 
 
 def _all(identities: Identities, after: str) -> Iterator[ManagedPolicy]:
-    """Yield all policies in name order, starting after `after`. A stored policy hides a built-in one of that name."""
+    """Yield all policies in name order, starting after `after`.
+
+    If a stored policy has the same name as a built-in policy, only the stored policy is yielded.
+    """
     return merge(identities.all(ManagedPolicy, after), identities.built_in_policies(after), key=attrgetter("name"))

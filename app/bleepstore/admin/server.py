@@ -17,7 +17,7 @@ from bleepstore.s3.parsing.proxies import TrustedProxies
 
 
 class Authenticates(Protocol):
-    """See `bleepstore.auth.sigv4.Authenticator`."""
+    """The part of `bleepstore.auth.sigv4.Authenticator` that the admin API uses to verify signed requests."""
 
     def authenticate_for(
         self, services: Collection[str], method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
@@ -28,8 +28,8 @@ class Authenticates(Protocol):
 class Server:
     """The dependencies of the admin API.
 
-    `record` is called for each request. `metrics` is None if metrics are disabled. `failures` limits failed
-    authentication attempts, to slow down the guessing of tokens and keys.
+    The callback `record` receives the outcome of each request. `metrics` is None if metrics are disabled. `failures`
+    rate-limits failed authentication attempts, to slow down the guessing of tokens and keys.
     """
 
     config: Config

@@ -51,7 +51,7 @@ def get_status() -> dict[str, Any]:
 @bp.get("/config")
 @allowed("admin:ConfigUpdate")
 def get_config() -> dict[str, Any]:
-    """Return all settings. `source` is null for a setting that has its default value."""
+    """Return all settings. Each has a `source` field, which is null if the setting has its default value."""
     config = call().server.config
     settings = shown(config, config.sources)
     return {"settings": [{"name": path, "value": value, "source": source or None} for path, value, source in settings]}
@@ -103,7 +103,10 @@ def get_storage_stats() -> dict[str, Any]:
 
 
 def _parts() -> dict[str, dict[str, Any]]:
-    """Return the engine, location and health of the metadata store and of each backend, keyed by configuration name."""
+    """Return the type, location and health of the metadata store and of each storage backend.
+
+    The keys of the result are "metadata", "storage", and "storage.NAME" for each additional backend.
+    """
     config = call().server.config
     checks = json.loads(call().server.health.health()[1])["checks"]
     engines = {"metadata": config.metadata.engine, "storage": config.storage.backend}

@@ -79,7 +79,10 @@ class Call:
         return Permissions(self.request)
 
     def user_name(self, name: str) -> str:
-        """Translate a MinIO user name to ours. MinIO's clients refer to the root user by its access key."""
+        """Translate a user name from a MinIO client to BleepStore's name for that user.
+
+        The names differ only for the root user, whom MinIO's clients identify by the root access key.
+        """
         return ROOT if name == self.identities.root.access_key else name
 
     def shown_name(self, name: str) -> str:
@@ -116,7 +119,7 @@ class Call:
         return Fields.read(self.text())
 
     def sealed_fields(self) -> Fields:
-        """Return the JSON object in the body, which is encrypted with the caller's secret key. Raises: BadRequest."""
+        """Decrypt the body with the caller's secret key, and return the JSON object in it. Raises: BadRequest."""
         body = read_all(self.request.payload, BODY_MAX_BYTES)
         credential = self._credential()
         try:

@@ -1,10 +1,15 @@
-"""The encrypted message format of MinIO's admin API. The key is derived from the caller's secret key.
+"""The encrypted message format of MinIO's admin API. The encryption key is derived from the caller's secret key.
 
     | salt, 32 bytes | cipher, 1 byte | nonce, 8 bytes | chunk | chunk | … | last chunk |
 
-Each chunk is 16 KiB of ciphertext followed by a 16-byte tag. The last chunk may be shorter. Chunks are numbered from 1,
-and a chunk's nonce is the message nonce followed by its number as 4 little-endian bytes. A chunk's associated data is
-the byte 0x00 (0x80 for the last chunk), followed by the tag of an empty plaintext encrypted as chunk 0.
+Each chunk is 16 KiB of ciphertext followed by a 16-byte authentication tag. The last chunk may be shorter.
+
+Chunks are numbered from 1. A chunk's nonce is the message nonce followed by the chunk's number as 4 little-endian
+bytes.
+
+A chunk's associated data is one flag byte followed by a tag. The flag is 0x80 for the last chunk and 0x00 for the
+others. The tag is the same for all chunks, and is obtained by encrypting an empty plaintext as chunk 0.
+
 Source: "Encrypted Message Format", minio/crypto.py of minio-py.
 """
 

@@ -13,8 +13,8 @@ from bleepstore.s3.request import S3Response
 def update(call: Call) -> S3Response:
     """Add or remove group members.
 
-    Adding members creates the group if necessary. A removal that names no members deletes the group, which must be
-    empty.
+    Adding members creates the group if necessary. A request to remove an empty list of members deletes the group
+    itself, which must have no members.
     """
     fields = call.fields()
     name, members = fields.text("group"), fields.texts("members")

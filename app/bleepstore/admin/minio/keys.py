@@ -57,7 +57,7 @@ def add(call: Call) -> S3Response:
 
 
 def update(call: Call) -> S3Response:
-    """Update the fields that the request contains. An expiry date in 1970 or earlier removes the expiry."""
+    """Update an access key with the fields in the request. An expiry date in 1970 or earlier removes the expiry."""
     key, fields = _need(call), call.sealed_fields()
     status, expiration = fields.text("newStatus"), fields.text("newExpiration")
     secret, policy = fields.text("newSecretKey"), _policy(fields, "newPolicy")
@@ -93,13 +93,16 @@ def info(call: Call) -> S3Response:
     except NoSuchEntity:
         raise MinioError(NO_KEY, 404, _GONE) from None
     call.permissions.as_iam("ListAccessKeys", User, key.user)
-    # In this response only, `mc` would display NEVER as a date in the past.
+    # Report "never expires" as null here, because `mc` would display NEVER from this response as a date in the past.
     never = {"expiration": None} if key.expires_ms is None else {}
     return call.sealed({**_described(call, key), "policy": key.policy, **never})
 
 
 def info_of_session(call: Call) -> S3Response:
-    """Raise NoSuchEntity, because session keys are not stored. `mc admin accesskey info` calls this if `info` fails."""
+    """Respond to a query about temporary credentials. Always raise NoSuchEntity, because they are not stored.
+
+    `mc admin accesskey info` sends this query after the ordinary access key lookup (`info`) has failed.
+    """
     raise NoSuchEntity(f"There is no access key {call.need('accessKey')}. Temporary credentials are not stored.")
 
 
@@ -165,9 +168,10 @@ def _expiration(key: AccessKey) -> str:
 
 
 def _policy(fields: Fields, name: str) -> str | None:
-    """Return a policy that was sent as a JSON object or as a string, or None if the field is absent.
+    """Return the policy in the field `name` as a string, or None if the field is absent.
 
-    Return "" for the empty document that MinIO's clients send for a key without a policy of its own.
+    The client may send the policy as a JSON object or as a string. To indicate that an access key has no policy of its
+    own, MinIO's clients send a document without statements. Return "" in that case.
     """
     value = fields.values.get(name)
     if not value:

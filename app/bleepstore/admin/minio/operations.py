@@ -16,8 +16,9 @@ from bleepstore.s3.request import S3Response
 class Operation(NamedTuple):
     """One operation of MinIO's admin API.
 
-    The caller needs at least one of `actions`. If the required action depends on the request, the view checks it.
-    `absent` is the error code to return if the request names an identity that does not exist.
+    The caller must be allowed at least one of the policy actions in `actions`. If the required action depends on the
+    request's parameters, the view checks that action itself. `absent` is the error code to return if the request names
+    an identity that does not exist.
     """
 
     name: str

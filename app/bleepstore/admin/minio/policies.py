@@ -35,7 +35,8 @@ def put(call: Call) -> S3Response:
 def to_identity_policy(text: str) -> str:
     """Convert a MinIO policy to a valid identity policy: rename "ID" to "Id", and drop wildcard principals.
 
-    MinIO ignores principals in identity policies, and many such policies were adapted from bucket policies.
+    An identity policy must not name principals. Many MinIO policies do, because they were adapted from bucket policies
+    and MinIO ignores the field.
     """
     text = with_aws_id(text)
     try:
@@ -67,7 +68,7 @@ def list_all(call: Call) -> S3Response:
 
 
 def info(call: Call) -> S3Response:
-    """Return a policy document. Version 2 of the response also includes the policy's name and dates."""
+    """Return a policy document. If the client requests version 2 of the response, add the policy's name and dates."""
     call.permissions.read_policy(call.need("name"))
     policy = _need(call, call.need("name"))
     document = json.loads(policy.document)
@@ -92,7 +93,10 @@ def replace(call: Call) -> S3Response:
 
 
 def attach(call: Call) -> S3Response:
-    """Attach policies to a user or group. Already attached policies are not an error, so scripts can be rerun."""
+    """Attach policies to a user or group.
+
+    Attaching a policy that is already attached is not an error, so that scripts can be rerun.
+    """
     fields = call.sealed_fields()
     wanted = fields.texts("policies")
     added, _ = _change(call, *_holder(fields), wanted, lambda names: [*names, *wanted])
@@ -110,7 +114,10 @@ def detach(call: Call) -> S3Response:
 
 
 def entities(call: Call) -> S3Response:
-    """List the policy attachments of the users, groups and policies that the request names, or all if it names none."""
+    """List which policies are attached to which users and groups.
+
+    The request may name the users, groups and policies to report on. If it names none, list all attachments.
+    """
     asked = {name: call.all(name) for name in ("user", "group", "policy")}
     wants_all = not any(asked.values())
     for parameter, of, action in _ENTITIES:
@@ -175,7 +182,10 @@ def _change(
         _need(call, policy)
 
     def permitted(before: Sequence[str]) -> list[str]:
-        """Return the new policy names, after authorising each policy that the request names or removes."""
+        """Authorise the change and return the new list of policy names.
+
+        Every policy that the request names or removes is checked, even if it is already in the requested state.
+        """
         after = dict.fromkeys(edit_names(before))
         touched = dict.fromkeys((*named, *(each for each in before if each not in after)))
         added, removed = [each for each in touched if each in after], [each for each in touched if each not in after]

@@ -1,7 +1,7 @@
-"""Verifies the scrape tokens that `mc admin prometheus generate` creates without contacting the server.
+"""Verifies the tokens with which Prometheus scrapes metrics, as created by `mc admin prometheus generate`.
 
-A token is a JWT, signed with a secret key using HMAC-SHA512. Its claims are {"iss": "prometheus", "sub": access key,
-"exp": seconds}.
+`mc` creates a token without contacting the server. The token is a JWT, signed with the user's secret key using
+HMAC-SHA512. Its claims are {"iss": "prometheus", "sub": access key, "exp": seconds}.
 """
 
 from __future__ import annotations
