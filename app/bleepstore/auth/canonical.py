@@ -41,13 +41,16 @@ _PART_ENCODING = tuple(chr(octet) if chr(octet) in _UNRESERVED else f"%{octet:02
 _PATH_ENCODING = tuple("/" if octet == 0x2F else _PART_ENCODING[octet] for octet in range(256))
 
 
-_KEYS_MAX = 16_384  # cached signing keys, about 1,000 bytes each; exceeds the maximum number of users
+_KEYS_MAX = 16_384  # signing keys to cache, at about 1,000 bytes each; more than the maximum number of users
 _BLOCK_BYTES = 64  # SHA-256's block size, to which an HMAC pads its key
 _INNER, _OUTER = (bytes(octet ^ mask for octet in range(256)) for mask in (0x36, 0x5C))
 
 
 def canonical_path(raw_path: str) -> str:
-    """Return the path, decoded once and encoded again. Raises: InvalidURI for a broken escape."""
+    """Return the canonical form of a URL path, by percent-decoding it once and encoding it again.
+
+    Raises: InvalidURI for a malformed percent escape.
+    """
     if _CANONICAL_PATH(raw_path):
         return raw_path or "/"
     return "".join(map(_PATH_ENCODING.__getitem__, _decode(raw_path)))
@@ -84,7 +87,10 @@ def query_pairs(raw_query: str) -> list[tuple[str, str]]:
 
 
 def canonical_query(pairs: Iterable[tuple[str, str]]) -> str:
-    """Join encoded pairs, sorted by encoded name, then value. A parameter without "=" gets one."""
+    """Return the canonical query string for encoded (name, value) pairs.
+
+    The pairs are sorted by name and then by value. Each is written as "name=value", even if the value is empty.
+    """
     return "&".join([f"{name}={value}" for name, value in sorted(pairs)])
 
 
@@ -144,10 +150,11 @@ def sign(key: bytes, text: bytes) -> str:
 
 @lru_cache(maxsize=_KEYS_MAX)
 def _keyed(key: bytes) -> tuple[Callable[[], Hash], Callable[[], Hash]]:
-    """Return the `copy` methods of HMAC's inner and outer hashes (RFC 2104), after they have processed the key.
+    """Precompute the key-dependent state of HMAC-SHA256, so that it can be reused for many messages.
 
-    For a short message this saves half the work. Copying an `hmac.new` object would do the same, but takes three times
-    as long.
+    Return the `copy` methods of the inner and outer hashes (RFC 2104), after both have processed the key. For a short
+    message, starting from these copies saves half the work. Copying an `hmac.new` object would save the same work, but
+    takes three times as long.
     """
     block = key.ljust(_BLOCK_BYTES, b"\0")
     return hashlib.sha256(block.translate(_INNER)).copy, hashlib.sha256(block.translate(_OUTER)).copy

@@ -52,7 +52,10 @@ class ChunkSigner:
         return self._next(f"AWS4-HMAC-SHA256-PAYLOAD{self._context}{self.signature}\n{_EMPTY_SHA256}\n{sha256_hex}")
 
     def trailer(self, sha256_hex: str) -> str:
-        """Return the trailer signature, given the hash of the "name:value" lines, each ending in a line feed."""
+        """Return the signature of the trailers.
+
+        `sha256_hex` is the hash of their "name:value" lines, each of which ends in a line feed.
+        """
         return self._next(f"AWS4-HMAC-SHA256-TRAILER{self._context}{self.signature}\n{sha256_hex}")
 
     def accepts_chunk(self, sha256_hex: str, claimed: bytes) -> bool:
@@ -127,7 +130,7 @@ class ChunkedDecoder:
         return self._state is _State.END
 
     def feed(self, received: bytes) -> bytes:
-        """Return the payload bytes in `received`, possibly b"".
+        """Decode the next bytes of the body, and return the payload bytes that they contain, possibly b"".
 
         Raises: SignatureDoesNotMatch, MalformedTrailerError, IncompleteBody (broken framing, or a payload that is
         longer or shorter than declared). After an error the body cannot be used, and `finish` raises as well.
@@ -136,7 +139,7 @@ class ChunkedDecoder:
         if state is _State.BROKEN:
             raise IncompleteBody(_FRAMING)
         payload = []
-        pace = Yielder()  # a body of tiny chunks needs many iterations
+        pace = Yielder()  # let other requests run, because a body of tiny chunks needs many iterations
         at, end = 0, len(received)
         while at < end:
             if state is _State.DATA:

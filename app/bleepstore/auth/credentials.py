@@ -43,10 +43,12 @@ class Scope(NamedTuple):
 
 
 def read_scope(text: str) -> Scope | None:
-    """Return the parsed scope, or None unless `text` has five parts and is printable ASCII of bounded length.
+    """Parse a credential parameter, "access key/date/region/service/aws4_request".
 
-    The access key may contain slashes. The region may be empty, because some clients written for other servers send it
-    that way. It is compared with the server's region later, like any other region.
+    Return None if `text` lacks one of the five parts, is too long, or is not printable ASCII.
+
+    The access key may contain slashes. An empty region is accepted here, because some clients that were written for
+    other servers send one. Like any other region, it is compared with the server's region later.
     """
     if len(text) > CREDENTIAL_MAX_CHARS or not text.isascii() or not text.isprintable():
         return None

@@ -35,15 +35,15 @@ class DisabledAuthenticator:
         return self._principal
 
     def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> ParsedSignature | None:
-        """Return a parsed signature that describes only the body's framing, or None if the chunks are signed.
+        """Return a reusable `ParsedSignature` that holds no signature and only describes how the body is framed.
 
-        Raises: the same errors as `authenticate`.
+        Return None if the body has signed chunks. Raises: the same errors as `authenticate`.
         """
         _, payload, seed, in_query = self.authenticate(method, raw_path, raw_query, headers)
         return ParsedSignature(None, b"", payload, -math.inf, math.inf, in_query) if seed is None else None
 
     def alike(self, _method: str, _headers: Mapping[str, str], _proof: ParsedSignature) -> None:
-        """Return None, because no template is needed when signatures are not checked."""
+        """Return None. A `SignatureTemplate` only speeds up signature checks, and this authenticator makes none."""
 
     def verify(self, proof: ParsedSignature) -> Authenticated:
         return Authenticated(self._principal, proof.payload, None, proof.is_presigned)

@@ -18,7 +18,8 @@ from bleepstore.domain.principals import Principal
 class Authenticated(NamedTuple):
     """The result of authentication: the caller, and how to read the body.
 
-    `seed` starts the chain of chunk signatures. It is None unless `payload.has_signatures`.
+    If the body has signed chunks (`payload.has_signatures`), `seed` is the signer that verifies them. Otherwise it is
+    None.
     """
 
     principal: Principal
@@ -30,9 +31,11 @@ class Authenticated(NamedTuple):
 class ParsedSignature(NamedTuple):
     """A request's signature and string to sign, parsed once and reused for byte-identical requests.
 
-    Each request is still verified by `Authenticator.verify`. The signature is valid from `since_s` to `until_s`, in
-    seconds since the epoch. `claim` is None if there is no signature to verify. `token` is the session token. Variables
-    and methods called `proof` hold or return a parsed signature.
+    Only the parsing is reused: `Authenticator.verify` still verifies each request. The signature is valid from
+    `since_s` to `until_s`, in seconds since the epoch. `claim` holds the signature parameters, or None if there is no
+    signature to verify. `token` is the session token.
+
+    Elsewhere in the code, a `ParsedSignature` is often called `proof`.
     """
 
     claim: Claim | None
@@ -49,10 +52,10 @@ _MARK = "\0"  # a placeholder for the invocation ID; no header can contain it
 
 
 class SignatureTemplate:
-    """Builds parsed signatures cheaply for requests that resemble a known request.
+    """Builds the `ParsedSignature` of a request cheaply, by reusing the work done for an earlier, similar request.
 
-    The requests may differ only in their target, x-amz-date, invocation ID and signature. They must be signed in the
-    Authorization header, and the signature must cover x-amz-date.
+    The two requests may differ only in their path and query, x-amz-date, SDK invocation ID and signature. They must be
+    signed in the Authorization header, and the signature must cover x-amz-date.
     """
 
     __slots__ = (
@@ -79,8 +82,9 @@ class SignatureTemplate:
     ) -> None:
         """Create a template from a request that `Authenticator.proof` has accepted.
 
-        `is_timed` counts a request and returns whether it was sampled for stage timing. A sampled request must go
-        through `Authenticator.authenticate` instead of this template.
+        The server measures the authentication time of a sample of requests. The callback `is_timed` counts a request
+        and returns whether it is in that sample. If so, the request must go through `Authenticator.authenticate`
+        instead of this template.
         """
         self.is_timed = is_timed
         self._method = method
@@ -95,9 +99,10 @@ class SignatureTemplate:
     def proof(
         self, path: str, query: str, timestamp: str, invocation_id: str, signature: str
     ) -> ParsedSignature | None:
-        """Return a request's parsed signature, or None if its timestamp is malformed or not on the template's day.
+        """Return the parsed signature of a request that fits this template. `path` and `query` must be canonical.
 
-        `path` and `query` must be canonical.
+        Return None if `timestamp` is malformed, or has a different date from the request that the template was built
+        from.
         """
         if timestamp != self._claim.timestamp and not self._set_time(timestamp):
             return None
@@ -111,7 +116,10 @@ class SignatureTemplate:
         )
 
     def _set_time(self, timestamp: str) -> bool:
-        """Precompute the signed text shared by all requests with this timestamp. Return whether it is valid."""
+        """Precompute the parts of the string to sign that all requests with this timestamp share.
+
+        Return False if the timestamp is malformed or its date differs from the date in the credential scope.
+        """
         claim, moment_s = self._claim, read_timestamp(timestamp)
         if moment_s is None or timestamp[:8] != claim.scope.date:
             return False

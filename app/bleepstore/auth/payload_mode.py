@@ -14,11 +14,12 @@ EMPTY_SHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855
 
 @dataclass(frozen=True, slots=True)
 class PayloadMode:
-    """The signing and framing of a request body.
+    """How a request body is signed and framed.
 
-    `sha256` is the lower-case hash that the whole payload must have, or None if the client declared none.
-    `is_streaming` means that the body is aws-chunked, `has_signatures` that its chunks and trailer are signed, and
-    `has_trailer` that trailing headers follow the last chunk.
+    * `sha256`: the lower-case hash that the whole payload must have, or None if the client declared none.
+    * `is_streaming`: the body uses the aws-chunked encoding.
+    * `has_signatures`: the chunks and the trailer are signed.
+    * `has_trailer`: trailing headers follow the last chunk.
     """
 
     sha256: str | None = None

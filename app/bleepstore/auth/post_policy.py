@@ -96,7 +96,10 @@ def _expiration(document: Mapping[str, Any]) -> float:
 
 
 def _tests(condition: Any) -> list[tuple[str, str, str]]:
-    """Return (operator, field name, expected value) for each test in a condition, which is a mapping or a list."""
+    """Split one condition of a POST policy into tests of the form (operator, field name, expected value).
+
+    The condition is either a JSON object or a JSON list.
+    """
     if isinstance(condition, dict):
         pairs = [("eq", f"${name}", wanted) for name, wanted in condition.items()]
     elif isinstance(condition, list) and len(condition) == 3:

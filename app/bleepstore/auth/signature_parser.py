@@ -1,7 +1,7 @@
 """Parses Signature Version 4 parameters from the Authorization header, a presigned query or a POST form.
 
-The result is a `Claim`. A returned claim is well-formed, names this server's region and is within its time limits.
-`sigv4` verifies the signature itself.
+The parameters are returned as a `Claim`. This module checks that they are well-formed, that they name this server's
+region, and that the request's time is acceptable. The `sigv4` module verifies the signature itself.
 
 Source: "Authenticating Requests: Using the Authorization Header" and "Authenticating Requests: Using Query Parameters",
 AWS S3 API reference.
@@ -90,7 +90,7 @@ def header_claim(
 
 
 def read_authorization(authorization: str) -> tuple[Scope, tuple[str, ...], str]:
-    """Return the scope, the names of the signed headers, and the signature.
+    """Parse an Authorization header into the credential scope, the names of the signed headers, and the signature.
 
     Raises: AuthorizationHeaderMalformed, InvalidArgument (another scheme), InvalidRequest (Version 2), NotImplemented.
     """
@@ -126,7 +126,10 @@ _COMPONENTS = {"Credential", "SignedHeaders", "Signature"}
 
 
 def _other_scheme(scheme: str) -> S3Error:
-    """Return the error for a scheme other than Version 4. The error omits the header, which may contain a password."""
+    """Return the error for an Authorization header that does not use Signature Version 4.
+
+    The error does not quote the header, because the header may contain a password.
+    """
     if scheme == "AWS":
         return signature_v2()
     if scheme == ECDSA:
@@ -185,7 +188,7 @@ def _malformed(why: str) -> S3Error:
 
 
 def form_claim(fields: Mapping[str, str], region: str) -> tuple[Scope, str]:
-    """Return the scope and the signature of a form's policy.
+    """Return the credential scope and the policy signature from the fields of a POST form.
 
     Raises: InvalidArgument, InvalidRequest (Version 2), AuthorizationQueryParametersError, NotImplemented.
     """
@@ -227,8 +230,8 @@ _OF_SIGNATURE_V2 = frozenset({"AWSAccessKeyId", "Signature"})
 def presigned_version(query: Pairs) -> int:
     """Return the signature version of a query: 4, 2, or 0 if it is not signed.
 
-    A single signature parameter is enough, so that an incomplete signature is rejected rather than treated as
-    anonymous.
+    A query counts as signed if it has any signature parameter. A request with an incomplete signature is therefore
+    rejected instead of being treated as anonymous.
     """
     is_v2 = False
     for name, _ in query:
@@ -239,7 +242,10 @@ def presigned_version(query: Pairs) -> int:
 
 
 class PresignedQuery(NamedTuple):
-    """A parsed presigned query without its signature. It is cacheable: it depends on neither time nor headers."""
+    """The parsed query of a presigned URL, without its signature.
+
+    It can be cached, because it does not depend on the current time or on the request's headers.
+    """
 
     scope: Scope
     timestamp: str
@@ -251,7 +257,10 @@ class PresignedQuery(NamedTuple):
     has_token: bool
 
     def claim(self, signature: str, headers: Mapping[str, str], now_s: float) -> Claim:
-        """Return the claim of a request with this signature. Raises: AccessDenied (expired, not yet valid)."""
+        """Check the URL's validity period, and return the complete signature parameters of one request.
+
+        Raises: AccessDenied (expired, not yet valid).
+        """
         _check_validity(self.timestamp, self.moment_s, self.expires_s, now_s)
         payload_hash = _presigned_hash(self.payload_hash, headers, self.signed)
         return Claim(self.scope, self.timestamp, self.signed, signature, payload_hash, self.query)
@@ -267,30 +276,32 @@ def presigned_claim(query: Pairs, headers: Mapping[str, str], region: str, now_s
 
 
 def cached_presigned_claim(raw_query: str, headers: Mapping[str, str], region: str, now_s: float) -> Claim | None:
-    """Return the claim of a presigned query that ends with its signature, as signers usually write it.
+    """Parse a presigned query with the help of a cache. This is a faster alternative to `presigned_claim`.
 
-    This is a cached shortcut for `presigned_claim`, which the caller must use if the result is None. Raises:
-    AccessDenied (expired, not yet valid).
+    It handles only queries whose last parameter is the signature, which is the usual order. If the result is None, call
+    `presigned_claim` instead.
+    Raises: AccessDenied (expired, not yet valid).
     """
     presigned, signature = cached_presigned_query(raw_query, region)
     return None if presigned is None or presigned.has_token else presigned.claim(signature, headers, now_s)
 
 
 def cached_presigned_query(raw_query: str, region: str) -> tuple[PresignedQuery | None, str]:
-    """Return the parsed query and the signature of a presigned query that ends with its signature.
+    """Split a presigned query into its parsed parameters and its signature.
 
-    The parsed query is None if the query is invalid or has another layout. It is cached, because the text before the
-    signature is the same in all URLs that one signer creates in one second for one kind of request. The result of
-    verifying a signature is never cached.
+    The parsed parameters are None if the query is invalid or if the signature is not the last parameter.
+
+    The parameters are cached, because they are the same in all URLs that a client signs in one second for one kind of
+    request. The result of verifying a signature is never cached.
     """
     before, signature = split_signature(raw_query, _SIGNATURE)
     return (_cached_query(before, region), signature) if signature else (None, "")
 
 
 def split_signature(text: str, mark: str) -> tuple[str, str]:
-    """Split `text` into the part before `mark` and the signature that follows `mark` at the end.
+    """Split a string of the form prefix + `mark` + signature, and return (prefix, signature).
 
-    The signature is empty if it is missing or malformed, or if the part before it is too long to cache.
+    The returned signature is empty if it is missing or malformed, or if the prefix is too long to cache.
     """
     before, _, signature = text.rpartition(mark)
     if (
@@ -311,9 +322,10 @@ SIGNATURE_CHARS = 64
 
 @lru_cache(maxsize=256)
 def _cached_query(before: str, region: str) -> PresignedQuery | None:
-    """Parse a presigned query up to its signature.
+    """Parse `before`, the part of a presigned query that precedes the signature.
 
-    Return None if it is invalid. The caller then parses the whole query, which raises the error.
+    Return None if it is invalid. The calling code then parses the whole query without the cache, which raises the
+    specific error.
     """
     plain = _PLAIN_QUERY(before)
     try:
@@ -427,9 +439,10 @@ def time_limit_error(message: str, now_s: float, fields: Mapping[str, str]) -> S
 
 
 def _presigned_hash(in_query: str | None, headers: Mapping[str, str], signed: Sequence[str]) -> str:
-    """Return the payload hash that is part of the signature.
+    """Return the payload hash that a presigned request's signature covers.
 
-    A signed header takes precedence over the query parameter, and the parameter over an unsigned header.
+    The hash is taken from the first of these that is present: a signed x-amz-content-sha256 header, the query parameter
+    of that name, or an unsigned header. The default is UNSIGNED-PAYLOAD.
     """
     in_header = headers.get(payload_mode.HEADER)
     if in_header is not None and (in_query is None or payload_mode.HEADER in signed):
@@ -448,9 +461,10 @@ def check_scope(
     where: str,
     services: Collection[str] = (SERVICE,),
 ) -> None:
-    """Check the scope's region, service, terminal and date. If `region` is empty, any region is accepted.
+    """Check the region, service, date and "aws4_request" suffix of a credential scope.
 
-    Raises: `error`, with a message that begins with `where`.
+    If `region` is empty, any region is accepted. If a check fails, raise the exception class `error`, with a message
+    that begins with the string `where`.
     """
     if (
         scope.service in services

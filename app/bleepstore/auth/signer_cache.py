@@ -1,8 +1,8 @@
 """Caches the parsing of Authorization headers that differ only in their signature.
 
-On a given day, a client signs almost all its requests with the same key and the same list of headers. The work that
-depends only on those is done once, for the first request. The time, credential and signature are still checked for
-every request.
+On a given day, a client signs almost all its requests with the same access key and the same list of headers. The work
+that depends only on the date, the key and that list is done once, for the first request. The time, credential and
+signature are still checked for every request.
 """
 
 from __future__ import annotations
@@ -30,10 +30,10 @@ NAMES_MAX = 256  # header names cached per SignedHeaders instance
 
 
 def unsigned_headers(names: Iterable[str], signed: Sequence[str]) -> list[str]:
-    """Return the header names that must be signed but are not. This applies to host and x-amz-*.
+    """Return the names of the headers that must be signed but are not. Host and all x-amz-* headers must be signed.
 
-    If they could be unsigned, anyone with a presigned URL could add a copy source or an ACL. x-amz-content-sha256 is
-    exempt, because its value is part of the signature anyway.
+    Without this rule, anyone with a presigned URL could add a header that sets a copy source or an ACL.
+    x-amz-content-sha256 is exempt, because its value is part of the signature anyway.
     """
     unsigned = []
     for name in names:
@@ -45,7 +45,10 @@ def unsigned_headers(names: Iterable[str], signed: Sequence[str]) -> list[str]:
 
 
 class SignedHeaders:
-    """Precomputed state for one list of signed headers. One kind of client usually sends only one list."""
+    """Precomputed data for verifying requests that sign the same list of headers.
+
+    A given client program usually signs the same list in all its requests.
+    """
 
     __slots__ = ("_names", "_signed", "lines", "values")
 
@@ -70,7 +73,7 @@ class SignedHeaders:
 
 
 class KnownSigner:
-    """Precomputed state for the requests that a client signs on one day with one key and one list of headers."""
+    """Precomputed data for verifying requests that share a signing date, an access key and a list of signed headers."""
 
     __slots__ = ("_headers", "_text", "scope")
 
@@ -100,9 +103,10 @@ class KnownSigner:
 
 
 def known_signer(authorization: str, region: str) -> tuple[KnownSigner | None, str]:
-    """Return the cached signer for an Authorization header, and the header's signature.
+    """Return the cached `KnownSigner` for an Authorization header, and the signature in that header.
 
-    The signer is None if the header is unusual or invalid, or names a region other than `region`.
+    The signer is None if the header is invalid, has a layout that the cache does not handle, or names a region other
+    than `region`.
     """
     before, signature = split_signature(authorization, "Signature=")
     return (_cached_signer(before, region), signature) if signature else (None, "")
@@ -125,7 +129,11 @@ _signed_headers = lru_cache(maxsize=1_024)(SignedHeaders)  # about 1,000 bytes e
 
 
 def query_signed_in_header(raw_query: str) -> str | None:
-    """Return the canonical query of a header-signed request, or None if the request needs full parsing."""
+    """Return the canonical query of a request that is signed in its Authorization header.
+
+    Return None if the query is too long to cache, is invalid or has signature parameters. The request then needs full
+    parsing.
+    """
     return _cached_query(raw_query) if len(raw_query) <= _CACHED_MAX_CHARS else None
 
 

@@ -1,4 +1,7 @@
-"""Signs requests for `bleepstore presign`, the benchmark and the tests. The verifier uses the same canonical forms."""
+"""Signs requests with Signature Version 4, for `bleepstore presign`, the benchmark and the tests.
+
+The canonical request is built by the same code that the server uses to verify signatures.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,11 @@ Pairs = Sequence[tuple[str, str]]
 
 
 class Signed(NamedTuple):
-    """A signed request. `headers` holds all headers to send, in lower case. `seed` signs aws-chunked bodies."""
+    """A signed request.
+
+    `headers` holds all headers to send, with lower-case names. `seed` is the signer for the chunks of an aws-chunked
+    body.
+    """
 
     headers: list[tuple[str, str]]
     seed: ChunkSigner
@@ -81,9 +88,11 @@ def presign(
 ) -> str:
     """Return a presigned URL that lets anyone send a `method` request for `expires_s` seconds.
 
-    The path and the query of `url` must be percent-encoded. `query` holds additional, unencoded parameters. `headers`
-    holds the headers that the request must send, with lower-case names. "X-Amz-Content-Sha256" in `query` binds the URL
-    to a payload. Raises: ValueError if `expires_s` is outside the range that S3 allows.
+    The path and the query of `url` must be percent-encoded. `query` holds additional, unencoded parameters. To restrict
+    the URL to one specific body, put the body's hash in `query` as "X-Amz-Content-Sha256". `headers` holds the headers
+    that the request must send, with lower-case names.
+
+    Raises: ValueError if `expires_s` is outside the range that S3 allows.
     """
     if not 1 <= expires_s <= EXPIRES_MAX_S:
         raise ValueError(f"a presigned URL must be valid for 1 to {EXPIRES_MAX_S} seconds, not {expires_s}")

@@ -51,12 +51,14 @@ Pairs = Sequence[tuple[str, str | None]]  # decoded; the value is None if there 
 
 
 class DualVersionAuthenticator(Authenticator):
-    """Accepts both Signature Version 2 and Version 4.
+    """An authenticator that accepts both Signature Version 2 and Version 4.
 
-    `domains` lists the base domains of virtual-hosted requests. `subresources` lists all the sub-resources that the
-    server supports. Version 2 signs only some of them, so anyone with a URL could add the others. A Version 2 request
-    with an unsigned sub-resource is therefore rejected. If `takes_headers` is false, Version 2 is accepted only in
-    presigned URLs and forms.
+    `domains` lists the base domains of virtual-hosted requests. If `takes_headers` is false, Version 2 is accepted only
+    in presigned URLs and POST forms.
+
+    `subresources` lists all the sub-resources (query parameters such as "acl") that the server supports. A Version 2
+    signature covers only some of them, so anyone with a signed URL could append one of the others. A Version 2 request
+    is therefore rejected if it has a sub-resource that its signature cannot cover.
     """
 
     def __init__(
@@ -114,9 +116,10 @@ class DualVersionAuthenticator(Authenticator):
         return self._verified(fields["awsaccesskeyid"], signature, [text], fields.get(TOKEN))
 
     def _verified(self, access_key: str, signature: str, texts: Sequence[bytes], token: str | None) -> Principal:
-        """Return the caller if the signature matches one of `texts`.
+        """Return the caller if the signature is valid for one of `texts`, the possible strings to sign.
 
-        The work is the same for unknown access keys, so the response time does not reveal which keys exist.
+        An unknown access key takes as long to check as a known one, so the response time does not reveal which keys
+        exist.
         Raises: SignatureDoesNotMatch, InvalidAccessKeyId.
         """
         credential = self._credential(access_key, token)
@@ -137,10 +140,10 @@ class DualVersionAuthenticator(Authenticator):
         return credential.principal
 
     def _header_date(self, headers: Mapping[str, str]) -> str:
-        """Check the request's date and return its value for the string to sign.
+        """Check the request's date, and return the Date line of the string to sign.
 
-        The result is empty if the request has x-amz-date, which is signed with the other x-amz-* headers. Raises:
-        AccessDenied, RequestTimeTooSkewed.
+        If the request has x-amz-date, that line is empty, because the date is signed among the x-amz-* headers instead.
+        Raises: AccessDenied, RequestTimeTooSkewed.
         """
         amz_date = headers.get("x-amz-date")
         text = headers.get("date", "") if amz_date is None else amz_date
@@ -179,11 +182,10 @@ def _single(query: Pairs, name: str) -> str:
 
 
 def _mode(headers: Mapping[str, str]) -> PayloadMode:
-    """Return how the body is framed.
+    """Return how the body of a Signature Version 2 request is framed.
 
-    Version 2 does not sign the body, but it can be aws-chunked with a checksum trailer.
-
-    Raises: InvalidRequest if the header announces chunk signatures.
+    Version 2 does not sign the body, but the body can still be aws-chunked with a checksum trailer.
+    Raises: InvalidRequest if x-amz-content-sha256 announces chunk signatures.
     """
     value = headers.get(payload_mode.HEADER)
     mode = payload_mode.UNSIGNED if value is None else read_mode(value.strip(" \t"))
@@ -195,9 +197,10 @@ def _mode(headers: Mapping[str, str]) -> PayloadMode:
 
 
 def _with_query(headers: Mapping[str, str], query: Pairs) -> dict[str, str]:
-    """Return the request's headers, plus the headers that signers move into a presigned query.
+    """Return the request's headers, plus the query parameters that stand for headers in a presigned URL.
 
-    A header takes precedence over a query parameter of the same name.
+    Clients put Content-Type, Content-MD5 and x-amz-* headers into the query when they presign a URL. A real header
+    takes precedence over a query parameter of the same name.
     """
     moved = {
         name.lower(): value or ""

@@ -55,7 +55,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.principals import ANONYMOUS, Principal
 
-SIGNING_KEYS_MAX = 16_384  # cached keys, about 400 bytes each; exceeds the maximum number of users
+SIGNING_KEYS_MAX = 16_384  # signing keys to cache, at about 400 bytes each; more than the maximum number of users
 
 ReportStage = Callable[
     [str, float], object
@@ -67,7 +67,7 @@ FindSession = Callable[[str, str], Credential | None]
 
 
 def no_sessions(_access_key: str, _token: str) -> None:
-    """Reject every session token. This is the `FindSession` of a server that issues none. Raises: InvalidToken."""
+    """Raise InvalidToken for every session token. This is the lookup for a server without temporary credentials."""
     raise InvalidToken
 
 
@@ -85,7 +85,10 @@ class Stopwatch:
 
 
 class Authenticator:
-    """Authenticates the requests of one server. It is thread-safe if `find_credential` is."""
+    """Verifies the Signature Version 4 signatures of a server's requests.
+
+    It is thread-safe if the `find_credential` callback is thread-safe.
+    """
 
     def __init__(
         self,
@@ -113,16 +116,21 @@ class Authenticator:
         self._timing_interval = self._until_timed = 1
 
     def report_stages(self, report: ReportStage, one_of: int) -> None:
-        """Report stage durations for one in `one_of` requests. Byte-identical repeats are not counted."""
+        """Time the stages of authentication for one request in every `one_of`, and pass the durations to `report`.
+
+        Requests that reuse the parsed signature of a byte-identical earlier request are not counted.
+        """
         self._report_stage = report
         self._timing_interval = self._until_timed = one_of
 
     def authenticate(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Authenticated:
-        """Return the caller and how to read the body.
+        """Authenticate a request. Return the caller and how to read the body.
 
-        `headers` have lower-case names and latin-1 values as received; values of repeated headers are joined by commas.
-        Raises: SignatureDoesNotMatch, InvalidAccessKeyId, AccessDenied (expired, unsigned headers),
-        PayloadHashMissing, RequestTimeTooSkewed, and the specific S3 error for a malformed signature.
+        `headers` must have lower-case names, and values as received, decoded as latin-1. The values of a repeated
+        header must be joined by commas.
+
+        Raises: SignatureDoesNotMatch, InvalidAccessKeyId, AccessDenied (expired, unsigned headers), PayloadHashMissing,
+        RequestTimeTooSkewed, and the specific S3 error for a malformed signature.
         """
         authorization = headers.get("authorization")
         if authorization is None and not raw_query:
@@ -170,9 +178,10 @@ class Authenticator:
     def authenticate_for(
         self, services: Collection[str], method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
     ) -> Authenticated:
-        """Authenticate a request to an API other than S3. Otherwise this works like `authenticate`.
+        """Authenticate a request to an API other than S3.
 
-        The request must be signed in the Authorization header, for one of `services` and for any region.
+        This works like `authenticate`, except that the request must be signed in the Authorization header. The
+        credential scope must name one of `services`, and may name any region.
         """
         authorization, query = headers.get("authorization"), query_pairs(raw_query) if raw_query else []
         if authorization is None:
@@ -187,10 +196,11 @@ class Authenticator:
     def _missing_hash_error(
         self, authorization: str, headers: Mapping[str, str], query: Pairs, services: Collection[str] = ()
     ) -> PayloadHashMissing:
-        """Run every check but the signature on a request that has no payload hash, and return PayloadHashMissing.
+        """Return the PayloadHashMissing error for a signed request without x-amz-content-sha256.
 
-        The server then receives the body, so this ensures that the client at least knows a valid access key. Raises:
-        the same errors as `authenticate`.
+        The server reacts to this error by receiving the body in order to hash it. To ensure that it does so only for
+        clients that know a valid access key, first run every check except that of the signature.
+        Raises: the same errors as `authenticate`.
         """
         hashed = {**headers, payload_mode.HEADER: payload_mode.EMPTY_SHA256}
         region = "" if services else self._region
@@ -203,7 +213,10 @@ class Authenticator:
     def _authenticate_known(
         self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str], authorization: str
     ) -> Authenticated | None:
-        """Authenticate a request with the signer cache. Return None if it needs full parsing or is invalid."""
+        """Try to authenticate a request quickly, with the cached parse of its Authorization header (`signer_cache`).
+
+        Return None if the request is invalid or needs full parsing.
+        """
         signer, signature = known_signer(authorization, self._region)
         timestamp, payload_hash = headers.get("x-amz-date"), headers.get(payload_mode.HEADER)
         if signer is None or timestamp is None or payload_hash is None:
@@ -231,10 +244,13 @@ class Authenticator:
         return Authenticated(credential.principal, mode, seed)
 
     def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> ParsedSignature | None:
-        """Parse a request's signature for reuse by byte-identical requests. Return None if it cannot be reused.
+        """Parse a request's signature, so that byte-identical requests can be verified without parsing it again.
 
-        The request must have no query parameters except those of a signature. A request with signed chunks cannot be
-        reused. Raises: the same errors as `authenticate`, except for a wrong signature or an unknown access key.
+        Return None if the result could not be reused. That includes requests with signed chunks, and header-signed
+        requests with a query. A presigned request must have no query parameters except those of its signature.
+
+        Raises: the same errors as `authenticate`, except that a wrong signature or an unknown access key is not
+        detected here.
         """
         authorization, now_s = headers.get("authorization"), self._now_s()
         if authorization is None and not raw_query:
@@ -259,10 +275,10 @@ class Authenticator:
         return ParsedSignature(claim, text, mode, since_s, until_s, authorization is None, headers.get(TOKEN))
 
     def alike(self, method: str, headers: Mapping[str, str], proof: ParsedSignature) -> SignatureTemplate | None:
-        """Return a template for parsing the signatures of requests that resemble this one.
+        """Return a `SignatureTemplate`, which speeds up the parsing of later requests that resemble this one.
 
-        `proof` is this request's parsed signature, and the request must have no query. Return None unless it was signed
-        in the Authorization header and the signature covers x-amz-date.
+        `proof` is this request's parsed signature. The request must have no query. Return None if the request was not
+        signed in the Authorization header, or if its signature does not cover x-amz-date.
         """
         claim = proof.claim
         if claim is None or proof.is_presigned or "x-amz-date" not in claim.signed:
@@ -270,9 +286,9 @@ class Authenticator:
         return SignatureTemplate(method, headers, claim, proof.payload, self._is_timed)
 
     def verify(self, proof: ParsedSignature) -> Authenticated | None:
-        """Return the caller if the credential, time and signature are currently valid, otherwise None.
+        """Verify a parsed signature against the current credentials and time, and return the caller.
 
-        After None, call `authenticate` to get the specific error.
+        Return None if verification fails. In that case, call `authenticate` to get the specific error.
         """
         claim, text, mode, since_s, until_s, is_presigned, token = proof
         if claim is None:
@@ -290,8 +306,10 @@ class Authenticator:
     def authenticate_form(self, fields: Mapping[str, str]) -> Principal:
         """Return the user who signed the policy of a POST form. `fields` has lower-case names.
 
-        `post_policy` checks the policy's expiration. Raises: InvalidArgument (a field is missing),
-        SignatureDoesNotMatch, InvalidAccessKeyId, InvalidToken, and the errors of `form_claim`.
+        This does not check the policy's expiration, which is left to the `post_policy` module.
+
+        Raises: InvalidArgument (a field is missing), SignatureDoesNotMatch, InvalidAccessKeyId, InvalidToken, and the
+        errors of `form_claim`.
         """
         scope, signature = form_claim(fields, self._region)
         credential = self._credential(scope.access_key, session_token(fields, ()))
@@ -311,7 +329,10 @@ class Authenticator:
         return credential.principal
 
     def _is_timed(self) -> bool:
-        """Count a request and return whether it is sampled for timing. If so, the caller must use `authenticate`."""
+        """Count a request, and return whether it is one of the sample whose authentication is timed.
+
+        A sampled request must go through `authenticate`, which takes the measurements.
+        """
         if self._report_stage is None:
             return False
         if self._until_timed > 1:
@@ -334,9 +355,11 @@ class Authenticator:
         watch: Stopwatch | None,
         token: str | None,
     ) -> tuple[Credential, bytes]:
-        """Return the credential and its signing key. Raises: SignatureDoesNotMatch, InvalidAccessKeyId.
+        """Verify the signature, and return the credential and its signing key.
 
-        The work is the same for unknown access keys, so the response time does not reveal which keys exist.
+        An unknown access key takes as long to check as a known one, so the response time does not reveal which keys
+        exist.
+        Raises: SignatureDoesNotMatch, InvalidAccessKeyId.
         """
         scope = claim.scope
         credential = self._credential(scope.access_key, token)
@@ -381,7 +404,7 @@ def _signed_texts(method: str, path: str, headers: Mapping[str, str], claim: Cla
 def _derive(
     _access_key: str, _generation: int, secret_key: str, date: str, region: str, service: str = SERVICE
 ) -> bytes:
-    """Return a signing key. The unused arguments only serve as part of the cache key."""
+    """Derive a signing key. This function is wrapped in a cache, and the unused arguments are part of the cache key."""
     return signing_key(secret_key, date, region, service)
 
 
@@ -408,7 +431,11 @@ def _check_signed(headers: Mapping[str, str], signed: Sequence[str]) -> None:
 
 
 def session_token(headers: Mapping[str, str], query: Sequence[tuple[str, str]]) -> str | None:
-    """Return the session token from the headers (or form fields) or the still-encoded query, or None."""
+    """Return the request's session token, or None if it has none.
+
+    The token is taken from `headers`, which may also be the fields of a POST form, or otherwise from `query`, whose
+    values are still percent-encoded.
+    """
     token = headers.get(TOKEN)
     if token is not None or not query:
         return token

@@ -1,1 +1,5 @@
-"""Authorisation. `resource` evaluates owners, ACLs and bucket policies; `identity` adds the caller's own policies."""
+"""Authorisation: decides what an authenticated caller may do.
+
+The `resource` module evaluates ownership, ACLs and bucket policies. The `identity` module combines that result with the
+caller's own IAM policies.
+"""

@@ -1,7 +1,8 @@
 """Decides whether an identity's policies allow an `admin:` action. See specs/identities.md.
 
-Admin actions have no resources, so a statement written for S3, or one that uses NotAction, could match them by
-accident. To allow an admin action, a statement must therefore name it with the `admin:` prefix, or allow `*` on `*`.
+Admin actions have no resources, so a statement that was written for S3, or one that uses NotAction, could match them by
+accident. A statement therefore allows an admin action in only two cases: it names the action with the `admin:` prefix,
+or it has both "Action": "*" and "Resource": "*".
 """
 
 from __future__ import annotations
@@ -18,7 +19,11 @@ _ALL_OF_S3: Final = f"{S3_ARN}*"  # the resource that MinIO's policies use for a
 
 
 def allow(own_policies: IdentityPolicies, action: str, values: Values) -> bool:
-    """Return whether the identity's policies and each of its limits allow the action, and none of them denies it."""
+    """Return whether an identity may perform an admin action.
+
+    The identity's policies must allow the action. So must each set of policies that restricts the identity, such as a
+    session policy or a permissions boundary. A Deny in any of them rejects the action.
+    """
     sets = own_policies.limits if own_policies.policies is None else (own_policies.policies, *own_policies.limits)
     return all(_allow(own_policies.each(policies), action.lower(), values) for policies in sets)
 
@@ -36,9 +41,10 @@ def _allow(policies: Iterable[Policy], action: str, values: Values) -> bool:
 
 
 def _covers(statement: Statement, action: str, values: Values) -> bool:
-    """Return whether a statement with a matching action applies to an admin action.
+    """Return whether a statement applies to an admin action, given that its Action or NotAction element matches.
 
-    An ambiguous statement applies only if it is a Deny.
+    The match may be accidental, as in a statement that was written for S3. In such doubtful cases, a Deny applies and
+    an Allow does not.
     """
     actions, resources = statement.actions, statement.resources
     is_named = not actions.negated and any(

@@ -1,10 +1,11 @@
 """Authorises the IAM identities of the store's account: users, roles and access keys with policies of their own.
 
-An identity may perform an action if its policies allow it and its account may perform it. In a bucket of the same
-account, a bucket policy can also grant the action directly to the identity. An explicit Deny overrides both.
+An identity may perform an action if its policies allow the action and its account has permission for it too. If the
+account owns the bucket, the bucket policy can also grant the action directly to the identity. An explicit Deny
+overrides either kind of permission.
 
-In a bucket of another account (a user defined in the configuration), both sides must allow the action: the identity's
-policies, and the bucket's policy or ACL.
+Each user who is defined in the server's configuration counts as a separate account. In a bucket of another account, the
+action must be allowed both by the identity's policies and by the bucket's policy or ACL.
 
 Source: "Policy evaluation logic" and "Cross-account policy evaluation logic", AWS IAM user guide; specs/identities.md.
 """
@@ -47,7 +48,7 @@ class IamIdentity:
         key: str | None,
         context: RequestContext | None,
     ) -> bool:
-        """Implement `resource.permits` for this identity."""
+        """Return whether this identity may perform `action`. See `resource.permits` for the arguments."""
         also = resource.ALSO_NEEDS.get(action)
         if also is not None and not self.permits(principal, also, bucket, version, key, context):
             return False
@@ -79,7 +80,7 @@ class IamIdentity:
     def permits_on_keys(
         self, principal: Principal, action: str, bucket: Bucket, context: RequestContext, late: tuple[str, ...] = ()
     ) -> Callable[[str, Values], bool]:
-        """Implement `resource.permits_on_keys` for this identity."""
+        """Return a function that authorises `action` for any object key. See `resource.permits_on_keys`."""
         decide = self.own_policies.ruling(principal, action, resource.values_of(bucket, None, context), late)
         by_account = resource.permits_on_keys(
             self.account, action, self._bucket_for_account(principal, bucket), context, late
@@ -101,7 +102,10 @@ class IamIdentity:
     def permits_with_write(
         self, principal: Principal, action: str, write: str, bucket: Bucket, key: str, context: RequestContext
     ) -> bool:
-        """Implement `resource.permits_with_write` for this identity. The caller has already checked for a Deny."""
+        """Return whether this identity may set tags or an ACL (`action`) as part of a write.
+
+        This is called by `resource.permits_with_write`, which has already checked that no policy denies `action`.
+        """
         if self.allows(principal, action, bucket, key, context):
             return True
         if bucket.owner_id == principal.id:
@@ -112,14 +116,14 @@ class IamIdentity:
     def denies(
         self, principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext
     ) -> bool:
-        """Return whether a statement in the identity's own policies or limits denies the action."""
+        """Return whether the action is explicitly denied by the identity's policies or by a policy that restricts it."""
         values = resource.values_of(bucket, None, context)
         return self.own_policies.deny(principal, action, _arn(bucket.name, key), values, context.late_keys())
 
     def allows(
         self, principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext
     ) -> bool:
-        """Implement `resource.allows` for this identity."""
+        """Return whether policies allow `action` for this identity, ignoring ownership and ACLs."""
         own = self._verdict(principal, action, bucket, None, key, context)
         by_policy = resource.policy_verdict(principal, action, bucket, key, context)
         if Verdict.DENIED in (own, by_policy):
@@ -133,7 +137,10 @@ class IamIdentity:
     def is_within_limits(
         self, principal: Principal, action: str, bucket: Bucket, key: str, context: RequestContext
     ) -> bool:
-        """Return whether the identity's limits, such as a session policy, allow the action, ignoring its policies."""
+        """Return whether the policies that restrict the identity, such as a session policy, allow the action.
+
+        The policies that grant the identity its permissions are not consulted.
+        """
         values = resource.values_of(bucket, None, context)
         limits = IdentityPolicies(None, self.own_policies.limits)
         return limits.verdict(principal, action, _arn(bucket.name, key), values, context.late_keys()) is Verdict.ALLOWED
@@ -145,11 +152,11 @@ class IamIdentity:
         return bucket.owner_id == principal.id or resource.might_permit(self.account, action, bucket)
 
     def _bucket_for_account(self, principal: Principal, bucket: Bucket) -> Bucket:
-        """Return the bucket to use when checking the permissions of the identity's account.
+        """Return the bucket as it should be seen when checking the permissions of the identity's account.
 
-        If the account owns the bucket, the policy is removed, because it has already been evaluated for the identity.
-        Another account's bucket keeps its policy, which may grant access to this account and so delegate the decision
-        to the identity's own policies.
+        If the account owns the bucket, return it without its bucket policy, which has already been evaluated for the
+        identity. If another account owns the bucket, keep the policy. It may grant access to the identity's whole
+        account, in which case the identity's own policies decide.
         """
         is_own = bucket.owner_id == principal.id
         return resource.without_policy(bucket) if is_own and resource.has_policy(bucket) else bucket
@@ -180,8 +187,8 @@ class IamIdentity:
     ) -> Verdict:
         own_policies = self.own_policies
         if own_policies.is_long and context is None:
-            # Evaluating long policies yields, which a caller without a context may be unable to do. It retries with
-            # one.
+            # Evaluating long policies yields to other requests, which may be impossible where no request context is
+            # passed. After this denial, the calling code retries with a context.
             return Verdict.DENIED
         if bucket is not None and key is not None and own_policies.allow_below(principal, action, bucket.name):
             return Verdict.ALLOWED
@@ -189,7 +196,7 @@ class IamIdentity:
         if not own_policies.asks_request:
             return own_policies.verdict(principal, action, _arn(name, key), no_values)
         if context is None:
-            return Verdict.DENIED  # the caller retries with the request context
+            return Verdict.DENIED  # the calling code retries with the request context
         values = resource.values_of(bucket, version, context)
         return own_policies.verdict(principal, action, _arn(name, key), values, context.late_keys())
 

@@ -17,15 +17,18 @@ _CACHE_MAX = 64  # cached decisions per identity; small, because a process may c
 # If an identity's policies are longer than this in total, evaluation yields to other requests between policies.
 YIELD_ABOVE_CHARS = 32_768
 
-# Takes a resource's ARN and the values of the late condition keys, which were unknown when the ruling was created.
+# Takes a resource's ARN, and a lookup function for the condition keys whose values were not known in advance.
 Decide = Callable[[str, Values | None], Verdict]
 
 
 class IdentityPolicies:
-    """An identity's policies, whose permissions add up, and the limits that restrict them.
+    """The policies that grant an identity its permissions, and the `limits` that restrict those permissions.
 
-    If `policies` is None, the identity has all the permissions of its account. A limit is a set of policies: session
-    policies, an access key's policy or a user's permissions boundary. Any action that a limit does not allow is denied.
+    The identity has the combined permissions of all its `policies`. If `policies` is None, it has all the permissions
+    of its account.
+
+    Each entry in `limits` is a set of policies: the session policies, an access key's policy, or a user's permissions
+    boundary. An action is denied unless every entry allows it.
     """
 
     __slots__ = ("_cache", "asks_request", "is_long", "limits", "policies")
@@ -43,12 +46,16 @@ class IdentityPolicies:
     ) -> Verdict:
         """Return the verdict for one resource.
 
-        `late` names condition keys whose values are not known yet. The verdict assumes their most favourable values.
+        `late` lists the prefixes of condition keys whose values are not known yet. They are assumed to have the values
+        that are most favourable to the caller.
         """
         return self.ruling(principal, action, values, late)(arn, None)
 
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> Decide:
-        """Return a function that decides one action for any resource. The arguments are those of `PolicyEvaluator`."""
+        """Return a function that gives the verdict on this action for any resource.
+
+        See `PolicyEvaluator` for the meaning of `values` and `late`.
+        """
 
         rule = _YieldingRuling if self.is_long else _ruling
         own = None if self.policies is None else rule(self.policies, principal, action, values, late)
@@ -65,7 +72,10 @@ class IdentityPolicies:
         return decide
 
     def deny(self, principal: Principal, action: str, arn: str, values: Values, late: tuple[str, ...] = ()) -> bool:
-        """Return whether a statement explicitly denies the action. A limit that merely omits it does not count."""
+        """Return whether a Deny statement applies to the action.
+
+        A restricting policy, such as a session policy, that merely fails to allow the action does not count as a Deny.
+        """
         rule = _YieldingRuling if self.is_long else _ruling
         return any(
             rule(policies, principal, action, values, late).verdict(arn) is Verdict.DENIED for policies in self._sets()
@@ -97,17 +107,20 @@ class IdentityPolicies:
         return cached
 
     def might_allow(self, principal: Principal, action: str) -> bool:
-        """Return whether the action could be allowed on some resource. Used for requests that list keys in the body."""
+        """Return whether the action could be allowed on some resource.
+
+        This is a preliminary check for requests that list their object keys in the body.
+        """
         return all(
             any(policy.might_allow(principal, action) for policy in self.each(policies)) for policies in self._sets()
         )
 
     def each(self, policies: Sequence[Policy]) -> Iterable[Policy]:
-        """Iterate over `policies`, yielding to other requests between them if the identity's policies are long."""
+        """Iterate over `policies`. If the identity's policies are long, let other requests run between items."""
         return paced(policies) if self.is_long else policies
 
     def _sets(self) -> Sequence[Sequence[Policy]]:
-        """Return the policy sets that must all allow an action: the identity's policies and each of its limits."""
+        """Return the sets of policies that must each allow an action: `policies`, and every entry in `limits`."""
         return self.limits if self.policies is None else (self.policies, *self.limits)
 
 
@@ -120,7 +133,7 @@ def _ruling(
 
 
 class _YieldingRuling:
-    """A ruling over several policies, like the result of `_ruling`, that yields to other requests between policies."""
+    """Evaluates several policies like the evaluator from `_ruling`, but lets other requests run between policies."""
 
     def __init__(
         self, policies: Sequence[Policy], principal: Principal, action: str, values: Values, late: tuple[str, ...]

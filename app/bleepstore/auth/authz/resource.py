@@ -123,10 +123,12 @@ _OBJECT_PERMISSION = {
 _OBJECT_REQUIREMENTS = frozenset({*_OBJECT_PERMISSION, Requirement.OBJECT_OWNER})
 
 
-# Anyone who can replace the policy controls the bucket, so a policy can neither grant these actions to other accounts
-# nor deny them to the owner. The policy does apply to the users and roles of the owner's account.
+# Anyone who can replace a bucket's policy controls the bucket. A bucket policy can therefore neither grant these
+# actions to other accounts nor deny them to the owner. It can still grant or deny them to the owner's IAM users and
+# roles.
 OWNER_ONLY = frozenset({"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"})
-# The first action in each pair returns part of the data that the second returns, so it requires both permissions.
+# Maps an action to a second action that the caller must also be allowed, because the first action reveals part of the
+# data that the second one returns.
 ALSO_NEEDS = {
     "s3:GetObjectAttributes": "s3:GetObject",
     "s3:GetObjectVersionAttributes": "s3:GetObjectVersion",
@@ -143,9 +145,12 @@ def permits(
 ) -> bool:
     """Return whether `principal` may perform `action`.
 
-    `key` is the object key, or None for an action on the bucket. `version` is the requested or current version. If it
-    is None, actions on an existing object are denied, and `may_list` decides whether the caller may learn that the
-    object is missing. If `context` is None and a policy's conditions need it, the action is denied.
+    `key` is the object key, or None for an action on the bucket.
+
+    `version` is the requested or current version, or None if there is none. Without a version, actions that need an
+    existing object are denied. Use `may_list` to decide whether the caller may then be told that the object is missing.
+
+    `context` supplies the values for policy conditions. If a policy needs it and it is None, the action is denied.
     """
     if principal.member is not None:
         return principal.member.permits(principal, action, bucket, version, key, context)
@@ -179,10 +184,11 @@ def permits(
 def permits_on_keys(
     principal: Principal, action: str, bucket: Bucket, context: RequestContext, late: tuple[str, ...] = ()
 ) -> Callable[[str, Values], bool]:
-    """Return a function that evaluates `permits` for one object action on any key in the bucket.
+    """Return a function that authorises one action for any object key in the bucket, as `permits` would.
 
-    Everything that does not depend on the key is evaluated once. `late` holds the prefixes of condition keys whose
-    values differ between objects. The returned function takes the object key and the values of all condition keys.
+    The returned function takes the object key and a lookup function for condition keys. Everything that is the same for
+    all objects is evaluated only once. `late` lists the prefixes of the condition keys whose values differ between
+    objects.
     """
     if principal.member is not None:
         return principal.member.permits_on_keys(principal, action, bucket, context, late)
@@ -194,9 +200,10 @@ def permits_on_keys(
 def policy_on_keys(
     principal: Principal, action: str, bucket: Bucket, context: RequestContext, late: tuple[str, ...] = ()
 ) -> Callable[[str, Values], bool | None]:
-    """Return a function like that of `permits_on_keys`, which evaluates only the bucket policy.
+    """Return a function that evaluates the bucket policy for one action on any object key.
 
-    The function returns None if the policy does not decide.
+    The function takes the same arguments as the one from `permits_on_keys`. It returns True or False, or None if the
+    bucket policy neither allows nor denies the action.
     """
     policy = bucket_policy(bucket)
     if policy is None:
@@ -212,15 +219,18 @@ def policy_on_keys(
 
 
 def may_list(principal: Principal, bucket: Bucket, key: str, context: RequestContext) -> bool:
-    """Return whether the caller may list the bucket with `key` as the prefix, and thus learn that the key is absent."""
+    """Return whether the caller may list the bucket with `key` as the prefix.
+
+    A caller with this permission may be told that the object does not exist.
+    """
     return permits(principal, "s3:ListBucket", bucket, None, None, ContextOverride(context, {"s3:prefix": (key,)}))
 
 
 class ContextOverride:
     """A request context that overrides the values of some condition keys.
 
-    It is used for checks whose values differ from the request's own parameters, such as the version ID of a copy
-    source. `values` has lower-case names, and None means that the key is absent.
+    Some checks need values other than the request's own. For example, authorising the source of a copy needs the
+    source's version ID. `values` holds the overrides by lower-case name, and a value of None makes the key absent.
     """
 
     def __init__(self, context: RequestContext, values: Mapping[str, tuple[str, ...] | None]) -> None:
@@ -240,10 +250,12 @@ class ContextOverride:
 def permits_with_write(
     principal: Principal, action: str, write: str, bucket: Bucket, key: str, context: RequestContext
 ) -> bool:
-    """Return whether a caller who may `write` an object may also perform `action` (set tags or an ACL) in that write.
+    """Return whether a caller may set tags or an ACL as part of writing an object.
+
+    `write` is the action of the write itself, which has already been authorised. `action` is the additional action.
 
     If ownership or the bucket's ACL permits the write, `action` is allowed unless a policy denies it. If only a policy
-    permits the write, or the caller is an IAM identity, a policy must allow `action` too.
+    permits the write, or if the caller is an IAM identity, a policy must also allow `action`.
     """
     if denies(principal, action, bucket, key, context):
         return False
@@ -257,8 +269,8 @@ def permits_with_write(
 def denies(principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext) -> bool:
     """Return whether a statement in the bucket policy or in the caller's own policies denies `action`.
 
-    A Deny overrides every other permission. A public policy counts as a Deny of all actions for callers that the public
-    access block excludes.
+    A Deny overrides every other permission. If the bucket policy is public and RestrictPublicBuckets is set, every
+    action counts as denied for callers outside the bucket owner's account.
     """
     from bleepstore.domain.policy.model import Verdict
 
@@ -277,10 +289,10 @@ def allows(principal: Principal, action: str, bucket: Bucket, key: str | None, c
 
 
 def initiator_may(principal: Principal, action: str, bucket: Bucket, key: str, context: RequestContext) -> bool:
-    """Return whether the initiator of a multipart upload may perform `action` on it: list its parts or abort it.
+    """Return whether the user who started a multipart upload may list its parts or abort it (`action`).
 
-    The initiator needs no permission, but a policy can deny the action. An access key or session whose limits do not
-    allow s3:PutObject is also denied, even if its user started the upload.
+    That user needs no explicit permission, but is rejected in two cases. The first is that a policy denies the action.
+    The second is that the request uses a restricted access key or session that does not allow s3:PutObject.
     """
     if denies(principal, action, bucket, key, context):
         return False
@@ -292,7 +304,7 @@ def initiator_may(principal: Principal, action: str, bucket: Bucket, key: str, c
 def might_permit(principal: Principal, action: str, bucket: Bucket) -> bool:
     """Return whether the caller could be allowed the action on some object in the bucket.
 
-    For requests that list their keys in the body, this is checked before the body is read.
+    For requests that list their object keys in the body, this is checked before the body is read.
     """
     policy = bucket_policy(bucket)
     if policy is not None and _is_blocked(principal, bucket, policy):
@@ -305,7 +317,10 @@ def might_permit(principal: Principal, action: str, bucket: Bucket) -> bool:
 
 
 def pays(principal: Principal, bucket: Bucket, context: RequestContext | None) -> bool:
-    """Return whether a non-owner satisfies Requester Pays: either it is disabled, or the caller agrees to pay."""
+    """Return whether the Requester Pays check passes: the feature is disabled, or the caller agrees to pay.
+
+    The check applies only to callers who do not own the bucket.
+    """
     return REQUEST_PAYMENT_DOCUMENT not in bucket.documents or agrees_to_pay(principal, context)
 
 
@@ -320,12 +335,12 @@ def agrees_to_pay(principal: Principal, context: RequestContext | None) -> bool:
 
 
 def owns(principal: Principal, bucket: Bucket) -> bool:
-    """Return whether the caller owns the bucket. IAM identities do not own their account's buckets."""
+    """Return whether the caller owns the bucket. This is false for an IAM identity, even if its account is the owner."""
     return principal.member is None and principal.id == bucket.owner_id
 
 
 def policies_apply(principal: Principal, bucket: Bucket) -> bool:
-    """Return whether an identity policy or a bucket policy may apply to the caller, besides ownership and ACLs."""
+    """Return whether authorisation may involve policies: the caller is an IAM identity, or the bucket has a policy."""
     return principal.member is not None or POLICY_DOCUMENT in bucket.documents
 
 
@@ -374,7 +389,11 @@ def by_policy(
 
 
 def _is_above_policy(principal: Principal, action: str, bucket: Bucket) -> bool:
-    """Return whether the bucket policy is ignored for this caller because the action manages the policy itself."""
+    """Return whether the bucket policy must be ignored for this caller and action.
+
+    This applies to the actions that get, put or delete the policy itself. For those, the policy is evaluated only for
+    IAM users and roles in the bucket owner's account.
+    """
     return action in OWNER_ONLY and (principal.is_account or principal.id != bucket.owner_id)
 
 
@@ -431,7 +450,7 @@ def values_of(bucket: Bucket | None, version: Version | None, context: RequestCo
 
 
 def without_policy(bucket: Bucket) -> Bucket:
-    """Return a copy of the bucket without its policy and Requester Pays, so that only ownership and ACLs apply."""
+    """Return a copy of the bucket without its policy and Requester Pays setting, leaving only ownership and ACLs."""
     others = {
         kind: text for kind, text in bucket.documents.items() if kind not in (POLICY_DOCUMENT, REQUEST_PAYMENT_DOCUMENT)
     }
