@@ -42,7 +42,7 @@ def config_schema() -> dict[str, Any]:
             for section in sections:
                 place = place["properties"].setdefault(section, _section())
             place["properties"][name] = {**schema_of(setting.kind), "description": setting.help}
-    return root | {"description": "The server's own settings; those that other values decide are not among them."}
+    return root | {"description": "Server settings, except those that the chart derives from other values."}
 
 
 def is_decided(path: str) -> bool:

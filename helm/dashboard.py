@@ -50,7 +50,7 @@ class Panel:
 
 @dataclass(frozen=True)
 class Row:
-    """A row of panels. `title` is the question that they answer."""
+    """A titled row of panels on one subject."""
 
     title: str
     panels: tuple[Panel, ...]
@@ -60,7 +60,7 @@ def dashboard(rows: tuple[Row, ...]) -> dict[str, Any]:
     return {
         "uid": "bleepstore",
         "title": "BleepStore",
-        "description": "One question a row: is it up, how fast, what fails, who uses it, will it fill up, what is the limit?",
+        "description": "Availability, latency, errors, usage, capacity and bottlenecks of BleepStore servers.",
         "tags": ["bleepstore", "s3"],
         "schemaVersion": SCHEMA_VERSION,
         "version": 1,
@@ -110,7 +110,7 @@ def _asked(name: str, label: str, query: str) -> dict[str, Any]:
 
 def _restarts() -> dict[str, Any]:
     return {
-        "name": "Starts of a server",
+        "name": "Server starts",
         "datasource": DATASOURCE,
         "enable": True,
         "iconColor": "orange",

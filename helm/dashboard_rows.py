@@ -1,4 +1,4 @@
-"""The content of the dashboard: each row is a question, and its panels answer it."""
+"""The content of the dashboard: its rows, their panels, and the panels' queries."""
 
 from __future__ import annotations
 
@@ -31,19 +31,19 @@ FAILED = "(" + _rate("s3_operations_total", where=',status=~"5.."') + " or vecto
 BUSIEST = "topk(10, " + _rate("s3_requests_total", "bucket", ',bucket=~"$bucket"') + ")"
 
 UP = Row(
-    "Is it up?",
+    "Overview",
     (
-        _stat("Servers that answer", "sum(up{SELECT})", steps=RED_BELOW_ONE),
+        _stat("Servers up", "sum(up{SELECT})", steps=RED_BELOW_ONE),
         _stat("Workers", "sum(bleepstore_workers{SELECT})", steps=RED_BELOW_ONE),
         _stat(
-            "Answered without a server error",
+            "Success rate",
             f"1 - {FAILED} / {_rate('s3_operations_total')}",
             "percentunit",
-            text="The share of requests whose status is not 5xx.",
+            text="The percentage of requests that did not fail with a 5xx status.",
             steps=((None, "red"), (0.99, "orange"), (0.999, "green")),
         ),
-        _stat("Requests a second", _rate("s3_operations_total"), "reqps"),
-        _stat("Up for", "time() - max(bleepstore_process_start_time_seconds{SELECT})", "s"),
+        _stat("Request rate", _rate("s3_operations_total"), "reqps"),
+        _stat("Uptime", "time() - max(bleepstore_process_start_time_seconds{SELECT})", "s"),
         Panel(
             "Versions", (Query("count by (version) (bleepstore_build_info{SELECT})", "{{version}}"),), "short", "stat", 4, 4,
             options={"textMode": "value_and_name"},
@@ -52,7 +52,7 @@ UP = Row(
 )  # fmt: skip
 
 FAST = Row(
-    "How fast is it?",
+    "Throughput and latency",
     (
         Panel(
             "Requests by operation",
@@ -61,19 +61,20 @@ FAST = Row(
             is_stacked=True,
         ),
         Panel(
-            "How long requests take",
+            "Request duration",
             tuple(
                 Query(_quantile(q, "s3_request_duration_seconds"), label)
-                for q, label in ((0.5, "half"), (0.95, "95 %"), (0.99, "99 %"))
+                for q, label in ((0.5, "p50"), (0.95, "p95"), (0.99, "p99"))
             ),
             "s",
-            text="From a request's head to the last byte of its answer: large objects take as long as their clients.",
+            text="Time from receiving the request headers to sending the last byte of the response. "
+            "For large objects, this depends on the client's speed.",
         ),
         Panel(
-            "Time to the first byte, 99 %",
+            "Time to first byte (p99)",
             (Query(_quantile(0.99, "s3_time_to_first_byte_seconds", "operation"), "{{operation}}"),),
             "s",
-            text="What the server itself needs, whatever the size of the answer.",
+            text="Time until the server starts to respond. It does not depend on the size of the response.",
         ),
         Panel(
             "Traffic",
@@ -85,106 +86,107 @@ FAST = Row(
             (Query("sum by (instance) (bleepstore_s3_requests_in_flight{SELECT})", "{{instance}}"),),
         ),
         Panel(
-            "Checking signatures, mean by stage",
+            "Signature verification time by stage (mean)",
             (Query(_mean("auth_duration_seconds", "stage"), "{{stage}}"),),
             "s",
-            text="A sample of the signatures that are read anew.",
+            text="Measured on a sample of newly parsed signatures. Identical repeated requests are not timed.",
         ),
     ),
 )
 
 FAILS = Row(
-    "What fails?",
+    "Errors",
     (
         Panel("Errors by code", (Query(_rate("s3_errors_total", "s3_code"), "{{s3_code}}"),), "reqps"),
         Panel(
-            "Answers by status",
+            "Responses by status",
             (Query(_rate("s3_operations_total", "status"), "{{status}}"),),
             "reqps",
             is_stacked=True,
         ),
         Panel(
-            "Refused before S3, or told to slow down",
+            "Rejected and throttled requests",
             (Query(_rate("s3_rejected_total", "reason"), "{{reason}}"),),
             "reqps",
-            text="Bad heads, slow clients, full workers, and 503 SlowDown.",
+            text="Malformed requests, slow clients, workers at their connection limit, and 503 SlowDown responses.",
         ),
     ),
 )
 
 USERS = Row(
-    "Who uses it?",
+    "Buckets and objects",
     (
-        Panel("Requests by bucket, the ten busiest", (Query(BUSIEST, "{{bucket}}"),), "reqps"),
+        Panel("Requests by bucket (top 10)", (Query(BUSIEST, "{{bucket}}"),), "reqps"),
         Panel("Failed requests by bucket", (Query(_rate("s3_requests_total", "bucket, code", ',bucket=~"$bucket",code=~"[45].."'), "{{bucket}} {{code}}"),), "reqps"),
-        Panel("The ten largest buckets", (Query('topk(10, max by (bucket) (bleepstore_bucket_bytes{SELECT,bucket=~"$bucket"}))', "{{bucket}}"),), "bytes", "bargauge"),
+        Panel("Largest buckets (top 10)", (Query('topk(10, max by (bucket) (bleepstore_bucket_bytes{SELECT,bucket=~"$bucket"}))', "{{bucket}}"),), "bytes", "bargauge"),
         Panel("Sizes of objects written", (Query("sum by (le) (increase(bleepstore_object_size_bytes_bucket{SELECT}[RATE]))", "{{le}}"),), "bytes", "heatmap"),
     ),
 )  # fmt: skip
 
 FULL = Row(
-    "Will it fill up?",
+    "Capacity",
     (
         Panel(
-            "Disks, share used",
+            "Disk usage",
             (Query("1 - min by (instance, disk) (bleepstore_disk_free_bytes{SELECT} / bleepstore_disk_size_bytes{SELECT})", "{{instance}} {{disk}}"),),
             "percentunit",
             maximum=1.0,
         ),
         Panel(
-            "Free space in a day, at the rate of the last six hours",
+            "Predicted free space in 24 hours",
             (Query("predict_linear(bleepstore_disk_free_bytes{SELECT}[6h], 86400)", "{{instance}} {{disk}}"),),
             "bytes",
             "bargauge",
+            text="Extrapolated from the last six hours.",
             steps=((None, "red"), (0.0, "orange"), (10e9, "green")),
         ),
         Panel(
-            "Bytes and objects kept",
+            "Stored bytes and objects",
             (Query("sum(bleepstore_bucket_bytes{SELECT})", "bytes"), Query("sum(bleepstore_objects_total{SELECT})", "objects")),
-            text="All versions' bytes, and current objects.",
+            text="The total size of all versions, and the number of current objects.",
         ),
         Panel(
-            "Database and its log",
-            (Query("sum by (instance) (bleepstore_sqlite_db_bytes{SELECT})", "database {{instance}}"), Query("sum by (instance) (bleepstore_sqlite_wal_bytes{SELECT})", "log {{instance}}")),
+            "Database and write-ahead log size",
+            (Query("sum by (instance) (bleepstore_sqlite_db_bytes{SELECT})", "database {{instance}}"), Query("sum by (instance) (bleepstore_sqlite_wal_bytes{SELECT})", "WAL {{instance}}")),
             "bytes",
         ),
-        Panel("Uploads that nobody has completed", (Query("sum by (instance) (bleepstore_multipart_uploads_open{SELECT})", "{{instance}}"),)),
+        Panel("Incomplete multipart uploads", (Query("sum by (instance) (bleepstore_multipart_uploads_open{SELECT})", "{{instance}}"),)),
     ),
 )  # fmt: skip
 
 WRITER = Row(
-    "Is the metadata writer the limit?",
+    "Metadata writer",
     (
         Panel(
-            "COMMIT, with its flush to the disk",
-            tuple(Query(_quantile(q, "sqlite_commit_duration_seconds"), label) for q, label in ((0.5, "half"), (0.99, "99 %"))),
+            "Commit duration, including disk flush",
+            tuple(Query(_quantile(q, "sqlite_commit_duration_seconds"), label) for q, label in ((0.5, "p50"), (0.99, "p99"))),
             "s",
         ),
         Panel(
-            "Writes that share a commit, mean",
-            (Query(_mean("sqlite_commit_batch_size"), "writes"), Query(_rate("sqlite_commit_duration_seconds_count"), "commits a second")),
-            text="Where commits are the limit, more and more writes share one.",
+            "Writes per commit (mean)",
+            (Query(_mean("sqlite_commit_batch_size"), "writes per commit"), Query(_rate("sqlite_commit_duration_seconds_count"), "commits per second")),
+            text="The number of writes per commit rises when commits are the bottleneck.",
         ),
-        Panel("Writes that wait", (Query("sum by (instance) (bleepstore_sqlite_writer_queue_depth{SELECT})", "{{instance}}"),)),
-        Panel("Checkpoints, mean", (Query(_mean("sqlite_checkpoint_seconds"), "a step"),), "s"),
+        Panel("Queued writes", (Query("sum by (instance) (bleepstore_sqlite_writer_queue_depth{SELECT})", "{{instance}}"),)),
+        Panel("Checkpoint duration (mean)", (Query(_mean("sqlite_checkpoint_seconds"), "per step"),), "s"),
     ),
 )  # fmt: skip
 
 BACKENDS = Row(
-    "Do the back ends answer?",
+    "Storage backends",
     (
-        Panel("Requests by outcome", (Query(_rate("backend_requests_total", "backend, outcome"), "{{backend}} {{outcome}}"),), "reqps"),
-        Panel("How long they take, 99 %", (Query(_quantile(0.99, "backend_duration_seconds", "backend, op"), "{{backend}} {{op}}"),), "s"),
-        Panel("Attempts that were repeated", (Query(_rate("backend_retries_total", "backend, op"), "{{backend}} {{op}}"),), "reqps"),
+        Panel("Backend requests by outcome", (Query(_rate("backend_requests_total", "backend, outcome"), "{{backend}} {{outcome}}"),), "reqps"),
+        Panel("Backend request duration (p99)", (Query(_quantile(0.99, "backend_duration_seconds", "backend, op"), "{{backend}} {{op}}"),), "s"),
+        Panel("Backend retries", (Query(_rate("backend_retries_total", "backend, op"), "{{backend}} {{op}}"),), "reqps"),
     ),
 )  # fmt: skip
 
 WORKERS = Row(
-    "Are the workers well?",
+    "Workers",
     (
-        Panel("Memory", (Query("bleepstore_process_resident_memory_bytes{SELECT}", "{{instance}} {{worker}}"),), "bytes", text="Resident; what workers share is in each."),
-        Panel("Processor", (Query("rate(bleepstore_process_cpu_seconds_total{SELECT}[RATE])", "{{instance}} {{worker}}"),), "percentunit"),
-        Panel("How late the event loop is", (Query("bleepstore_hub_lag_seconds{SELECT}", "{{instance}} {{worker}}"),), "s"),
+        Panel("Memory", (Query("bleepstore_process_resident_memory_bytes{SELECT}", "{{instance}} {{worker}}"),), "bytes", text="Resident memory. Memory that workers share is counted in each of them."),
+        Panel("CPU usage", (Query("rate(bleepstore_process_cpu_seconds_total{SELECT}[RATE])", "{{instance}} {{worker}}"),), "percentunit"),
+        Panel("Event loop lag", (Query("bleepstore_hub_lag_seconds{SELECT}", "{{instance}} {{worker}}"),), "s"),
         Panel("Time since background tasks last succeeded", (Query("time() - max by (instance, task) (bleepstore_background_last_run_timestamp_seconds{SELECT})", "{{instance}} {{task}}"),), "s", "bargauge", steps=LATE),
     ),
 )  # fmt: skip

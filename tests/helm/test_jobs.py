@@ -70,7 +70,7 @@ def test_helm_test_puts_gets_presigns_and_lists(chart: Rendered, server: Running
     [
         pytest.param((), {"AWS_SECRET_ACCESS_KEY": "another"}, "SignatureDoesNotMatch", id="wrong key"),
         pytest.param(
-            ("--auth.enabled", "false"), {}, "without a signature the object was given out", id="no signatures"
+            ("--auth.enabled", "false"), {}, "an unsigned request was able to read the object", id="no signatures"
         ),
     ],
 )

@@ -54,5 +54,5 @@ def test_a_chart_that_lost_a_file_says_so(path: str, tmp_path: Path) -> None:
         rendered(4, None, f"--set={SWITCHES[path]}.enabled=true", chart=tmp_path / "bleepstore")
     (tmp_path / "bleepstore" / path).write_text("{}")
     if path.endswith(".yaml"):
-        with pytest.raises(Refused, match="has no groups of rules"):
+        with pytest.raises(Refused, match="contains no rule groups"):
             rendered(4, None, f"--set={SWITCHES[path]}.enabled=true", "--debug", chart=tmp_path / "bleepstore")

@@ -64,7 +64,7 @@ def test_the_pod_of_the_chart_serves_and_passes_helm_test(server: Container, pod
     for each in (each for each in pod.chart.of("Pod") if "helm.sh/hook" in each["metadata"]["annotations"]):
         checks = Sandbox(pod.chart, each["spec"], pod.place / each["metadata"]["name"], {}, in_place=True).fill()
         said = run_to_end(checks, each["spec"]["containers"][0], image, "-e", f"S3_ENDPOINT={server.endpoint}")
-        assert said.endswith(": fine")
+        assert said.endswith(": passed")
 
 
 def test_the_wait_before_the_end_works_in_the_image(server: Container) -> None:

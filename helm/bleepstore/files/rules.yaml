@@ -1,5 +1,5 @@
-# Alerts for BleepStore, and the rates that they share. A plain file of Prometheus' rules; what to do about each alert stands
-# in specs/alerts.md. Labels of the target (job, instance, pod, …) stay on every alert.
+# Prometheus alerts for BleepStore, and the recording rules that they share. This is an ordinary Prometheus rule file.
+# specs/alerts.md explains what to do about each alert. Every alert keeps its target's labels (job, instance, pod, …).
 groups:
   - name: bleepstore-rates
     rules:
@@ -24,38 +24,38 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: BleepStore at {{ $labels.instance }} does not answer
-          description: Prometheus has not been able to scrape {{ $labels.instance }} for two minutes. Within the last day it could.
+          summary: BleepStore at {{ $labels.instance }} is not responding
+          description: Prometheus has been unable to scrape {{ $labels.instance }} for two minutes. It scraped this server successfully within the last day.
           runbook: specs/alerts.md#bleepstoredown
       - alert: BleepStoreStartsAgainAndAgain
         expr: changes(bleepstore_process_start_time_seconds[30m]) > 2
         labels: {severity: critical}
         annotations:
-          summary: BleepStore at {{ $labels.instance }} starts again and again
-          description: It has begun anew {{ $value }} times in half an hour.
+          summary: BleepStore at {{ $labels.instance }} keeps restarting
+          description: The server has restarted {{ $value }} times in the last 30 minutes.
           runbook: specs/alerts.md#bleepstorestartsagainandagain
       - alert: BleepStoreWorkersDie
         expr: sum without (worker) (resets(bleepstore_process_cpu_seconds_total[30m])) > 2
         labels: {severity: warning}
         annotations:
-          summary: Workers of BleepStore at {{ $labels.instance }} die
-          description: "{{ $value }} workers were replaced in half an hour. No acknowledged write is lost by it; requests under way are."
+          summary: Workers of BleepStore at {{ $labels.instance }} keep exiting
+          description: "{{ $value }} workers were replaced in the last 30 minutes. Their requests in progress failed, but acknowledged writes are safe."
           runbook: specs/alerts.md#bleepstoreworkersdie
       - alert: BleepStoreFails
         expr: bleepstore:s3_errors:ratio_rate5m > 0.05
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: BleepStore at {{ $labels.instance }} fails {{ $value | humanizePercentage }} of its requests
-          description: More than one request in twenty has been answered with a status of 5xx for five minutes.
+          summary: BleepStore at {{ $labels.instance }} is failing {{ $value | humanizePercentage }} of requests
+          description: More than 5% of requests have failed with a 5xx status for five minutes.
           runbook: specs/alerts.md#bleepstorefails
       - alert: BleepStoreIsSlow
         expr: bleepstore:s3_time_to_first_byte_seconds:p99_5m > 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: BleepStore at {{ $labels.instance }} takes {{ $value | humanizeDuration }} to begin an answer
-          description: One request in a hundred has waited for longer than a second for its first byte, for ten minutes.
+          summary: BleepStore at {{ $labels.instance }} takes {{ $value | humanizeDuration }} to start responding
+          description: The 99th percentile of the time to first byte has been above one second for ten minutes.
           runbook: specs/alerts.md#bleepstoreisslow
       - alert: BleepStoreTurnsClientsAway
         expr: |-
@@ -67,7 +67,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: BleepStore at {{ $labels.instance }} has more clients than it can serve
-          description: Clients are told to slow down, or wait for a connection, {{ $value | humanize }} times a second.
+          description: Clients receive SlowDown or have to wait for a connection {{ $value | humanize }} times per second.
           runbook: specs/alerts.md#bleepstoreturnsclientsaway
       - alert: BleepStoreSignaturesFail
         expr: |-
@@ -75,16 +75,16 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: BleepStore at {{ $labels.instance }} refuses many signatures
-          description: "{{ $value | humanize }} requests a second have had a wrong signature, an unknown key or a wrong time for ten minutes."
+          summary: Many requests to BleepStore at {{ $labels.instance }} are failing authentication
+          description: For ten minutes, requests have been rejected for a wrong signature, an unknown access key or a wrong timestamp. The current rate is {{ $value | humanize }} per second.
           runbook: specs/alerts.md#bleepstoresignaturesfail
       - alert: BleepStoreEventLoopIsLate
         expr: max without (worker) (bleepstore_hub_lag_seconds) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A worker of BleepStore at {{ $labels.instance }} stands still for {{ $value | humanizeDuration }}
-          description: The event loop of a worker has been late by more than a second again and again for five minutes; all its clients wait as long.
+          summary: A worker of BleepStore at {{ $labels.instance }} is stalling for {{ $value | humanizeDuration }}
+          description: A worker's event loop has repeatedly been blocked for more than a second over the last five minutes. Each stall delays all of that worker's clients.
           runbook: specs/alerts.md#bleepstoreeventloopislate
 
   - name: bleepstore-space
@@ -94,8 +94,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The {{ $labels.disk }} disk of BleepStore at {{ $labels.instance }} has {{ $value | humanizePercentage }} left
-          description: Uploads are refused when less is free than storage.reserve_bytes, by default 5 % or 1 GiB.
+          summary: The {{ $labels.disk }} disk of BleepStore at {{ $labels.instance }} has only {{ $value | humanizePercentage }} free space
+          description: Uploads are rejected when free space falls below storage.reserve_bytes. The default is 5% of the disk or 1 GiB, whichever is smaller.
           runbook: specs/alerts.md#bleepstorediskfillsup
       - alert: BleepStoreDiskIsFull
         expr: bleepstore_disk_free_bytes / bleepstore_disk_size_bytes < 0.06
@@ -103,7 +103,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The {{ $labels.disk }} disk of BleepStore at {{ $labels.instance }} is full
-          description: "{{ $value | humanizePercentage }} are left: uploads are refused now, or very soon. Reading and deleting go on."
+          description: Only {{ $value | humanizePercentage }} of the disk is free. Uploads are being rejected, or may be soon. Reads and deletes continue to work.
           runbook: specs/alerts.md#bleepstorediskisfull
       - alert: BleepStoreDiskWillBeFull
         expr: predict_linear(bleepstore_disk_free_bytes[6h], 86400) < 0
@@ -111,23 +111,23 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The {{ $labels.disk }} disk of BleepStore at {{ $labels.instance }} will be full within a day
-          description: So it will be if the next day goes as the last six hours did.
+          description: If usage keeps growing at the rate of the last six hours, the disk will be full within 24 hours.
           runbook: specs/alerts.md#bleepstorediskwillbefull
       - alert: BleepStoreInodesRunOut
         expr: bleepstore_inodes_free / (bleepstore_inodes > 0) < 0.05
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The {{ $labels.disk }} disk of BleepStore at {{ $labels.instance }} can hold few more files
-          description: "{{ $value | humanizePercentage }} of its inodes are free. Each object above storage.inline_max_bytes takes one."
+          summary: The {{ $labels.disk }} disk of BleepStore at {{ $labels.instance }} is running out of inodes
+          description: Only {{ $value | humanizePercentage }} of the disk's inodes are free. Each object larger than storage.inline_max_bytes needs an inode.
           runbook: specs/alerts.md#bleepstoreinodesrunout
       - alert: BleepStoreLogGrows
         expr: bleepstore_sqlite_wal_bytes > 300 * 1024 * 1024
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The database's log of BleepStore at {{ $labels.instance }} has grown to {{ $value | humanize1024 }}B
-          description: Something keeps checkpoints from emptying it. At 512 MiB writes are answered with SlowDown.
+          summary: The SQLite write-ahead log of BleepStore at {{ $labels.instance }} has grown to {{ $value | humanize1024 }}B
+          description: Something is preventing checkpoints from emptying the log. When it reaches 512 MiB, writes are rejected with SlowDown.
           runbook: specs/alerts.md#bleepstoreloggrows
 
   - name: bleepstore-engines
@@ -137,16 +137,16 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Writes wait for the metadata of BleepStore at {{ $labels.instance }}
-          description: "{{ $value | humanize }} writes have waited at any moment of the last five minutes: more than one commit takes."
+          summary: Metadata writes are queueing up in BleepStore at {{ $labels.instance }}
+          description: On average, {{ $value | humanize }} writes were queued over the last five minutes. Writes arrive faster than the metadata store commits them.
           runbook: specs/alerts.md#bleepstorewritesqueue
       - alert: BleepStoreCommitsAreSlow
         expr: histogram_quantile(0.99, rate(bleepstore_sqlite_commit_duration_seconds_bucket[5m])) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Commits of BleepStore at {{ $labels.instance }} take {{ $value | humanizeDuration }}
-          description: A commit is one flush of the disk under metadata.sqlite.path, and every write waits for one.
+          summary: Metadata commits of BleepStore at {{ $labels.instance }} are taking {{ $value | humanizeDuration }}
+          description: The 99th percentile of the commit duration is high. Each commit flushes the disk that holds metadata.sqlite.path, and every write waits for a commit.
           runbook: specs/alerts.md#bleepstorecommitsareslow
       - alert: BleepStoreBackEndFails
         expr: |-
@@ -156,30 +156,30 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: The back end {{ $labels.backend }} of BleepStore at {{ $labels.instance }} fails
-          description: "{{ $value | humanizePercentage }} of its requests have failed for five minutes; they are repeated, and then clients hear of it."
+          summary: The storage backend {{ $labels.backend }} of BleepStore at {{ $labels.instance }} is failing
+          description: "{{ $value | humanizePercentage }} of requests to the backend are failing, and failures have persisted for five minutes. The server retries them, and returns an error to the client if the retries fail."
           runbook: specs/alerts.md#bleepstorebackendfails
       - alert: BleepStoreSweepStands
         expr: time() - max without (task) (bleepstore_background_last_run_timestamp_seconds{task="sweep"}) > 7200
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Nothing is swept by BleepStore at {{ $labels.instance }}
-          description: The last sweep that went well was {{ $value | humanizeDuration }} ago. Deleted bytes stay on the disk.
+          summary: The sweep (garbage collection) of BleepStore at {{ $labels.instance }} has stopped
+          description: The last successful sweep was {{ $value | humanizeDuration }} ago. Deleted data stays on disk until the sweep runs again.
           runbook: specs/alerts.md#bleepstoresweepstands
       - alert: BleepStoreHasManyOrphans
         expr: bleepstore_orphan_deletion_suspended == 1
         labels: {severity: critical}
         annotations:
-          summary: BleepStore at {{ $labels.instance }} has found many blobs without an object on the back end {{ $labels.backend }}
-          description: Killed writes cannot explain so many, so metadata may have been lost. No orphan is deleted until you decide.
+          summary: BleepStore at {{ $labels.instance }} has found many orphaned blobs on the backend {{ $labels.backend }}
+          description: More blobs belong to no object than interrupted writes can explain, so metadata may have been lost. No orphans are deleted until you decide what to do.
           runbook: specs/alerts.md#bleepstorehasmanyorphans
       - alert: BleepStoreGarbageWasAlive
         expr: increase(bleepstore_background_actions_total{task="sweep", action="garbage_spared"}[1d]) > 0
         labels: {severity: warning}
         annotations:
-          summary: BleepStore at {{ $labels.instance }} had recorded bytes as garbage that objects still need
-          description: The sweep has kept these bytes. The metadata contradicted themselves, so check the store.
+          summary: BleepStore at {{ $labels.instance }} had recorded live object data as garbage
+          description: The sweep kept the data, because objects still need it. The metadata was inconsistent, so check the store with bleepstore fsck.
           runbook: specs/alerts.md#bleepstoregarbagewasalive
       - alert: BleepStoreClockDiffers
         expr: abs(bleepstore_clock_difference_seconds) > 300
@@ -187,5 +187,5 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The clock of BleepStore at {{ $labels.instance }} differs from the store's date
-          description: The difference is {{ $value | humanizeDuration }}. Lifecycle rules may be late, and locks may last longer.
+          description: The machine's clock and the time that the store uses for expiry differ by {{ $value | humanizeDuration }}. Lifecycle rules may run late, and object locks may last longer.
           runbook: specs/alerts.md#bleepstoreclockdiffers

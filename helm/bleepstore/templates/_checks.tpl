@@ -13,43 +13,43 @@
 {{- $engines := include "bleepstore.metadataEngines" . | fromJsonArray -}}
 {{- $engine := .Values.metadata.engine -}}
 {{- if eq .Values.mode "cluster" -}}
-{{- fail "mode: cluster would run a database too, which the chart does not do yet. Use gateway, with metadata.engine: postgres or raft" -}}
+{{- fail "mode: cluster is not supported yet, because the chart cannot deploy a database. Use mode: gateway with metadata.engine: postgres or raft" -}}
 {{- end -}}
 {{- if and .Values.metadata.plugin.enabled (has $engine $engines) -}}
-{{- fail (printf "metadata.plugin.enabled: %s is the server's own engine; metadata.engine must be the name of the plug-in's" $engine) -}}
+{{- fail (printf "metadata.plugin.enabled: %s is a built-in engine. Set metadata.engine to the name of the plug-in's engine" $engine) -}}
 {{- end -}}
 {{- if and (not .Values.metadata.plugin.enabled) (not (has $engine $engines)) -}}
-{{- fail (printf "metadata.engine: this release of the server has %s, and no %s. Where a package in an image of your own brings it, set metadata.plugin.enabled" (join ", " $engines) $engine) -}}
+{{- fail (printf "metadata.engine: unknown engine %s. The built-in engines are %s. If a plug-in in your own image provides the engine, set metadata.plugin.enabled" $engine (join ", " $engines)) -}}
 {{- end -}}
 {{- if and .Values.metadata.plugin.shared (not .Values.metadata.plugin.enabled) -}}
-{{- fail (printf "metadata.plugin.shared says something of a plug-in's engine; %s is the server's own, which one pod owns" $engine) -}}
+{{- fail (printf "metadata.plugin.shared applies only to plug-in engines, but %s is a built-in engine" $engine) -}}
 {{- end -}}
 {{- if and .Values.metadata.plugin.shared (ne .Values.mode "gateway") -}}
-{{- fail "metadata.plugin.shared: pods that share metadata must share the bytes too, which mode embedded keeps on one pod's volume. Set mode: gateway" -}}
+{{- fail "metadata.plugin.shared: pods that share metadata must also share object data, but embedded mode stores it on one pod's volume. Set mode: gateway" -}}
 {{- end -}}
 {{- end -}}
 
 {{- define "bleepstore.checkReplicas" -}}
 {{- if not (include "bleepstore.isShared" .) -}}
-{{- $why := printf "the metadata engine %s belongs to one pod" .Values.metadata.engine -}}
+{{- $why := printf "the metadata engine %s cannot be shared between pods" .Values.metadata.engine -}}
 {{- if has .Values.metadata.engine (include "bleepstore.sharedEngines" . | fromJsonArray) -}}
-{{- $why = "mode embedded keeps the bytes on one pod's volume" -}}
+{{- $why = "embedded mode stores object data on one pod's volume" -}}
 {{- else if eq .Values.metadata.engine "sqlite" -}}
-{{- $why = "SQLite's write-ahead log works between processes of one machine only: two pods would each have a database of their own, or damage a common one on a network file system" -}}
+{{- $why = "SQLite's write-ahead log works only between processes on one machine. Two pods would either have separate databases or corrupt a shared database on a network file system" -}}
 {{- end -}}
 {{- if gt (int .Values.replicas) 1 -}}
-{{- fail (printf "replicas: %d cannot be, for %s. Set replicas: 1; one pod has several worker processes. More pods take mode: gateway and a metadata engine that they can share: postgres, raft, redis, dynamodb, or one of metadata.plugin" (int .Values.replicas) $why) -}}
+{{- fail (printf "replicas: %d is not possible, because %s. Set replicas: 1 (a single pod runs several worker processes). Multiple pods require mode: gateway and a shared metadata engine: postgres, raft, redis, dynamodb, or a plug-in engine (metadata.plugin)" (int .Values.replicas) $why) -}}
 {{- end -}}
 {{- if .Values.autoscaling.enabled -}}
-{{- fail (printf "autoscaling.enabled cannot be, for %s. More pods than one take mode: gateway and a metadata engine that they can share: postgres, raft, redis, dynamodb, or one of metadata.plugin" $why) -}}
+{{- fail (printf "autoscaling.enabled: autoscaling is not possible, because %s. Multiple pods require mode: gateway and a shared metadata engine: postgres, raft, redis, dynamodb, or a plug-in engine (metadata.plugin)" $why) -}}
 {{- end -}}
 {{- end -}}
 {{- with .Values.autoscaling -}}
 {{- if and .enabled (gt (int .minReplicas) (int .maxReplicas)) -}}
-{{- fail "autoscaling.minReplicas is more than autoscaling.maxReplicas" -}}
+{{- fail "autoscaling.minReplicas is greater than autoscaling.maxReplicas" -}}
 {{- end -}}
 {{- if and .enabled (not .targetCPUUtilizationPercentage) (not .targetMemoryUtilizationPercentage) (not .metrics) -}}
-{{- fail "autoscaling.enabled: nothing says by what; set targetCPUUtilizationPercentage, targetMemoryUtilizationPercentage or metrics" -}}
+{{- fail "autoscaling.enabled: no scaling target is set. Set targetCPUUtilizationPercentage, targetMemoryUtilizationPercentage or metrics" -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -59,25 +59,25 @@
 {{- $local := include "bleepstore.localStorages" . | fromJsonArray -}}
 {{- $remote := include "bleepstore.remoteStorages" . | fromJsonArray -}}
 {{- if and (eq .Values.mode "embedded") (not (has $backend $local)) -}}
-{{- fail (printf "storage.backend: mode embedded keeps bytes in the pod, by %s; for %s set mode: gateway" (join ", " $local) $backend) -}}
+{{- fail (printf "storage.backend: embedded mode supports only backends inside the pod (%s). To use %s, set mode: gateway" (join ", " $local) $backend) -}}
 {{- end -}}
 {{- if and (eq .Values.mode "gateway") (not (has $backend $remote)) -}}
-{{- fail (printf "storage.backend: mode gateway keeps bytes in a service: %s; %s is for mode embedded" (join ", " $remote) $backend) -}}
+{{- fail (printf "storage.backend: gateway mode supports only storage services (%s). To use %s, set mode: embedded" (join ", " $remote) $backend) -}}
 {{- end -}}
 {{- if and (has $backend (list "aws" "gcp")) (not (index .Values.storage $backend).bucket) -}}
-{{- fail (printf "storage.%s.bucket is missing: the bucket that holds the bytes, which must be there" $backend) -}}
+{{- fail (printf "storage.%s.bucket is missing. Set it to an existing bucket that will hold the object data" $backend) -}}
 {{- end -}}
 {{- with .Values.storage.azure -}}
 {{- if eq $backend "azure" -}}
-{{- if not .container }}{{ fail "storage.azure.container is missing: the container that holds the bytes, which must be there" }}{{ end -}}
-{{- if eq .useManagedIdentity (ne .existingSecret "") }}{{ fail "storage.azure: set existingSecret (a Secret with a connection string) or useManagedIdentity, one of them" }}{{ end -}}
-{{- if and .useManagedIdentity (not .account) (not .endpointUrl) }}{{ fail "storage.azure.account is missing: an identity does not say whose storage is meant" }}{{ end -}}
+{{- if not .container }}{{ fail "storage.azure.container is missing. Set it to an existing container that will hold the object data" }}{{ end -}}
+{{- if eq .useManagedIdentity (ne .existingSecret "") }}{{ fail "storage.azure: set exactly one of existingSecret (a Secret with a connection string) and useManagedIdentity" }}{{ end -}}
+{{- if and .useManagedIdentity (not .account) (not .endpointUrl) }}{{ fail "storage.azure.account is missing. A managed identity does not specify which storage account to use" }}{{ end -}}
 {{- end -}}
 {{- end -}}
 {{- if include "bleepstore.hasClaim" . -}}
 {{- range .Values.persistence.accessModes -}}
 {{- if has . (list "ReadWriteMany" "ReadOnlyMany") -}}
-{{- fail (printf "persistence.accessModes: a volume for several machines (%s) is a network file system, where SQLite loses data. Use ReadWriteOnce or ReadWriteOncePod" .) -}}
+{{- fail (printf "persistence.accessModes: %s implies a network file system, on which SQLite can lose data. Use ReadWriteOnce or ReadWriteOncePod" .) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -85,36 +85,36 @@
 
 {{- define "bleepstore.checkAccess" -}}
 {{- if and .Values.auth.existingSecret .Values.auth.secretKey -}}
-{{- fail "auth.secretKey and auth.existingSecret are both given; leave one of them out" -}}
+{{- fail "auth.secretKey and auth.existingSecret are both set. Remove one of them" -}}
 {{- end -}}
 {{- $keys := list .Values.auth.accessKey -}}{{- if .Values.auth.existingSecret -}}{{- $keys = list -}}{{- end -}}
 {{- $names := list "root" -}}
 {{- range .Values.users -}}
 {{- $name := default .accessKey .name -}}
-{{- if has .accessKey $keys }}{{ fail (printf "users: two have the access key %s (the root user counts)" .accessKey) }}{{ end -}}
-{{- if has $name $names }}{{ fail (printf "users: two have the name %s (the root user is called root)" $name) }}{{ end -}}
+{{- if has .accessKey $keys }}{{ fail (printf "users: the access key %s is used more than once (counting the root user's key)" .accessKey) }}{{ end -}}
+{{- if has $name $names }}{{ fail (printf "users: the name %s is used more than once (the root user is called root)" $name) }}{{ end -}}
 {{- $keys = append $keys .accessKey -}}{{- $names = append $names $name -}}
 {{- end -}}
 {{- $buckets := list -}}
 {{- range .Values.buckets -}}
-{{- if has .name $buckets }}{{ fail (printf "buckets: %s is there twice" .name) }}{{ end -}}
+{{- if has .name $buckets }}{{ fail (printf "buckets: %s is listed more than once" .name) }}{{ end -}}
 {{- $buckets = append $buckets .name -}}
 {{- end -}}
 {{- range $at, $user := .Values.users -}}
 {{- if eq (empty $user.secretKey) (empty $user.existingSecret) -}}
-{{- fail (printf "users[%d]: give secretKey, or existingSecret and existingSecretKey, one of them" $at) -}}
+{{- fail (printf "users[%d]: set either secretKey or existingSecret (with existingSecretKey), but not both" $at) -}}
 {{- end -}}
 {{- if and $user.existingSecret (not $user.existingSecretKey) -}}
-{{- fail (printf "users[%d].existingSecretKey is missing: where the secret key is in %s" $at $user.existingSecret) -}}
+{{- fail (printf "users[%d].existingSecretKey is missing. Set it to the entry in the Secret %s that holds the secret key" $at $user.existingSecret) -}}
 {{- end -}}
 {{- end -}}
 {{- range $at, $bucket := .Values.buckets -}}
 {{- if $bucket.purge -}}
-{{- fail (printf "buckets[%d].purge: the chart removes no data; empty %s with a client" $at $bucket.name) -}}
+{{- fail (printf "buckets[%d].purge: the chart never deletes data. Use an S3 client to empty the bucket %s" $at $bucket.name) -}}
 {{- end -}}
 {{- end -}}
 {{- if and .Values.auth.formerIdentityKeyKey (not .Values.auth.identitySecret) -}}
-{{- fail "auth.formerIdentityKeyKey: auth.identitySecret is missing, the Secret that has this key" -}}
+{{- fail "auth.formerIdentityKeyKey: auth.identitySecret is missing. Set it to the Secret that contains this key" -}}
 {{- end -}}
 {{- end -}}
 
@@ -122,7 +122,7 @@
 {{- define "bleepstore.checkIdentities" -}}
 {{- $names := list -}}
 {{- range .Values.policies -}}
-{{- if has .name $names }}{{ fail (printf "policies: %s is there twice" .name) }}{{ end -}}
+{{- if has .name $names }}{{ fail (printf "policies: %s is listed more than once" .name) }}{{ end -}}
 {{- $names = append $names .name -}}
 {{- end -}}
 {{- $keys := list -}}{{- $ownUsers := list -}}
@@ -133,7 +133,7 @@
 {{- if $user.policy -}}
 {{- include "bleepstore.checkKey" (list (printf "users[%d]" $at) $user) -}}
 {{- if not (regexMatch "^[A-Za-z0-9_+=,.@-]{1,128}$" $name) -}}
-{{- fail (printf "users[%d].name: %s cannot be the name of a user with a policy. Take letters, digits and _+=,.@-" $at $name) -}}
+{{- fail (printf "users[%d].name: %s is not a valid name for a user with a policy. Use up to 128 letters, digits and characters from _+=,.@-" $at $name) -}}
 {{- end -}}
 {{- else -}}
 {{- $ownUsers = concat $ownUsers (list $name $user.accessKey) -}}
@@ -141,17 +141,17 @@
 {{- end -}}
 {{- range $at, $account := .Values.svcaccts -}}
 {{- $place := printf "svcaccts[%d]" $at -}}
-{{- if has $account.accessKey $keys }}{{ fail (printf "%s: the access key %s is there twice (the root user counts)" $place $account.accessKey) }}{{ end -}}
+{{- if has $account.accessKey $keys }}{{ fail (printf "%s: the access key %s is used more than once (counting the root user's key)" $place $account.accessKey) }}{{ end -}}
 {{- $keys = append $keys $account.accessKey -}}
 {{- if eq (empty $account.secretKey) (empty $account.existingSecret) -}}
-{{- fail (printf "%s: give secretKey, or existingSecret and existingSecretKey, one of them" $place) -}}
+{{- fail (printf "%s: set either secretKey or existingSecret (with existingSecretKey), but not both" $place) -}}
 {{- end -}}
 {{- if and $account.existingSecret (not $account.existingSecretKey) -}}
-{{- fail (printf "%s.existingSecretKey is missing: where the secret key is in %s" $place $account.existingSecret) -}}
+{{- fail (printf "%s.existingSecretKey is missing. Set it to the entry in the Secret %s that holds the secret key" $place $account.existingSecret) -}}
 {{- end -}}
 {{- include "bleepstore.checkKey" (list $place $account) -}}
 {{- if has $account.user $ownUsers -}}
-{{- fail (printf "%s.user: %s has no policy, and such a user has one pair of keys. Give %s a policy, such as readwrite" $place $account.user $account.user) -}}
+{{- fail (printf "%s.user: %s has no policy, and a user without a policy can have only one key pair. Give %s a policy, such as readwrite" $place $account.user $account.user) -}}
 {{- end -}}
 {{- end -}}
 {{- if include "bleepstore.hasAdmin" . -}}
@@ -160,7 +160,7 @@
 {{- if .Values.console.enabled }}{{ $taken = append $taken (int .Values.console.port) }}{{ end -}}
 {{- if (.Values.website).enabled }}{{ $taken = append $taken (int .Values.website.port) }}{{ end -}}
 {{- if has $port $taken -}}
-{{- fail (printf "admin.port: %d is the port of S3, of the console, of websites or of the metrics; take another" $port) -}}
+{{- fail (printf "admin.port: %d is already used for S3, the console, websites or metrics. Choose another port" $port) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -168,53 +168,53 @@
 {{/* Takes (list place entry). Checks the minimum length of keys that the server stores. */}}
 {{- define "bleepstore.checkKey" -}}
 {{- $place := index . 0 -}}{{- $entry := index . 1 -}}
-{{- if lt (len $entry.accessKey) 3 }}{{ fail (printf "%s.accessKey: %s is too short; it has 3 characters or more" $place $entry.accessKey) }}{{ end -}}
+{{- if lt (len $entry.accessKey) 3 }}{{ fail (printf "%s.accessKey: %s is too short. It must have at least 3 characters" $place $entry.accessKey) }}{{ end -}}
 {{- if contains "=" $entry.accessKey }}{{ fail (printf "%s.accessKey: %s must not contain =" $place $entry.accessKey) }}{{ end -}}
-{{- if and $entry.secretKey (lt (len $entry.secretKey) 8) }}{{ fail (printf "%s.secretKey is too short; it has 8 characters or more" $place) }}{{ end -}}
+{{- if and $entry.secretKey (lt (len $entry.secretKey) 8) }}{{ fail (printf "%s.secretKey is too short. It must have at least 8 characters" $place) }}{{ end -}}
 {{- end -}}
 
 {{- define "bleepstore.checkNetwork" -}}
 {{- if and .Values.tls.enabled (not (include "bleepstore.tlsSecret" .)) -}}
-{{- fail "tls.enabled: there is no certificate; set tls.existingSecret, or certificate.enabled" -}}
+{{- fail "tls.enabled: no certificate is configured. Set tls.existingSecret or certificate.enabled" -}}
 {{- end -}}
 {{- if .Values.certificate.enabled -}}
-{{- if not .Values.certificate.issuerRef.name }}{{ fail "certificate.issuerRef.name is missing: cert-manager's issuer" }}{{ end -}}
+{{- if not .Values.certificate.issuerRef.name }}{{ fail "certificate.issuerRef.name is missing. Set it to the name of a cert-manager issuer" }}{{ end -}}
 {{- if and (not .Values.domain) (not .Values.certificate.dnsNames) (not .Values.certificate.clusterNames) -}}
-{{- fail "certificate: there is no name to certify; set domain, certificate.dnsNames or certificate.clusterNames" -}}
+{{- fail "certificate: the certificate would have no DNS names. Set domain, certificate.dnsNames or certificate.clusterNames" -}}
 {{- end -}}
 {{- end -}}
 {{- if .Values.ingress.enabled -}}
-{{- if not (or .Values.ingress.hosts .Values.domain) }}{{ fail "ingress.enabled: no host is named; set domain or ingress.hosts" }}{{ end -}}
-{{- if and .Values.ingress.tls (not (include "bleepstore.ingressTlsSecret" .)) }}{{ fail "ingress.tls: there is no certificate; set ingress.tlsSecret, or certificate.enabled" }}{{ end -}}
+{{- if not (or .Values.ingress.hosts .Values.domain) }}{{ fail "ingress.enabled: no host is configured. Set domain or ingress.hosts" }}{{ end -}}
+{{- if and .Values.ingress.tls (not (include "bleepstore.ingressTlsSecret" .)) }}{{ fail "ingress.tls: no certificate is configured. Set ingress.tlsSecret or certificate.enabled" }}{{ end -}}
 {{- end -}}
 {{- if .Values.httpRoute.enabled -}}
-{{- if not .Values.httpRoute.parentRefs }}{{ fail "httpRoute.parentRefs is missing: the Gateway that the route belongs to" }}{{ end -}}
-{{- if not (or .Values.httpRoute.hosts .Values.domain) }}{{ fail "httpRoute.enabled: no host is named; set domain or httpRoute.hosts" }}{{ end -}}
+{{- if not .Values.httpRoute.parentRefs }}{{ fail "httpRoute.parentRefs is missing. Set it to the Gateway that the route attaches to" }}{{ end -}}
+{{- if not (or .Values.httpRoute.hosts .Values.domain) }}{{ fail "httpRoute.enabled: no host is configured. Set domain or httpRoute.hosts" }}{{ end -}}
 {{- end -}}
 {{- with .Values.console -}}
-{{- if and .hosts (not .enabled) }}{{ fail "console.hosts: console.enabled is false, so nothing would answer there" }}{{ end -}}
+{{- if and .hosts (not .enabled) }}{{ fail "console.hosts: console.enabled is false, so nothing would serve these hosts" }}{{ end -}}
 {{- if and .enabled (has (int .port) (list 9000 (int $.Values.metrics.port) (int $.Values.service.port))) -}}
-{{- fail (printf "console.port: %d is the port of S3, of its service or of the metrics; take another" (int .port)) -}}
+{{- fail (printf "console.port: %d is already used for S3, the S3 Service or metrics. Choose another port" (int .port)) -}}
 {{- end -}}
 {{- end -}}
 {{- with .Values.website -}}
-{{- if and (or .domain .hosts) (not .enabled) }}{{ fail "website.domain, website.hosts: website.enabled is false, so nothing would answer there" }}{{ end -}}
+{{- if and (or .domain .hosts) (not .enabled) }}{{ fail "website.domain, website.hosts: website.enabled is false, so nothing would serve these hosts" }}{{ end -}}
 {{- $taken := list 9000 (int $.Values.metrics.port) (int $.Values.service.port) -}}
 {{- if $.Values.console.enabled }}{{ $taken = append $taken (int $.Values.console.port) }}{{ end -}}
 {{- if and .enabled (has (int .port) $taken) -}}
-{{- fail (printf "website.port: %d is the port of S3, of its service, of the console or of the metrics; take another" (int .port)) -}}
+{{- fail (printf "website.port: %d is already used for S3, the S3 Service, the console or metrics. Choose another port" (int .port)) -}}
 {{- end -}}
 {{- range $website := include "bleepstore.namesIn" .domain | fromJsonArray -}}
 {{- range include "bleepstore.domains" $ | fromJsonArray -}}
 {{- if hasSuffix (printf ".%s" $website) (printf ".%s" .) -}}
-{{- fail (printf "website.domain: %s is the domain of S3, so hosts of %s cannot all be websites; take another, such as web.%s" . $website $website) -}}
+{{- fail (printf "website.domain: the S3 domain %s must not be equal to or below the website domain %s. Choose another website domain, such as web.%s" . $website $website) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 {{- $provider := dig "auth" "openid_config_url" "" .Values.config -}}
 {{- if and $provider .Values.networkPolicy.enabled (eq .Values.mode "embedded") (not .Values.networkPolicy.egress) -}}
-{{- fail (printf "config.auth.openid_config_url: networkPolicy keeps the server from reaching %s; allow it by networkPolicy.egress, and DNS too" $provider) -}}
+{{- fail (printf "config.auth.openid_config_url: networkPolicy prevents the server from reaching %s. Allow this address and DNS in networkPolicy.egress" $provider) -}}
 {{- end -}}
 {{- $budget := .Values.podDisruptionBudget -}}
 {{- if and $budget.enabled (kindIs "invalid" $budget.minAvailable) (kindIs "invalid" $budget.maxUnavailable) -}}
@@ -225,13 +225,13 @@
 {{- define "bleepstore.checkMetrics" -}}
 {{- with .Values.metrics -}}
 {{- if and .serviceMonitor.enabled .podMonitor.enabled -}}
-{{- fail "metrics.serviceMonitor and metrics.podMonitor are both enabled: everything would be counted twice. Choose one" -}}
+{{- fail "metrics.serviceMonitor and metrics.podMonitor are both enabled, so every metric would be counted twice. Enable only one of them" -}}
 {{- end -}}
 {{- if and (not .enabled) (or .serviceMonitor.enabled .podMonitor.enabled .prometheusRule.enabled .dashboard.enabled) -}}
-{{- fail "metrics.enabled is false, so there is nothing to scrape, to watch or to show" -}}
+{{- fail "metrics.enabled is false, but metrics.serviceMonitor, metrics.podMonitor, metrics.prometheusRule and metrics.dashboard require it" -}}
 {{- end -}}
 {{- if and .port (eq (int .port) 9000) -}}
-{{- fail "metrics.port: 9000 is the S3 port; take another, or 0 for the same" -}}
+{{- fail "metrics.port: 9000 is the S3 port. Choose another port, or set 0 to serve metrics on the S3 port" -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -88,7 +88,7 @@
 {{- if kindIs "string" $test -}}
 {{- $text := $test -}}
 {{- $test = printf "{%s}" $text | fromJson -}}
-{{- if hasKey $test "Error" }}{{ fail (printf "%s: the condition %s has to be like '\"aws:username\": \"ann\"', and not %s" $place $operator $text) }}{{ end -}}
+{{- if hasKey $test "Error" }}{{ fail (printf "%s: the condition %s must have the form '\"aws:username\": \"ann\"', but is %s" $place $operator $text) }}{{ end -}}
 {{- end -}}
 {{- $_ := set $conditions $operator (merge $test (default (dict) (get $conditions $operator))) -}}
 {{- end -}}

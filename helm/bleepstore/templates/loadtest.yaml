@@ -21,7 +21,7 @@ data:
   {{ replace "/" "." . }}: {{ $.Files.Get (printf "files/loadtests/%s" .) | toJson }}
   {{- end }}
 ---
-# A Job cannot be changed: each revision of the release has its own, and the one before is removed.
+# A Job is immutable, so each revision of the release creates a new Job, and Helm removes the previous one.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -42,7 +42,7 @@ spec:
     spec:
       {{- include "bleepstore.jobPod" . | nindent 6 }}
       initContainers:
-        # The load tests sign by the server's own code, which only the release's image has: it is lent to Locust's.
+        # The load tests sign requests with the server's code. Copy it from the server's image for the Locust container.
         - name: code
           image: {{ include "bleepstore.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -55,7 +55,7 @@ spec:
           {{- include "bleepstore.jobContainer" (list . $load.resources) | nindent 10 }}
           volumeMounts:
             - {name: code, mountPath: /code}
-        # Locust may come up before the server does; it would count every refused connection.
+        # Wait for the server. Otherwise Locust could start first and count every refused connection as a failure.
         - name: wait
           image: {{ include "bleepstore.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}

@@ -27,7 +27,7 @@ spec:
 {{- with .Values.metrics.prometheusRule }}
 {{- if .enabled }}
 {{- $groups := (include "bleepstore.file" (list $ "files/rules.yaml") | fromYaml).groups }}
-{{- if not $groups }}{{ fail "files/rules.yaml has no groups of rules" }}{{ end }}
+{{- if not $groups }}{{ fail "files/rules.yaml contains no rule groups" }}{{ end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

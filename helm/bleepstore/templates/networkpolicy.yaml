@@ -45,7 +45,7 @@ spec:
   egress:
     {{- toYaml $policy.egress | nindent 4 }}
   {{- else if eq .Values.mode "gateway" }}
-  # The service's addresses are not known here.
+  # All egress is allowed, because the chart does not know the storage service's addresses.
   egress: [{}]
   {{- else }}
   egress: []

@@ -45,7 +45,7 @@ spec:
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}
 ---
-# For the pods' own names, and for whoever scrapes their metrics; nothing outside the cluster leads here.
+# This headless Service gives the pods DNS names and is used to scrape metrics. It is not exposed outside the cluster.
 apiVersion: v1
 kind: Service
 metadata:
@@ -68,7 +68,7 @@ spec:
     {{- end }}
 {{- if include "bleepstore.hasAdmin" . }}
 ---
-# For administration, of its own: whatever exposes S3 does not lead here.
+# The administration API has a separate Service, so that exposing S3 does not expose it.
 apiVersion: v1
 kind: Service
 metadata:

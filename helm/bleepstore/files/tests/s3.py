@@ -1,7 +1,7 @@
 """The checks of `helm test`: put, get, presign and list with boto3, in a bucket that is removed afterwards.
 
-Run as `python s3.py CHECK` in the release's own image. S3_ENDPOINT is the server and S3_BUCKET the beginning of the
-bucket's name; the AWS_… variables hold the credentials. S3_IS_OPEN is set if the server does not require signatures.
+Run as `python s3.py CHECK` in the release's own image. S3_ENDPOINT is the server's URL, and S3_BUCKET is the prefix of
+the bucket's name. The AWS_… variables hold the credentials. S3_IS_OPEN is set if the server accepts unsigned requests.
 """
 
 import os
@@ -22,9 +22,9 @@ def put_get(s3, bucket):
     for number, body in enumerate(PAYLOADS):
         key = f"folder/object {number} ü"
         s3.put_object(Bucket=bucket, Key=key, Body=body, Metadata={"number": str(number)})
-        answer = s3.get_object(Bucket=bucket, Key=key)
-        expect(answer["Body"].read() == body, f"{key} has other bytes than were put")
-        expect(answer["Metadata"] == {"number": str(number)}, f"{key} has other metadata than were put")
+        response = s3.get_object(Bucket=bucket, Key=key)
+        expect(response["Body"].read() == body, f"{key}: the content differs from the upload")
+        expect(response["Metadata"] == {"number": str(number)}, f"{key}: the metadata differs from the upload")
 
 
 def presign(s3, bucket):
@@ -32,15 +32,15 @@ def presign(s3, bucket):
     upload = s3.generate_presigned_url("put_object", Params={"Bucket": bucket, "Key": "signed"}, ExpiresIn=60)
     fetch(urllib.request.Request(upload, data=body, method="PUT"))
     link = s3.generate_presigned_url("get_object", Params={"Bucket": bucket, "Key": "signed"}, ExpiresIn=60)
-    expect(fetch(link) == body, "a presigned URL gave other bytes than were put")
+    expect(fetch(link) == body, "the content from a presigned URL differs from the upload")
     if "S3_IS_OPEN" in os.environ:
         return
     try:
         fetch(link.partition("?")[0])
-    except urllib.error.HTTPError as refusal:
-        expect(refusal.code == 403, f"without a signature the answer was {refusal.code}, not 403")
+    except urllib.error.HTTPError as error:
+        expect(error.code == 403, f"an unsigned request returned status {error.code}, expected 403")
     else:
-        raise SystemExit("without a signature the object was given out")
+        raise SystemExit("an unsigned request was able to read the object")
 
 
 def list_keys(s3, bucket):
@@ -49,9 +49,9 @@ def list_keys(s3, bucket):
         s3.put_object(Bucket=bucket, Key=key, Body=b"x")
     pages = s3.get_paginator("list_objects_v2").paginate(Bucket=bucket, PaginationConfig={"PageSize": 5})
     found = [each["Key"] for page in pages for each in page["Contents"]]
-    expect(found == wanted, f"listed were {found}")
+    expect(found == wanted, f"unexpected keys in the listing: {found}")
     folders = s3.list_objects_v2(Bucket=bucket, Delimiter="/").get("CommonPrefixes", [])
-    expect([each["Prefix"] for each in folders] == ["a/", "b/"], f"the folders listed were {folders}")
+    expect([each["Prefix"] for each in folders] == ["a/", "b/"], f"unexpected common prefixes: {folders}")
     expect(
         bucket in [each["Name"] for each in s3.list_buckets()["Buckets"]], "the bucket is not in the list of buckets"
     )
@@ -75,7 +75,7 @@ def main():
         check(s3, bucket)
     finally:
         remove(s3, bucket)
-    print(f"{sys.argv[1]}: fine")
+    print(f"{sys.argv[1]}: passed")
 
 
 def remove(s3, bucket):
@@ -87,13 +87,13 @@ def remove(s3, bucket):
 
 def fetch(request):
     context = ssl._create_unverified_context()
-    with urllib.request.urlopen(request, timeout=30, context=context) as answer:
-        return answer.read()
+    with urllib.request.urlopen(request, timeout=30, context=context) as response:
+        return response.read()
 
 
-def expect(is_so, complaint):
-    if not is_so:
-        raise SystemExit(complaint)
+def expect(condition, message):
+    if not condition:
+        raise SystemExit(message)
 
 
 if __name__ == "__main__":
