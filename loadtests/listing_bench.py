@@ -1,12 +1,12 @@
-"""Measure how long listings of a large bucket take in the SQLite engine, and check the limits of requirement R-26.
+"""Measure how long listings of a large bucket take in the SQLite engine, and check them against latency limits.
 
     python loadtests/listing_bench.py [--keys 1000000] [--prefixes 1000] [--pages 50] [--path DIR]
 
 The database has the engine's own schema, but is filled by a single statement instead of publishing a million keys one
 by one. It is then read through the store, as the server reads it.
 
-Prints a table. The exit code is 1 if a limit is exceeded. The limits apply to the 99th percentile for common prefixes,
-and to the median for full pages. On a busy machine, go by the CPU time. tests/README.md lists the requirements.
+Prints a table. The exit code is 1 if a limit is exceeded. The limits are 50 ms at the 99th percentile for a listing of
+common prefixes, and 15 ms at the median for a full page. On a busy machine, go by the CPU time.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Runs named groups of tests, each in a pytest process of its own: python -m tests.groups NAME… [-- PYTEST ARGUMENT…].
+"""Runs named groups of tests, each in a separate pytest process: python -m tests.groups NAME… [-- PYTEST ARGUMENT…].
 
-The Makefile and .ci/run call this. tests/README.md says which group holds what.
+The Makefile and .ci/run call this module. tests/README.md describes the groups.
 """
 
 from __future__ import annotations
@@ -150,21 +150,25 @@ def run(group: Group, jobs: int, seed: int, arguments: Sequence[str]) -> int:
 def main(words: list[str]) -> int:
     cut = words.index("--") if "--" in words else len(words)
     parser = argparse.ArgumentParser("python -m tests.groups", description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="NAME", help="without names: all groups of make test-full")
-    parser.add_argument("--jobs", type=int, default=min(2 * len(os.sched_getaffinity(0)), JOBS_MAX))
-    parser.add_argument("--seed", type=int, default=random.randrange(1, 2**32), help="for random and nightly")
+    parser.add_argument("names", nargs="*", metavar="NAME", help="groups to run (default: those of make test-full)")
+    parser.add_argument(
+        "--jobs", type=int, default=min(2 * len(os.sched_getaffinity(0)), JOBS_MAX), help="number of test processes"
+    )
+    parser.add_argument(
+        "--seed", type=int, default=random.randrange(1, 2**32), help="random seed for the groups 'random' and 'nightly'"
+    )
     options, arguments = parser.parse_args(words[:cut]), words[cut + 1 :]
     names = [each for name in options.names or FULL for each in (ON_BACKENDS if name == "backends" else [name])]
     try:
         groups = {name: group_of(name) for name in names}
     except KeyError as unknown:
-        parser.error(f"there is no group, back end or engine {unknown}. The groups: {' '.join(FULL | OTHERS)}")
+        parser.error(f"unknown group, backend or engine {unknown}. Available groups: {' '.join(FULL | OTHERS)}")
 
     if "endpoint" in groups:
         if any(re.match(r"(\./)?tests(?!/s3\b)(/|$)", each) for each in arguments):
             parser.error("only the tests in tests/s3 can run against an endpoint")
     elif os.environ.get(endpoint.URL):
-        print(f"These tests start their own servers. `make test-endpoint` tests the one at {endpoint.URL}.")
+        print(f"These tests start their own servers. To test the server at ${endpoint.URL}, run `make test-endpoint`.")
     outcomes, lines = {}, []
     for name, group in groups.items():
         print(f"== {name}{f' (SEED={options.seed})' if group.is_random else ''}", flush=True)
@@ -181,9 +185,9 @@ def main(words: list[str]) -> int:
         if failed:
             again = {"GROUPS": " ".join(failed), "SEED": str(options.seed), "ARGS": shlex.join(arguments)}
             variables = (f"{name}={shlex.quote(value)}" for name, value in again.items() if value)
-            print("\nTo repeat what failed: make test-full", *variables)
+            print("\nTo rerun the failed groups: make test-full", *variables)
     elif outcomes.get("quick") == pytest.ExitCode.NO_TESTS_COLLECTED:
-        print("`make test` leaves out the tests that are marked `full` or `ci`. `make test-full` runs them.")
+        print("`make test` omits tests marked `full` or `ci`. Use `make test-full` to run them.")
     return 1 if failed else 0
 
 

@@ -1,7 +1,8 @@
-"""Fuzzes one reader with atheris: python -m tests.fuzz TARGET FOLDER [SECONDS].
+"""Fuzzes one parser with atheris: python -m tests.fuzz TARGET FOLDER [SECONDS].
 
-FOLDER keeps the corpus between runs. An input that makes the target raise is saved in FOLDER/findings, once for each
-place that raises, and the run goes on. An input that hangs or takes too much memory ends the run.
+The corpus is kept in the directory FOLDER between runs. If an input makes the target raise an exception, the input is
+saved in FOLDER/findings and the run continues. Only one input is saved for each exception type and source line. An
+input that hangs or uses too much memory ends the run.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ import atheris
 
 # Instrumenting other packages would slow the fuzzer down without guiding it.
 with atheris.instrument_imports(include=["bleepstore", "joserfc"]):
-    import joserfc.jwt  # noqa: F401 - the server imports it with the first token
+    import joserfc.jwt  # noqa: F401 - the server imports it lazily, for the first token
 
     from tests.fuzz.targets import TARGETS
 

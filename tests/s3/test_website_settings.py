@@ -1,4 +1,4 @@
-"""The settings for websites: what is refused at the start, and which port answers what."""
+"""Tests the website settings: which values are rejected at startup, and which requests each port serves."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def test_each_port_answers_what_it_is_for(start_server: StartServer) -> None:
         )
 
     connections: dict[int, http.client.HTTPConnection] = {}
-    for _ in range(3):  # on one connection for each port, which remembers requests that come again
+    for _ in range(3):  # reuse one connection per port, because the server caches repeated requests
         assert ask(server.port, "shop.web.test") == (200, b"page")
         assert ask(server.port, "shop.s3.test")[1].startswith(b"<?xml")
         assert ask(server.port, "shop.s3.test", "/index.html") == (200, b"page")
@@ -108,6 +108,6 @@ def test_the_websites_port_holds_as_many_visitors_as_that_of_s3(start_server: St
     kept = [visitor.sock for visitor in visitors]
     for visitor in visitors:
         assert _ask(visitor, "nobody", "/")[0] == 404
-    assert [visitor.sock for visitor in visitors] == kept  # http.client would connect again
+    assert [visitor.sock for visitor in visitors] == kept  # http.client would have reconnected silently
     for visitor in visitors:
         visitor.close()

@@ -1,4 +1,4 @@
-"""The comparison's arithmetic, and the requests that it prepares: what `make compare` says can be believed."""
+"""Tests the calculations and reports of `make compare`, and the requests that it prepares."""
 
 from __future__ import annotations
 
@@ -58,10 +58,10 @@ def test_a_round_that_failed_at_one_of_the_two_has_no_ratio() -> None:
 @pytest.mark.parametrize(
     ("ops_per_s", "client_cpu_us", "server_cpu_us", "is_bound"),
     [
-        (10_000, 50, 100, False),  # a quarter of two cores
-        (20_000, 50, 60, True),  # half of them
-        (1_000, 50, 40, True),  # little, but more than the server
-        (1_000, 50, None, False),  # a server elsewhere
+        (10_000, 50, 100, False),  # the client uses a quarter of the two cores
+        (20_000, 50, 60, True),  # the client uses half of the two cores
+        (1_000, 50, 40, True),  # the client uses little CPU, but more than the server
+        (1_000, 50, None, False),  # the server's CPU time is unknown, as for a remote server
         (20_000, 50, None, True),
     ],
 )
@@ -77,7 +77,7 @@ def test_the_table_has_the_spread_of_the_ratios_and_says_what_is_wrong_with_a_fi
     assert "2.50 (2.00 – 3.00)" in table
     assert "0.50 (0.50 – 0.50)" in table
     assert "client-bound: CPU decides; others took 10%; all requests sent early" in table
-    assert "50.0" in table  # one worker
+    assert "50.0" in table  # the memory of one worker
     assert "kernel  " in table
 
 

@@ -1,4 +1,4 @@
-"""The report on growth: its arithmetic, its tables and pictures, and that what is filled in is what is asked for."""
+"""Tests the growth report's calculations, tables and plots, and the data that the benchmark fills the store with."""
 
 from __future__ import annotations
 
