@@ -1,4 +1,7 @@
-"""Explains why the server cannot listen on an address. Gunicorn would retry for five seconds, then print a raw tuple."""
+"""Produces a clear error message when the server cannot listen on an address.
+
+Without this check, Gunicorn would retry for five seconds and then print the address as a raw tuple.
+"""
 
 from __future__ import annotations
 
@@ -34,8 +37,8 @@ _HANDED_OVER = ("GUNICORN_FD", "LISTEN_PID")  # set if the sockets are passed in
 def bind_problem(settings: Any, config: Config) -> str | None:
     """Return why the server cannot listen on the addresses in Gunicorn's `settings`, or None if it can.
 
-    If server.admin_bind is "auto" and that address is unavailable, it is removed from `settings` with a warning
-    instead.
+    The administration listener is optional if server.admin_bind is "auto". If its address is then unavailable, this
+    function logs a warning and removes the address from `settings` instead of reporting a problem.
     """
     if any(name in os.environ for name in _HANDED_OVER):
         return None

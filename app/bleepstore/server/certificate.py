@@ -1,4 +1,7 @@
-"""Checks the TLS certificate and key in the master, which gives one clear error instead of a failure in every worker."""
+"""Checks the TLS certificate and its private key in the master process.
+
+A bad file then causes one clear error instead of a failure in every worker.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Checks the master keys and the identity key of a new configuration before a reload applies it."""
+"""Checks a new configuration's encryption keys against the store, before a reload applies that configuration.
+
+These are the master keys, which encrypt objects, and the identity key, which encrypts the secrets of stored users.
+"""
 
 from __future__ import annotations
 
@@ -20,10 +23,12 @@ _ACCEPTED: Final = "accepted"
 
 
 def check_in_child(config: Config, *, has_new_keys: bool) -> None:
-    """Check the keys in a forked process, because workers would inherit a database that the master had opened.
+    """Check the configured master keys and identity key against the store. Raises: ConfigError.
 
-    `has_new_keys` is True if the master keys have changed. Only then must the metadata be reachable. Raises:
-    ConfigError.
+    The check runs in a forked process. If Gunicorn's master opened the database itself, the workers would inherit it.
+
+    `has_new_keys` is True if the reload changes the master keys. In that case, the check fails if the metadata is
+    unreachable. Otherwise unreachable metadata is not an error.
     """
     reading, writing = os.pipe()
     child = os.fork()

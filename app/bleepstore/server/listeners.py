@@ -16,8 +16,9 @@ S3: Final = ""  # the name of the S3 listener
 METRICS: Final = "metrics"
 CONSOLE: Final = "console"
 
-# The connection limit of each listener other than S3 and websites. These connections are counted separately, so a
-# worker that is full of S3 clients still serves probes and scrapers, and they never displace S3 clients.
+# The connection limit of each listener other than S3 and websites. These connections are counted separately from S3's.
+# A worker that has reached its limit of S3 clients therefore still serves probes and scrapers, and those never displace
+# S3 clients.
 SERVICE_CONNECTIONS_MAX: Final = 64
 
 
@@ -53,8 +54,8 @@ def listeners(config: Config) -> tuple[Listener, ...]:
 def names_of(binds: Sequence[str], *configs: Config) -> tuple[str, ...]:
     """Return the listener name for each address in `binds`. An unknown address counts as S3.
 
-    The first configuration that contains an address decides. Several configurations are needed after a reload that
-    changed the addresses but kept the open sockets.
+    Each name comes from the first of `configs` that contains the address. The caller passes several configurations
+    because a reload can change the configured addresses while the old sockets stay open.
     """
     names = {each.bind: each.name for config in reversed(configs) for each in listeners(config)}
     return tuple(names.get(bind, S3) for bind in binds)

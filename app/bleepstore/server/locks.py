@@ -1,12 +1,13 @@
-"""The lock on a data directory, `<data>/.lock`: shared by one server's workers, exclusive for recovery and migration.
+"""The lock on a data directory, `<data>/.lock`.
 
-The file has one line, which identifies the server that last recovered the directory:
+A server's workers hold the lock in shared mode. Recovery and migration hold it exclusively. The file has one line,
+which identifies the server that last recovered the directory:
 
     <server id> <master's process id> <host name>
 
 Every start creates a new server id, so two masters are never confused, even if both have process id 1 in different
-containers. The file is opened after the fork and with O_CLOEXEC, so no other process inherits the lock, and the kernel
-releases it however its holder exits.
+containers. The file is opened after the fork and with O_CLOEXEC, so no other process inherits the lock. The kernel
+releases the lock when its holder exits, even after a crash.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ class DataLocked(Exception):
 
 
 class DataLock:
-    """The lock on a data directory, which is created if it is missing. Use one instance per process.
+    """The lock on a data directory. Use one instance per process. A missing directory is created.
 
     A shared lock is held until the process exits. Only tests release it earlier.
     """
@@ -44,9 +45,12 @@ class DataLock:
         self._fd: int | None = None
 
     def share(self, server_id: str | None, wait_ms: int = WAIT_MS) -> None:
-        """Take a shared lock. Workers pass their `server_id`, and tools that may run alongside any server pass None.
+        """Take the lock in shared mode.
 
-        Raises: DataLocked if the directory is locked exclusively, or if another server has recovered it.
+        A worker passes its `server_id`. A tool that may run alongside any server passes None.
+
+        Raises: DataLocked if the directory is locked exclusively, or if the lock file names a different server than
+        `server_id`.
         """
         self._take(fcntl.LOCK_SH, wait_ms)
         owner = self._read()
@@ -64,7 +68,10 @@ class DataLock:
             self.release()
 
     def claim(self, server_id: str, master_pid: int) -> None:
-        """Record which server's workers may share the directory from now on. Needs the exclusive lock."""
+        """Write the server's id to the lock file, so that only this server's workers can take the shared lock.
+
+        The caller must hold the exclusive lock.
+        """
         assert self._fd is not None, "claim needs the lock"
         line = f"{server_id} {master_pid} {os.uname().nodename}\n".encode()
         os.ftruncate(self._fd, 0)
@@ -98,7 +105,10 @@ class DataLock:
         return os.pread(self._fd, CONTENT_MAX_BYTES, 0).decode("utf-8", "replace").strip()
 
     def _in_use_message(self, fd: int) -> str:
-        """Return an error message that names the lock holders' process ids, if known, and the recorded server."""
+        """Return the error message for a data directory that is already locked.
+
+        The message names the server recorded in the lock file and, if they are known, the processes that hold the lock.
+        """
         pids = lock_holders(os.fstat(fd).st_ino)
         owner = describe_owner(os.pread(fd, CONTENT_MAX_BYTES, 0).decode("utf-8", "replace").strip())
         held = f"held by process {', '.join(map(str, pids))}; " if pids else ""

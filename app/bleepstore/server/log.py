@@ -1,7 +1,8 @@
 """Routes Gunicorn's log messages to BleepStore's log.
 
-Gunicorn's own logger would import modules for log files, syslog and logging configuration, which take half a megabyte.
-bleepstore.observe.logging sets the level and the output, and its handler also serves the logger "gunicorn.error".
+Gunicorn's own logger class is not used, because it imports modules for log files, syslog and logging configuration that
+need half a megabyte of memory. bleepstore.observe.logging sets the log level and the output, and its handler also
+receives the messages of the logger "gunicorn.error".
 """
 
 from __future__ import annotations

@@ -57,7 +57,8 @@ _log = getLogger("bleepstore.server")
 class MasterState:
     """State that lasts as long as the master process. It is stored on Gunicorn's arbiter, so it survives a reload.
 
-    Only the master holds the write end of the lifeline pipe, so the workers see the pipe close however the master dies.
+    The lifeline is a pipe that lets the workers detect the master's death. Only the master holds the write end, so the
+    pipe closes when the master exits, even if it is killed.
     """
 
     server_id: str
@@ -69,7 +70,10 @@ class MasterState:
 
 @dataclass(frozen=True, slots=True)
 class MasterHooks:
-    """Gunicorn's server hooks. `shared` is True if the engines support several worker processes."""
+    """Gunicorn's server hooks.
+
+    `shared` is True if the metadata engine and the storage backends can be used by several worker processes at once.
+    """
 
     config: Config
     limits: WireLimits
@@ -77,7 +81,7 @@ class MasterHooks:
     reloading: Reloading | None = None
 
     def on_starting(self, server: Any) -> None:
-        """Recover the data before the listeners are bound. Exit if the data or an address cannot be used."""
+        """Run startup recovery, before the listeners are bound. Exit if the store or a listen address is unusable."""
         self._configure_observability()
         warn(self.config)
         try:
@@ -156,9 +160,10 @@ class MasterHooks:
 
 
 def _freeze() -> None:
-    """Exempt the master's objects from garbage collection, which would trigger copy-on-write in the workers.
+    """Exempt the master's Python objects from garbage collection (`gc.freeze`).
 
-    Objects that a reload has replaced are collected first.
+    The workers share these objects' memory pages with the master, and a collection would write to the pages and force
+    copies. Objects that a reload has made obsolete are collected before the rest are frozen.
     """
     gc.unfreeze()
     gc.collect()
@@ -166,9 +171,9 @@ def _freeze() -> None:
 
 
 def _share_modules(server: Any, config: Config) -> None:
-    """With several workers, import Flask, the S3 XML modules and prometheus_client, so that they share the memory.
+    """Preload Flask, the S3 XML modules and prometheus_client in the master if there are several workers.
 
-    A single worker imports each of them on the first request that needs it.
+    The workers then share that memory. A single worker instead imports each module on the first request that needs it.
     """
     # Duck-typed, because the application may be any WSGI callable or may be wrapped in middleware.
     load = getattr(server.app.wsgi(), "load", None)
@@ -181,10 +186,10 @@ def _share_modules(server: Any, config: Config) -> None:
 
 
 def _setup_keeping_listeners(server: Any, setup: Callable[[Any], None], app: Any) -> None:
-    """Run Gunicorn's `setup` for a reload, but keep the current listeners if only some addresses have changed.
+    """Run Gunicorn's `setup` for a reload. If the old and new listen addresses partly overlap, keep the old ones.
 
-    Gunicorn would bind all addresses again, including those on which its workers still listen. That would fail and stop
-    the master.
+    When any address changes, Gunicorn binds all of them again, including those on which its workers still listen. That
+    would fail and stop the master.
     """
     bound = list(server.cfg.bind)
     setup(app)

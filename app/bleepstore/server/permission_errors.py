@@ -15,8 +15,8 @@ if TYPE_CHECKING:
 def write_problem(config: Config) -> str | None:
     """Return why this process cannot write to the configured data directories, or None if no problem is found.
 
-    In an existing store only the lock file is checked, because every start writes it. The engines check their own
-    files.
+    If the store already exists, only its lock file is checked, because every start writes that file. The metadata
+    engine and the storage backends check their own files.
     """
     if config.data_dir is not None:
         directory = os.path.abspath(config.data_dir)
@@ -35,7 +35,10 @@ def write_problem(config: Config) -> str | None:
 
 
 def with_path(reason: str, error: Exception) -> str:
-    """Append the path that caused an S3 error to `reason`. S3 errors omit paths because clients see them."""
+    """Return the message `reason`, with the file system path that caused `error` appended if there is one.
+
+    The messages of S3 errors omit paths, because clients see them. The path comes from the underlying OSError.
+    """
     path = error.__cause__.filename if isinstance(error.__cause__, OSError) else None
     return f"{reason.removesuffix('.')}: {path}" if path and str(path) not in reason else reason
 

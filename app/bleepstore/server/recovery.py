@@ -1,7 +1,7 @@
 """Recovery prepares the data directory for serving. It runs once at every start, before any worker exists.
 
-The master runs it in a child process, because every worker would inherit a database that the master had opened. The
-child is forked rather than executed, because importing everything again would add a third to the startup time.
+The master runs recovery in a child process. If the master opened the database itself, every worker would inherit it.
+The child is created with fork and no exec, because importing everything again would add a third to the startup time.
 """
 
 from __future__ import annotations
@@ -34,10 +34,15 @@ SERVER_POLL_S = 0.5
 
 
 def run_recovery(config: Config, master_pid: int | None = None) -> None:
-    """Migrate the metadata, verify the ownership of the storage locations, and remove dead writers' temporary files.
+    """Prepare the store for serving.
 
-    The caller holds the exclusive lock on the data directory, if there is one. The master's child process passes
-    `master_pid`. Raises: PlaceForeign if the main backend belongs to another store; ServiceUnavailable if an import is
+    This migrates the metadata, verifies that the storage locations belong to this store, and removes temporary files
+    left by processes that died while writing.
+
+    If the store has a data directory, the caller must hold its exclusive lock. `master_pid` is given when this runs in
+    a child of the server's master process.
+
+    Raises: PlaceForeign if the main backend belongs to another store; ServiceUnavailable if a `bleepstore import` is
     unfinished.
     """
     store = build_store(config)
@@ -68,7 +73,9 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
 
 
 def backend_warnings(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[str]:
-    """Yield a warning for each unavailable backend. Only requests for its buckets will fail, with ServiceUnavailable.
+    """Yield a warning for each unavailable storage backend.
+
+    The server can start without such a backend. Only requests for that backend's buckets fail, with ServiceUnavailable.
 
     Raises: PlaceForeign if the main backend belongs to another store.
     """
@@ -107,7 +114,7 @@ def _warn_of_unread_sqlite(config: Config, metadata: MetadataStore) -> None:
 
 
 def needs_recovery(config: Config) -> bool:
-    """Return whether the configured store holds anything that outlives the process."""
+    """Return whether the configured store keeps any data across restarts, and therefore needs recovery at startup."""
     engines = {config.metadata.engine, config.storage.backend}
     return config.data_dir is not None or engines != {"memory"} or bool(config.storage.backends)
 
@@ -135,15 +142,18 @@ def recover_in_child(config: Config, server_id: str) -> bool:
 def use_data_dir_for_temp_files(config: Config) -> None:
     """Make SQLite put its temporary files in the data directory, unless SQLITE_TMPDIR is already set.
 
-    A migration sorts more data than fits in memory. The data directory has room for it, and may be the only directory
-    that this process can write to.
+    A migration may sort more data than fits in memory, and SQLite then spills to temporary files. The data directory
+    has room for them, and may be the only directory that this process can write to.
     """
     if config.data_dir is not None:
         os.environ.setdefault("SQLITE_TMPDIR", str(config.data_dir))
 
 
 def recover(config: Config, server_id: str, master_pid: int) -> int:
-    """Recover the configured store, and claim its data directory for the server. Return the exit status."""
+    """Run recovery on the configured store, and record `server_id` in the data directory's lock file.
+
+    Return the exit status for the recovery process.
+    """
     try:
         if config.data_dir is None:
             run_recovery(config, master_pid)

@@ -1,7 +1,8 @@
-"""Handles SIGHUP: reloads the configuration and replaces the workers. Users, keys and most settings need no restart.
+"""Handles SIGHUP: reloads the configuration and replaces the workers.
 
-Metadata and storage settings keep their startup values, because the data is recovered and locked only at startup. If
-the new configuration is unusable, the reason is logged and the workers keep the current one.
+A reload applies changes to users, keys and most other settings. Metadata and storage settings keep their startup
+values, because the data is recovered and locked only at startup. If the new configuration is unusable, the reason is
+logged and the workers keep the current configuration.
 """
 
 from __future__ import annotations
@@ -89,13 +90,17 @@ def _log_rejected(reason: str) -> None:
 
 
 def _with_data_of(at_startup: Config, wanted: Config) -> Config:
-    """Return `wanted`, with the settings that need a restart taken from `at_startup`."""
+    """Return the new configuration `wanted`, but keep the startup values of settings that a reload cannot change."""
     server = replace(wanted.server, default_buckets=at_startup.server.default_buckets)
     return replace(wanted, server=server, metadata=at_startup.metadata, storage=at_startup.storage)
 
 
 def _with_former_key(in_force: Config, wanted: Config) -> Config:
-    """If the key that encrypts users' secrets changes, return `wanted` with the old key as `former_identity_key`."""
+    """Return the new configuration `wanted`, adjusted for a change of the key that encrypts users' secrets.
+
+    If that key differs from the one in the current configuration, `in_force`, the old key becomes
+    `former_identity_key`.
+    """
     before, after = (each.auth.identity_key or each.auth.secret_key for each in (in_force, wanted))
     if before == after:
         return wanted

@@ -63,7 +63,7 @@ def run_gunicorn(given: Mapping[str, Any], load: Callable[[], Application]) -> N
 def folder_of_gunicorn() -> str:
     """Return the working directory in which Gunicorn will run the server.
 
-    gunicorn.conf.py needs this because Gunicorn reads it before applying --chdir.
+    Gunicorn reads gunicorn.conf.py before it applies --chdir, so that file cannot rely on the current directory.
     """
     from gunicorn.config import Config
 

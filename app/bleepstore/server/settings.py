@@ -22,10 +22,12 @@ BACKLOG = 2_048
 def gunicorn_settings(
     config: Config, *, limits: WireLimits | None = None, shared: bool | None = None, reread: Reread | None = None
 ) -> dict[str, Any]:
-    """Return the settings that differ from Gunicorn's defaults, plus the defaults that must stay fixed.
+    """Return Gunicorn's settings for this configuration. Raises: ConfigError.
+
+    The result has the settings that differ from Gunicorn's defaults, and also pins the defaults that must not change.
 
     `limits` and `shared` are derived from the configuration unless a test passes them. `reread` reloads the
-    configuration on SIGHUP. Without it, SIGHUP only replaces the workers. Raises: ConfigError.
+    configuration on SIGHUP. Without it, SIGHUP only replaces the workers.
     """
     server = config.server
     limits = limits or wire_limits(config)
@@ -73,7 +75,10 @@ def gunicorn_settings(
 
 
 def engines_are_shared(config: Config) -> bool:
-    """Return whether several processes may use the chosen engines at once. Builds the engines without opening them."""
+    """Return whether several processes may use the configured metadata engine and storage backends at once.
+
+    To find out, this builds the engine and the backends, but does not open them.
+    """
     metadata = registry.metadata_store(config.metadata.engine, config)
     storage = registry.object_storages(config)
     return metadata.shared and storage.shared

@@ -19,7 +19,7 @@ _log = getLogger("bleepstore.server")
 
 
 def warn(config: Config) -> None:
-    """Log warnings about settings that have no effect or are fragile. Called before anything is opened."""
+    """Log warnings about settings that have no effect or may cause trouble. Called before the store is opened."""
     for data in config.elsewhere:
         _log.warning("config.data_elsewhere", extra={"path": data.path, "write_into_the_configuration": data.line})
     for event, fields in config_warnings(config):

@@ -47,11 +47,14 @@ _log = logging.getLogger("bleepstore.server")
 
 
 class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
-    """The Gunicorn worker class. The master sets the public attributes before the fork.
+    """The Gunicorn worker class.
 
-    `data_dir` is None if there is no data directory. `lifeline` is the read end of a pipe that closes when the master
-    dies. `slot` is this worker's index in `shares`, the connection balancer. `listener_names` names each socket's
-    listener.
+    The master sets these attributes before the fork:
+
+     * `data_dir` is the data directory, or None if there is none.
+     * `lifeline` is the read end of a pipe that closes when the master dies.
+     * `shares` is the connection balancer, and `slot` is this worker's index in it.
+     * `listener_names` has the listener name of each socket.
     """
 
     sockets: list[Any]
@@ -121,13 +124,16 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
                 self._log_trouble(lifecycle.store.metadata.trouble())
         self._drain(list(services.values()), acceptors)
         if lifecycle is not None:
-            # The check detects a deleted write-ahead log, and rescues it while this process still has it open.
+            # If the write-ahead log was deleted, this check rescues its content while this process still has it open.
             runtime.offload(lifecycle.store.metadata.check)
             lifecycle.leave()
         _exit(0)
 
     def _log_trouble(self, trouble: str) -> None:
-        """Log once when the metadata becomes unwritable, and once when it recovers. `trouble` is the reason, or ""."""
+        """Log once when the metadata becomes unwritable, and once when it becomes writable again.
+
+        `trouble` is the reason why the metadata is currently unwritable, or "" if it is writable.
+        """
         if trouble and not self._is_troubled:
             _log.error("metadata.unwritable", extra={"pid": os.getpid(), "reason": trouble})
         elif self._is_troubled and not trouble:
@@ -137,8 +143,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     def _services(self, lifecycle: Lifecycle | None) -> dict[str, Service]:
         """Return a `Service` for each listener, by listener name.
 
-        Only the S3 listener has the fast path. The S3 and website listeners each get the full connection limit, as far
-        as the process's file descriptors allow. Every other listener has its own small limit.
+        Only the S3 listener uses the fast path. The S3 and website listeners each get the configured connection limit,
+        reduced if the process has too few file descriptors. Every other listener has its own small limit.
         """
         tls = _tls_context(self.cfg.certfile, self.cfg.keyfile) if self.cfg.is_ssl else None
         has_websites = WEBSITE in self.listener_names
@@ -169,7 +175,10 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         ]
 
     def notify(self) -> None:
-        """Send the heartbeat. Also check that the master is alive, in case there is no lifeline."""
+        """Send Gunicorn's heartbeat, and exit if the master has died.
+
+        The lifeline pipe normally reports the master's death. This check covers a worker that has no such pipe.
+        """
         self.tmp.notify()
         if self.ppid != os.getppid():
             self._end_as_orphan()
@@ -214,7 +223,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         gevent.get_hub().loop.run_callback(self._wake.set)
 
     def handle_quit(self, sig: int, frame: FrameType | None) -> NoReturn:
-        """Exit at once on SIGINT and SIGQUIT. That is safe, because every start is a recovery."""
+        """Exit at once on SIGINT and SIGQUIT. No cleanup is needed, because the server runs recovery at every start."""
         _exit(0)
 
     def handle_abort(self, sig: int, frame: FrameType | None) -> NoReturn:
@@ -224,20 +233,23 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
 
 
 def _open(application: Any) -> None:
-    """Open the application's engines, if it has any. They must be opened after the fork."""
+    """Open the application's metadata engine and storage backends, if it has any. Call this after the fork."""
     lifecycle = getattr(application, "lifecycle", None)
     if lifecycle is not None:
         lifecycle.open()
 
 
 def _lifecycle_of(application: object) -> Lifecycle | None:
-    """Return the application's `Lifecycle`, which middleware may forward, or None for a plain WSGI application."""
+    """Return the application's `lifecycle` attribute, or None for a plain WSGI application that has none.
+
+    If the application is wrapped in middleware, the middleware may forward the attribute.
+    """
     lifecycle = getattr(application, "lifecycle", None)
     return lifecycle if isinstance(lifecycle, Lifecycle) else None
 
 
 def _is_outdated(lifecycle: Lifecycle) -> bool:
-    """Return whether the metadata was rolled back while this worker was running."""
+    """Return whether the metadata was rolled back to an earlier state while this worker was running."""
     gate = lifecycle.store.delete_gate
     return isinstance(gate, OwnershipMonitor) and gate.is_outdated
 

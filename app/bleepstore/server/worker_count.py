@@ -13,10 +13,11 @@ MEMORY_FILES = Path("/dev/shm")  # noqa: S108  # a tmpfs: a heartbeat must not w
 
 
 def resolve_workers(setting: int | Literal["auto"], affinity: int, cgroup_root: Path, *, shared: bool) -> int:
-    """Return the number of worker processes, always 1 if the engines are not `shared` between processes.
+    """Return the number of worker processes.
 
-    "auto" means the smallest of the CPU quota rounded up, `affinity` (the CPUs that this process may run on) and
-    AUTO_WORKERS_MAX.
+    If `shared` is False, only one process may use the store, so the result is 1. Otherwise a `setting` of "auto" means
+    the smallest of three numbers: the control group's CPU quota rounded up, `affinity` (the number of CPUs that this
+    process may run on) and AUTO_WORKERS_MAX.
     """
     if not shared:
         return 1
@@ -51,7 +52,7 @@ def heartbeat_dir() -> str:
 
 
 def _rounded_up(quota: str, period: str) -> int | None:
-    """Return quota / period rounded up, or None without a limit, which cgroups write as "max" or -1."""
+    """Return quota / period, rounded up. Return None if the quota is "max" or -1, which mean "no limit" in cgroups."""
     if not quota.isdigit() or not period.isdigit() or int(period) == 0 or int(quota) == 0:
         return None
     return -(-int(quota) // int(period))

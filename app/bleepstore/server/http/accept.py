@@ -18,8 +18,8 @@ from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import S3
 
 ACCEPT_BATCH_MAX = 16
-FULL_PAUSE_S = 0.1  # a full worker waits this long before it tries to accept again
-YIELD_PAUSE_S = 0.001  # a worker with more connections than another waits this long to let the other accept
+FULL_PAUSE_S = 0.1  # a worker at its connection limit waits this long before it tries to accept again
+YIELD_PAUSE_S = 0.001  # a worker with more connections than another worker waits this long to let that worker accept
 YIELDS_MAX = 5  # the maximum number of consecutive waits, because the other worker may be stuck
 BACKLOG_DRAIN_MAX = 256  # connections that a stopping worker still accepts from the backlog
 DESCRIPTORS_RESERVED = 96  # reserved for files, databases and logs
@@ -64,7 +64,10 @@ class Acceptor:
         self._watcher.start(self._on_readable)
 
     def stop(self) -> None:
-        """Accept the connections in the backlog, then close the listener. Closing it first would reset them."""
+        """Accept the connections in the backlog, then close the listener.
+
+        Closing the listener first would reset those connections.
+        """
         for watcher in (self._watcher, self._pause):
             watcher.stop()
             watcher.close()
@@ -101,13 +104,17 @@ class Acceptor:
         self._pause.start(self._resume)
 
     def _resume(self) -> None:
-        """Watch the listener again. If another worker has emptied the backlog, the listener is not readable."""
+        """Resume watching the listener after a pause.
+
+        If another worker has accepted all waiting connections in the meantime, the listener is not readable.
+        """
         self._watcher.start(self._on_readable)
 
     def _accept_one(self) -> bool:
         """Accept one connection. Return False if none is waiting, or if the process is out of descriptors or memory.
 
-        A client that disconnected while in the backlog counts as accepted, because others may be queued after it.
+        If the client disconnected while it was in the backlog, return True, so that the caller goes on to accept any
+        clients queued after it.
         """
         self._is_exhausted = False
         try:
@@ -126,7 +133,10 @@ class Acceptor:
 
 
 def fitting_limits(limits: WireLimits, listeners: int = 1) -> WireLimits:
-    """Return the limits with `connections_max` capped so that all `listeners` fit within the file descriptor limit."""
+    """Return `limits`, with `connections_max` reduced if necessary to fit the process's file descriptor limit.
+
+    `listeners` is the number of listeners that may each have `connections_max` connections.
+    """
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY:
         return limits

@@ -38,7 +38,10 @@ class ConnectionBalancer:
         self._held[slot] = connections
 
     def is_ahead(self, slot: int) -> bool:
-        """Return whether another worker has fewer connections. A difference of up to one eighth is ignored."""
+        """Return whether the worker in `slot` has more connections than another worker.
+
+        A difference of up to one eighth is ignored.
+        """
         held = self._held
         ours = held[slot]
         return any(theirs >= 0 and theirs + theirs // 8 < ours for theirs in held)

@@ -1,4 +1,7 @@
-"""Reads a request body. Counts its bytes, enforces deadlines, and sends 100 Continue only on the first read."""
+"""Reads a request body, counts its bytes and enforces deadlines.
+
+If the client expects 100 Continue, that response is not sent until the application first reads the body.
+"""
 
 from __future__ import annotations
 
@@ -21,14 +24,17 @@ if TYPE_CHECKING:
 
 PIECE_MAX_BYTES = 1 << 18  # the size of one read from a body that must be decoded (TLS or chunked)
 LOW_WATER_BYTES = 1 << 18  # the hub waits for this many bytes, or the rest of the body, before a thread reads
-FAST_BYTES = 1 << 16  # each time this many bytes have been read, a thread that finds no input waits BRIEF_WAIT_MS
+FAST_BYTES = 1 << 16  # after reading this many more bytes, a thread that finds no input may wait BRIEF_WAIT_MS once
 BRIEF_WAIT_MS = 2
 
 _CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 
 
 class BodyReader:
-    """The reader for one request body, `environ["bleepstore.body"]`. `length` is the Content-Length, or None."""
+    """Reads one request body. WSGI applications find it in `environ["bleepstore.body"]`.
+
+    `length` is the request's Content-Length, or None if it has none.
+    """
 
     def __init__(self, transport: Transport, head: RequestHead, limits: WireLimits) -> None:
         self.length = head.content_length
@@ -36,20 +42,21 @@ class BodyReader:
         self._source = BodySource(transport, limits)
         self._transport = transport
         self._limits = limits
-        self._rest = head.content_length or 0  # bytes of a sized body that have not been received yet
+        self._rest = head.content_length or 0  # bytes of the declared Content-Length that have not been received yet
         self._chunks = ChunkedDecoder(self._source) if head.is_chunked else None
         self._is_plain = not (head.is_chunked or transport.is_secure)
         self._piece = b""  # decoded but not yet returned, if the body uses TLS or chunked coding
         self._waited_s = 0.0  # time spent waiting for the client, not yet reported to the rate check
         self._fast_bytes = 0  # received since a thread last waited BRIEF_WAIT_MS for more
         self._failure: S3Error | None = None
-        # HTTP does not require 100 Continue for an empty body, but botocore does. If it gets the final response
-        # instead, it reuses that status for later responses on the connection and hangs waiting for their end.
+        # HTTP does not require 100 Continue for an empty body, but botocore does. If botocore gets the final response
+        # instead, it reuses that response's status for later responses on the connection, and hangs waiting for them to
+        # end.
         self.awaits_continue = head.expects_continue and (head.is_chunked or head.content_length is not None)
 
     @property
     def is_consumed(self) -> bool:
-        """Whether the whole body has been received and returned to the reader."""
+        """Whether the whole body has been received and handed to the application."""
         if self._piece:
             return False
         return self._chunks.is_done if self._chunks else self._rest == 0
@@ -88,7 +95,10 @@ class BodyReader:
     # must be decoded as they arrive, so for those `wait` receives on the hub and the threads get the decoded bytes.
 
     def wait(self) -> bool:
-        """Wait on the hub until `read_into` has bytes. Return False at the end of the body. Raises: as `receive`."""
+        """Wait on the gevent hub until `read_into` has bytes to copy. Return False at the end of the body.
+
+        Raises the same errors as `receive`.
+        """
         with self._translating_errors():
             if self.awaits_continue:
                 self._send_continue()
@@ -102,10 +112,12 @@ class BodyReader:
             return True
 
     def read_into(self, room: memoryview) -> int | None:
-        """Copy bytes that have already arrived into `room`. Return their number, or None if there are none.
+        """Copy body bytes that have already arrived into the buffer `room`.
 
-        Safe to call from any thread. Waits up to BRIEF_WAIT_MS if the client has been fast so far. Raises: as
-        `receive`.
+        Return the count, or None if there are none.
+
+        Safe to call from any thread. If no bytes are available but the client has been sending quickly, wait up to
+        BRIEF_WAIT_MS for more. Raises the same errors as `receive`.
         """
         if not self._is_plain:
             piece = self._take_piece(len(room))
@@ -121,7 +133,7 @@ class BodyReader:
             return self._note(count)
 
     def read(self, max_bytes: int) -> bytes:
-        """Return the bytes that `read_into` would copy, or b"" if there are none."""
+        """Like `read_into`, but return the available bytes instead of copying them. Return b"" if there are none."""
         if not self._is_plain:
             return self._take_piece(max_bytes)
         if self.is_consumed:
@@ -135,7 +147,10 @@ class BodyReader:
             return received or b""
 
     def _note(self, count: int | None) -> int | None:
-        """Count received bytes and return `count`. Raises: IncompleteBody at the end of input, TooSlow."""
+        """Record that `count` bytes were received, and return `count`.
+
+        Raises: IncompleteBody if `count` is 0, which means that the input ended early; TooSlow.
+        """
         if count is None:
             return None
         if not count:
@@ -161,10 +176,10 @@ class BodyReader:
 
     @contextmanager
     def _translating_errors(self) -> Iterator[None]:
-        """Convert network errors to S3 errors, and raise the first error again on every later use.
+        """Convert network errors to S3 errors. After one error, every later use of this context raises it again.
 
-        A copy of the error is stored, because the original's traceback refers to this object and to the buffer being
-        filled. That reference cycle would keep them alive until the next garbage collection.
+        The reader stores a copy of the error, because the original's traceback refers to the reader and to the buffer
+        being filled. That reference cycle would keep both alive until the next garbage collection.
         """
         if self._failure is not None:
             raise copy(self._failure)
@@ -181,7 +196,11 @@ class BodyReader:
             raise
 
     def can_be_finished(self, rest_max_bytes: int) -> bool:
-        """Return whether the connection can be reused: the body was fully read, or a small remainder has arrived."""
+        """Return whether the state of the body allows the connection to be reused.
+
+        Either the body has been read completely, or the unread remainder is at most `rest_max_bytes` and has already
+        arrived.
+        """
         if self._failure is not None or self.awaits_continue:
             return False
         if self.is_consumed:
@@ -201,7 +220,10 @@ class BodyReader:
 
 
 class NoBody:
-    """Replaces `BodyReader` if a request has no Content-Length and is not chunked. Stateless, so requests share it."""
+    """Stands in for `BodyReader` when a request has no Content-Length and is not chunked.
+
+    It has no state, so all such requests share one instance.
+    """
 
     length = None
     is_chunked = False

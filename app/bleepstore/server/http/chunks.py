@@ -13,7 +13,7 @@ from bleepstore.server.http.transport import Transport
 CHUNK_LINE_MAX_BYTES = 1_024
 CHUNK_MAX_BYTES = 1 << 50
 TRAILERS_MAX_BYTES = 8_190
-PIECES_MAX = 2_048  # chunks joined in one call, because the buffer may hold thousands of one-byte chunks
+PIECES_MAX = 2_048  # the most chunks to join in one call; the buffer may hold thousands of one-byte chunks
 
 # A chunk's size line: the size, then optional extensions. A bare CR or LF in an extension would allow request
 # smuggling.
@@ -31,7 +31,11 @@ class BodySource:
 
     @property
     def pace(self) -> MinTransferRate:
-        """The minimum-rate check. Created on the first wait, because most bodies arrive with the request head."""
+        """The minimum-rate check for this body.
+
+        It is created only when the server first has to wait for the client, because most bodies arrive together with
+        the request headers.
+        """
         if self._pace is None:
             limits = self._limits
             self._pace = MinTransferRate(limits.body_stall_ms, limits.body_window_ms, limits.body_rate_min_bytes_per_s)
@@ -48,7 +52,7 @@ class BodySource:
         return received
 
     def fill(self) -> None:
-        """Receive more bytes into the buffer. Raises: as `receive`."""
+        """Receive more bytes into the buffer. Raises the same errors as `receive`."""
         if not self.transport.fill_paced(self.pace):
             raise IncompleteBody
 
@@ -63,7 +67,10 @@ class ChunkedDecoder:
         self.is_done = False
 
     def receive(self, max_bytes: int) -> bytes:
-        """Return at least one byte, or b"" at the end of the body. Joins buffered chunks, which may be tiny."""
+        """Return at least one decoded byte, or b"" at the end of the body.
+
+        A client may send tiny chunks, so the chunks that are already buffered are joined into one result.
+        """
         transport = self._source.transport
         pieces: list[bytes] = []
         room = max_bytes
@@ -79,9 +86,9 @@ class ChunkedDecoder:
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
     def _next_chunk(self, *, may_wait: bool) -> bool:
-        """Read up to the first byte of the next chunk, or to the end of the trailers after the last chunk.
+        """Advance to the data of the next chunk. After the last chunk, advance to the end of the trailers.
 
-        Return False if that needs more input and `may_wait` is False.
+        Return False if more input is needed and `may_wait` is False.
         """
         if self._is_inside:
             end = self._line(0, may_wait=may_wait)

@@ -26,7 +26,10 @@ def is_paced(listener: Any) -> bool:
 
 
 def disable_pacing_if_local(sock: Any, address: Any) -> None:
-    """Disable pacing if the client is on this machine, that is, if it connected to its own `address`."""
+    """Disable TCP pacing on `sock` if the client is on this machine.
+
+    The client is local if its IP address, in `address`, equals the socket's own IP address.
+    """
     if _OPTION is not None and isinstance(address, tuple):
         with contextlib.suppress(OSError):  # on failure the connection still works, only more slowly
             if sock.getsockname()[0] == address[0]:

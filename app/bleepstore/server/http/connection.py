@@ -1,8 +1,9 @@
-"""Serves one client connection: reads a request head, runs the application, sends the response, and repeats.
+"""Serves one client connection: reads a request's headers, runs the application, sends the response, and repeats.
 
 An idle connection has no greenlet. When bytes arrive, the event loop calls `_on_readable`, which receives them and
-starts the request immediately in a pooled greenlet. From there on, the code may wait as usual. Most requests never
-wait, and complete before the callback returns. A connection's requests are served in order, one per loop iteration.
+starts the request immediately in a pooled greenlet. Unlike the callback, code in that greenlet may wait for I/O. Most
+requests never wait, and complete before the callback returns. A connection's requests are served in order, one per loop
+iteration.
 
 This module knows nothing about S3 operations, but it rejects bad requests with S3 errors (error_responses.py).
 """
@@ -62,7 +63,8 @@ class Connection:
 
     def __init__(self, sock: Any, address: Any, base_environ: dict[str, Any], service: Service) -> None:
         self._sock = sock
-        self._receive = sock._sock.recv  # the raw non-blocking recv; gevent's recv may wait, which a callback must not
+        # The raw non-blocking recv; gevent's recv may wait, and a callback must never wait.
+        self._receive = sock._sock.recv
         self._peer = (str(address[0]), str(address[1])) if isinstance(address, tuple) else ("", "")
         self._protocols = PLAIN  # indexed by the HTTP minor version
         self._base_environ = base_environ
@@ -82,7 +84,7 @@ class Connection:
         self._watcher.start(self._on_readable)
 
     def give_up(self) -> None:
-        """Close the connection if it is idle. A request that has just arrived is served instead."""
+        """Close the connection if it is idle. If a request has just arrived, keep the connection open to serve it."""
         if self.idle_since is not None and not self._transport.buffered and not self._transport.has_arrived():
             self._leave_idle()
 
@@ -110,9 +112,10 @@ class Connection:
             self._begin()
 
     def _try_cached_response(self, received: bytes) -> bool:
-        """Send a cached response without using a greenlet, if `received` is exactly one GET or HEAD that has one.
+        """Try to serve a request from the response cache without using a greenlet. Return whether it was served.
 
-        Otherwise send nothing and return False. The parsed head is kept, so that it need not be parsed again.
+        This works only if `received` is exactly one GET or HEAD request and its response is cached. Otherwise nothing
+        is sent. If the request head was parsed, the result is kept so that it need not be parsed again.
         """
         service = self._service
         block = received[:-4]
@@ -172,7 +175,7 @@ class Connection:
         self.idle_since = monotonic()
         self._transport.set_low_water(1)
         if self._transport.buffered:
-            # Stop receiving until then. Otherwise a client could make the server buffer any number of requests.
+            # Stop receiving until that request is served. Otherwise a client could fill the buffer without limit.
             self._watcher.stop()
             self._service.next_tick.call_next(self._begin_next)
         elif not self._watcher.active:
@@ -242,8 +245,8 @@ class Connection:
     ) -> bool:
         """Run the application and send its response. Return whether the connection can be reused.
 
-        `read` is the head with its route, if that is already known. `cache_missed` is True if the response cache has
-        already missed.
+        The parameter `read` is the parsed request head and its route, or None if the request has not been routed yet.
+        `cache_missed` is True if the caller has already checked the response cache and found nothing.
         """
         response = Response(self._transport, head, wire, self._service.limits)
         body: Any = None
@@ -273,7 +276,7 @@ class Connection:
         return routed
 
     def _offer_to_cache(self, block: bytes, head: RequestHead, routed: Routed) -> None:
-        """Offer a request head to the head cache, if the request takes the fast path."""
+        """Offer a parsed request head to `HeadCache`, if the request qualifies for the fast path."""
         service = self._service
         if service.fast_path is not None and service.fast_path.takes(routed):
             service.head_cache.note(block, head, routed, service.fast_path.prove)
@@ -285,7 +288,7 @@ class Connection:
             peer, is_secure = self._peer[0], service.tls is not None
             incoming = Incoming(head.method, head.target, head.fields, wire, peer, is_secure, protocols)
             return service.fast_path.respond(incoming, response.start_response, routed)
-        # The shared NO_BODY has no connection, so long-running work could not detect a client disconnect.
+        # NO_BODY is not tied to a connection. Use a real reader, so that long work can detect a client disconnect.
         if wire is NO_BODY:
             wire = BodyReader(self._transport, head, service.limits)
         environ = make_environ(self._base_environ, head, wire, self._peer)
@@ -293,7 +296,10 @@ class Connection:
         return service.application(environ, response.start_response)
 
     def _cached_response(self, head: RequestHead, routed: Routed) -> CachedResponse | None:
-        """Return the cached response, or None if there is none or this is not an HTTP/1.1 keep-alive connection."""
+        """Return the cached response to this request, or None if there is none.
+
+        Cached responses are used only on HTTP/1.1 keep-alive connections.
+        """
         service = self._service
         if service.fast_path is None or service.is_stopping or not head.keeps_alive or head.minor_version == 0:
             return None
@@ -305,9 +311,9 @@ class Connection:
         return self._send_rest(cached, data, self._send_at_once(cached, data))
 
     def _send_at_once(self, cached: CachedResponse, data: bytes) -> int:
-        """Send as much as the kernel accepts without waiting, and return the number of bytes sent.
+        """Send as much of a cached response as the kernel accepts without waiting. Return the number of bytes sent.
 
-        Raises: Disconnected, after recording the response as finished.
+        Raises: Disconnected. The request is then recorded as finished before the exception propagates.
         """
         try:
             return self._transport.send_now(data)
@@ -316,7 +322,10 @@ class Connection:
             raise
 
     def _send_rest(self, cached: CachedResponse, data: bytes, sent: int) -> bool:
-        """Finish sending a cached response after its first `sent` bytes. Return whether the connection can be reused."""
+        """Send the remainder of a cached response, of which `sent` bytes have already been sent.
+
+        Return whether the connection can be reused.
+        """
         has_waited = sent < len(data)
         try:
             if has_waited:
@@ -327,9 +336,10 @@ class Connection:
         return not self._service.is_stopping
 
     def _send_failure(self, error: Exception, head: RequestHead, response: Response, *, is_counted: bool) -> bool:
-        """Send an error response for an application exception, unless a response has started. Always return False.
+        """Send an error response for an application exception, unless part of another response was already sent.
 
-        `is_counted` is True if the pipeline counts this request itself when the body is closed.
+        Always return False, because the connection cannot be reused. `is_counted` is True if the S3 pipeline will
+        record this request in the metrics when the response body is closed, so that it must not be counted here.
         """
         if not isinstance(error, S3Error):
             _log.error("request.failed", extra={"method": head.method}, exc_info=error)
@@ -370,7 +380,8 @@ class Connection:
     def _await_request(self) -> bool:
         """Wait for the next request and return whether it arrived.
 
-        Only TLS connections wait here. Without TLS, a request starts only after its first bytes are buffered.
+        Only TLS connections need to wait here. A plain connection does not start serving a request until the request's
+        first bytes are in the buffer.
         """
         return False
 

@@ -1,4 +1,7 @@
-"""Builds a request's WSGI environ (PEP 3333), with extra keys for the exact target, exact headers and body reader."""
+"""Builds a request's WSGI environ (PEP 3333).
+
+Extra keys carry the unmodified request target, the unmodified headers and the body reader.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,10 @@ from bleepstore.server.http.parser import RequestHead
 def base_environ(
     server_name: str, server_port: str, *, is_secure: bool, is_multiprocess: bool, listener: str
 ) -> dict[str, Any]:
-    """Return the environ entries that all requests on a listener share. Forwarding headers are never interpreted."""
+    """Return the environ entries that all requests on a listener share.
+
+    Proxy headers such as X-Forwarded-For never affect these entries.
+    """
     return {
         "wsgi.version": (1, 0),
         "wsgi.url_scheme": "https" if is_secure else "http",
@@ -52,7 +58,10 @@ def make_environ(
 
 
 def _origin_form(target: str) -> str:
-    """Return the path and query of an absolute-form target, and any other target unchanged."""
+    """Reduce an absolute-form request target ("http://host/path?query") to its path and query.
+
+    Return any other target unchanged.
+    """
     if target.startswith("/") or "://" not in target:
         return target
     after_scheme = target.partition("://")[2]
@@ -62,9 +71,9 @@ def _origin_form(target: str) -> str:
 
 
 def _add_headers(environ: dict[str, Any], headers: list[tuple[str, str]]) -> None:
-    """Add the headers as HTTP_* variables, except names with an underscore.
+    """Add the headers to `environ` as HTTP_* variables, skipping those whose names contain an underscore.
 
-    WSGI would merge `my_key` with `my-key`, so a client could forge one by sending the other.
+    WSGI maps `my_key` and `my-key` to the same variable, so a client could forge one header by sending the other.
     """
     for name, value in headers:
         if "_" in name:

@@ -41,5 +41,8 @@ def render_error(error: S3Error, *, resource: str = "/", with_body: bool = True)
 
 
 def _escaped(text: str) -> str:
-    """Escape text for the content of an XML element. The standard library's function would import an HTTP client."""
+    """Escape text for the content of an XML element.
+
+    The standard library's escape function is avoided because its module imports an HTTP client.
+    """
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")

@@ -25,7 +25,7 @@ class GreenletPool:
     def __init__(self, hub: Any) -> None:
         self._hub = hub
         self._idle: list[greenlet] = []
-        # The function for a new greenlet. If passed as an argument, it would stay alive as long as the greenlet.
+        # The function that a new greenlet runs first. As an argument, it would stay alive as long as the greenlet.
         self._first: Callable[[], object] = _nothing
 
     def run(self, function: Callable[[], object]) -> None:

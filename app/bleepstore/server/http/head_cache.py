@@ -1,6 +1,7 @@
-"""Caches parsed request heads that recur byte for byte, such as reads of a presigned URL or of a public object.
+"""Caches parsed request heads (the request line and headers) that recur byte for byte.
 
-Only the parsing is skipped. The signature, the permissions and the object's state are checked for every request.
+Repeated reads of a presigned URL or of a public object are typical examples. A cache hit skips only the parsing. The
+signature, the permissions and the object's state are checked for every request.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ Prove = Callable[[Routed, Headers], Routed | None]  # FastPath.prove
 
 GENERATION_MAX_BYTES = 8 << 20  # the memory limit for each of the two generations
 PARSED_BYTES = 3_000  # the memory that a parsed head needs in addition to its raw bytes
-SEEN_MAX = 1 << 16  # how many hashes of heads seen once are kept
+SEEN_MAX = 1 << 16  # the most hashes to keep of request heads that were seen only once
 BLOCK_MAX_BYTES = 2_048  # longer heads are not cached; most have about 500 bytes
 # When the hit rate is low, cache only one in this many new heads. Otherwise clients that cycle through more heads than
 # the cache holds would pay for every insertion and gain nothing. An insertion costs a quarter of what a hit saves.
@@ -33,11 +34,11 @@ class CachedHead(NamedTuple):
 
 
 class HeadCache:
-    """One worker's cache of request heads. A head is cached the second time that it arrives.
+    """One worker's cache of parsed request heads. A request head is cached the second time that it arrives.
 
-    There are two generations. A hit in the old generation moves the head to the young one. When the young generation is
-    full, it replaces the old one. This evicts heads that have stopped arriving, as most do when their signature expires
-    after 15 minutes.
+    The cache has a young and an old generation. A hit in the old generation moves the entry to the young one. When the
+    young generation is full, the old one is discarded and the young one takes its place. Entries that are no longer
+    requested are thus evicted. Most entries stop being requested when their signature expires, after 15 minutes.
     """
 
     def __init__(self) -> None:
@@ -46,11 +47,15 @@ class HeadCache:
         self._young_bytes = 0
         # A two-way hash table of recently seen hashes, indexed by their low bits. Untouched pages use no memory.
         self._seen = memoryview(mmap(-1, SEEN_MAX * 8, MAP_PRIVATE | MAP_ANONYMOUS)).cast("q")
-        self._hits = self._misses = 0  # in this window; a miss counts only for a head that was seen before
+        # Since the hit rate was last evaluated; only request heads seen before count as misses.
+        self._hits = self._misses = 0
         self._is_useful = True
 
     def find(self, block: bytes) -> CachedHead | None:
-        """Return the cached head, or None. `block` is the raw request head without its final empty line."""
+        """Return the parsed request head for `block`, or None if it is not cached.
+
+        `block` is the raw request line and headers, without the final empty line.
+        """
         found = self._young.get(block)
         if found is None:
             if not self._old:
@@ -63,9 +68,9 @@ class HeadCache:
         return found
 
     def note(self, block: bytes, head: RequestHead, routed: Routed, prove: Prove) -> None:
-        """Record a request head that `find` has missed, and cache it if it was seen before.
+        """Record a request head that `find` did not find, and cache it if it was seen before.
 
-        The request must take the fast path and have no body.
+        Call this only for a request that qualifies for the fast path and has no body.
         """
         digest, seen = hash(block), self._seen
         index = digest % SEEN_MAX & ~1

@@ -1,7 +1,8 @@
 """Parses signed GET and HEAD requests quickly, by matching them against an earlier request on the same connection.
 
-A client that reads many objects sends nearly the same request head each time, with a different target, timestamp and
-signature. Those values are extracted at known offsets, and the rest is compared with the earlier head in one step.
+A client that reads many objects sends nearly the same request each time. Only the target, timestamp and signature
+differ. These values are extracted at known offsets, and the remaining bytes are compared with the earlier request in
+one step.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ _PLAIN_ID = re.compile(r"[A-Za-z0-9\-._~/]++").fullmatch
 
 
 class HeadTemplate:
-    """The head of one signed GET or HEAD request, used as a template for parsing similar requests."""
+    """The request line and headers of one signed GET or HEAD request, as a template for parsing similar requests."""
 
     __slots__ = (
         "_authorization", "_before_path", "_constants", "_date", "_head", "_id", "_length", "_router", "_signature",
@@ -32,7 +33,9 @@ class HeadTemplate:
     )  # fmt: skip
 
     def __init__(self, section: str, head: RequestHead, router: TemplateRouter) -> None:
-        """`section` is the raw header section of `head`. It must include x-amz-date and Authorization.
+        """Build a template from the parsed request `head` and its raw header section, `section`.
+
+        The headers must include x-amz-date and Authorization.
 
         Raises: ValueError if a line has unusual whitespace or a header is repeated.
         """
@@ -63,9 +66,10 @@ class HeadTemplate:
         self._constants = [section[each] for each in self._slices]
 
     def read(self, block: bytes) -> CachedHead | None:
-        """Return the parsed head with its route, or None if it does not match the template and needs a full parse.
+        """Parse a request by matching it against the template, and return the request head with its route.
 
-        `block` is the raw request head without its final empty line.
+        Return None if the request does not match and needs a full parse. `block` is the raw request line and headers,
+        without the final empty line.
         """
         line, _, section = block.decode("latin-1").partition("\r\n")
         if len(section) != self._length or [section[each] for each in self._slices] != self._constants:
@@ -104,8 +108,8 @@ class HeadTemplate:
 class TemplateMatcher:
     """Holds one connection's `HeadTemplate`, and replaces it when requests stop matching.
 
-    The template is replaced after the 1st, 2nd, 4th, 8th … mismatch, so a connection that several clients share does
-    not pay for a new template on every request.
+    If several clients share a connection, most requests may not match, and building a template for each would be
+    wasteful. The template is therefore replaced only after the 1st, 2nd, 4th, 8th … mismatch.
     """
 
     __slots__ = ("_mismatches", "_template")
@@ -115,13 +119,16 @@ class TemplateMatcher:
         self._mismatches = 0
 
     def read(self, block: bytes) -> CachedHead | None:
-        """Return the parsed head with its route, or None if it needs a full parse."""
+        """Parse a request with the current template. Return the request head and route, or None if there is no match."""
         return None if self._template is None else self._template.read(block)
 
     def learn(
         self, block: bytes, head: RequestHead, routed: Routed, alike: Callable[[Routed, Headers], TemplateRouter | None]
     ) -> None:
-        """Record a request that needed a full parse, and possibly make it the template. `alike` is `FastPath.alike`."""
+        """Count a request that did not match the template. If a replacement is due, build a new template from it.
+
+        `alike` is `FastPath.alike`, which returns the router for requests similar to this one.
+        """
         if head.minor_version == 0 or "authorization" not in head.fields:
             return
         self._mismatches += 1

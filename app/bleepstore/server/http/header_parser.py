@@ -48,7 +48,10 @@ def parse_section(section: str, limits: WireLimits) -> tuple[tuple[str, ...], Se
 
 @lru_cache(maxsize=USUAL_MAX)
 def _usual_section(count: int) -> Callable[[str], re.Match[str] | None]:
-    """Return a matcher for `count` ordinary header lines. Its groups alternate between names and values."""
+    """Return a regex match function for a section of exactly `count` header lines in the usual "Name: value" format.
+
+    The groups of a match alternate between names and values.
+    """
     return re.compile(r"\r\n".join([_USUAL_LINE] * count)).fullmatch
 
 

@@ -13,7 +13,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class WireLimits:
-    """The limits for each connection. The configuration overrides some of them, and tests shorten the timeouts."""
+    """The size and time limits for each connection.
+
+    The configuration overrides some of the defaults, and tests shorten the timeouts.
+    """
 
     # A 1,024-byte key percent-encoded is 3 KiB; a presigned query with a session token adds up to 4 KiB.
     request_line_max_bytes: int = 8_190
@@ -27,12 +30,14 @@ class WireLimits:
     head_timeout_ms: int = 20_000
     idle_timeout_ms: int = 65_000  # between two requests
     body_stall_ms: int = 30_000  # the longest time without any byte of a body
-    body_rate_min_bytes_per_s: int = 1_024  # required over each `body_window_ms` spent waiting for the client; 0: off
-    body_window_ms: int = 30_000  # also the grace period at a body's start, since the rate is checked at a window's end
+    # The minimum rate over each `body_window_ms` spent waiting for the client; 0 disables the check.
+    body_rate_min_bytes_per_s: int = 1_024
+    body_window_ms: int = 30_000  # the rate is checked at the end of each window, so the first window is a grace period
     send_stall_ms: int = 60_000  # the longest time without any progress in sending a response
-    send_rate_min_bytes_per_s: int = 256  # required over each `send_stall_ms` spent waiting for the client
+    send_rate_min_bytes_per_s: int = 256  # the minimum rate over each `send_stall_ms` spent waiting for the client
 
-    # An unread remainder of a body closes the connection, unless it has already arrived and is at most this large.
+    # If the application leaves part of a body unread, the connection is closed, unless that part has already arrived
+    # and is at most this large.
     rest_max_bytes: int = 65_536
     # How long a closing connection discards input, so that the client can still read the response.
     linger_timeout_ms: int = 2_000
@@ -40,7 +45,8 @@ class WireLimits:
 
     connections_max: int = 1_000  # per worker
     fresh_grace_ms: int = 1_000  # how long a stopping worker waits for the first request of a new connection
-    evictable_after_ms: int = 1_000  # a full worker may close connections that have been idle for this long
+    # A worker at its connection limit may close connections that have been idle for this long.
+    evictable_after_ms: int = 1_000
 
     def send_pace(self) -> MinTransferRate:
         """Return a new minimum-rate check for sending one response."""

@@ -1,4 +1,4 @@
-"""Detects slow clients, by a maximum stall time and a minimum number of bytes per time window."""
+"""Detects slow clients: those that stall for too long, or transfer too few bytes in a time window."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class MinTransferRate:
         self._moved_bytes = 0
 
     def wait_s(self) -> float:
-        """Return how long the next wait may last before it must be reported to `note`."""
+        """Return the timeout, in seconds, for the next wait for the client. Report that wait to `note` afterwards."""
         return max(0.001, min(self._stall_s - self._silent_s, self._window_s - self._waited_s))
 
     def note(self, waited_s: float, moved_bytes: int) -> None:

@@ -1,7 +1,8 @@
 """Defers calls to the next event loop iteration, after every socket has been polled again.
 
-A timer would also work, but libev waits at least a millisecond for it, and usually three. gevent's callbacks would not
-work: a callback that is added by another callback runs immediately, up to a thousand times before sockets are polled.
+A timer would also work, but libev waits at least a millisecond for a timer, and usually three. gevent's callbacks would
+not work. If one callback schedules another, gevent runs the new one immediately, and it runs up to a thousand of them
+before it polls the sockets again.
 """
 
 from __future__ import annotations
@@ -31,7 +32,10 @@ class NextTick:
         self._waiting.append(function)
 
     def wait_for_next(self) -> None:
-        """Wait for the next loop iteration, so that other connections can run. The hub itself must not call this."""
+        """Suspend this greenlet until the next loop iteration, so that other connections can run.
+
+        Do not call this from the gevent hub itself, that is, from an event loop callback.
+        """
         waiter = Waiter(self._hub)
         self.call_next(partial(waiter.switch, None))
         waiter.get()

@@ -36,9 +36,9 @@ NO_FIELDS = Headers([])
 class RequestHead:
     """The parsed request line and headers of one request.
 
-    `names` holds the header names as received, in order. `fields` holds the same headers in the form that the S3 code
-    uses. `content_length` is None if that header is absent. `keeps_alive` is True if the client wants to reuse the
-    connection.
+    `names` holds the header names as received, in order. `fields` is the `Headers` object in which the S3 code looks up
+    their values. `content_length` is None if that header is absent. `keeps_alive` is True if the client wants to reuse
+    the connection.
     """
 
     method: str
@@ -104,10 +104,10 @@ def parse_head(block: bytes, limits: WireLimits) -> RequestHead:
 
 
 def check_arriving(received: bytes, limits: WireLimits) -> None:
-    """Reject an incomplete request head as soon as it cannot become valid.
+    """Check a partly received request head, and reject it if it is already malformed or too large.
 
-    `received` does not contain the final empty line yet. Without this check, the server would wait for the rest of a
-    malformed request until the deadline. Raises: as `parse_head`.
+    Without this check, the server would wait until the deadline for the rest of a request that cannot become valid.
+    `received` does not contain the final empty line yet. Raises the same errors as `parse_head`.
     """
     end = received.find(b"\n")
     if end < 0:
@@ -155,9 +155,9 @@ def method_and_path(received: bytes) -> tuple[str, str]:
 
 
 def _check_form(method: str, target: str) -> None:
-    """Accept origin-form, absolute-form with http or https, and "*" for OPTIONS (RFC 9112 section 3.2).
+    """Check that the request target has one of the accepted forms (RFC 9112 section 3.2). Raises: InvalidURI.
 
-    Raises: InvalidURI.
+    These are origin-form ("/path?query"), absolute-form with http or https, and "*" for OPTIONS.
     """
     if target.startswith("/") or (target == "*" and method == "OPTIONS"):
         return
@@ -166,7 +166,10 @@ def _check_form(method: str, target: str) -> None:
 
 
 def _read_framing(head: RequestHead, names: HeaderNames) -> None:
-    """Set the framing fields of `head` from its headers. Raises: BadRequest, S3NotImplemented."""
+    """Set the fields of `head` that describe how the body is delimited, such as `content_length` and `is_chunked`.
+
+    Raises: BadRequest, S3NotImplemented.
+    """
     fields = head.fields
     if names.are_unique and not names.may_frame:
         host = fields.get("host")

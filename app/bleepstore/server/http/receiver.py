@@ -71,7 +71,7 @@ class Receiver:
         return taken
 
     def put(self, received: bytes) -> None:
-        """Append bytes that the caller has read from the socket to the buffer."""
+        """Add bytes to the end of the buffer. The caller has read them from the socket itself."""
         self._data = self._data[self._at :] + received if self._data else received
         self._at = 0
 
@@ -119,7 +119,7 @@ class Receiver:
         return received
 
     def _receive_records(self, max_bytes: int) -> bytes:
-        """Receive over TLS. Each recv returns only one record, so join all records that have already arrived."""
+        """Receive bytes over TLS. Each recv returns only one TLS record, so join all that have already arrived."""
         pieces = [self._sock.recv(min(max_bytes, TLS_RECORD_BYTES))]
         left = max_bytes - len(pieces[0])
         self._sock.settimeout(0.0)
@@ -150,14 +150,19 @@ class Receiver:
         self._data, self._at = self._data[self._at :] + received, 0
         return bool(received)
 
-    # -- for threads, not for TLS --------------------------------------------------------------------------------
+    # -- receiving in threads (not available with TLS) -----------------------------------------------------------
 
     def wait_paced(self, pace: MinTransferRate, least_bytes: int) -> float:
-        """Wait on the hub until about `least_bytes` have arrived, or the input has ended. Raises: TooSlow.
+        """Wait on the gevent hub until about `least_bytes` have arrived, or the input has ended. Raises: TooSlow.
 
-        Return the seconds waited since the last report to `pace`. The caller reports them together with the bytes that
-        it reads. For a slow client the wait ends at fewer bytes, because the kernel cannot buffer `least_bytes` for
-        every connection. At the client's deadline, any input ends the wait.
+        The wait can end with fewer bytes in two cases:
+
+         * The client is slow. The threshold is then lowered, because the kernel cannot buffer `least_bytes` for every
+           connection.
+         * The timeout from the rate check `pace` has expired, and at least one byte has arrived.
+
+        Return the seconds of waiting that have not been reported to `pace` yet. The caller must report them together
+        with the bytes that it then reads.
         """
         while True:
             began = monotonic()
@@ -180,9 +185,9 @@ class Receiver:
         return True
 
     def set_low_water(self, least_bytes: int) -> None:
-        """Set SO_RCVLOWAT, so that the socket becomes readable only with `least_bytes` of input or at the end of input.
+        """Set SO_RCVLOWAT, so that the socket is reported readable only when `least_bytes` have arrived or input ends.
 
-        Reset it to 1 whenever the client may send fewer bytes than that.
+        Reset the value to 1 whenever the client may send fewer than `least_bytes`, or that input would go unnoticed.
         """
         if least_bytes != self._low_water_bytes:
             self._low_water_bytes = least_bytes
@@ -190,11 +195,12 @@ class Receiver:
                 self._sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, least_bytes)
 
     def take_into(self, room: memoryview) -> int | None:
-        """Copy available input into `room`.
+        """Copy input that has already arrived into the buffer `room`.
 
         Return the byte count, 0 at the end of input, or None if nothing has arrived.
 
-        Any thread may call this while the owning greenlet waits for that thread. Raises: Disconnected.
+        Any thread may call this, provided that the greenlet that owns the socket is waiting for that thread. Raises:
+        Disconnected.
         """
         if self.buffered:
             taken = self.take(len(room))
@@ -219,7 +225,10 @@ class Receiver:
             raise Disconnected from error
 
     def poll_input(self, patience_ms: int) -> bool:
-        """Wait for input and return whether any arrived. This blocks the thread, so pass only a few milliseconds."""
+        """Wait up to `patience_ms` for input, and return whether any arrived.
+
+        This blocks the whole thread, so keep the timeout to a few milliseconds.
+        """
         poll = select.poll()
         poll.register(self._fd, select.POLLIN)
         return bool(poll.poll(patience_ms))

@@ -42,8 +42,8 @@ class BadResponse(Exception):
 class Response:
     """The response to one request.
 
-    `is_begun` is True once bytes have been sent, after which no other response is possible. `keeps_alive` is True if
-    the connection will stay open.
+    `is_begun` becomes True when the first bytes are sent. From then on, the response cannot be replaced by another,
+    such as an error. `keeps_alive` is True if the connection will stay open.
     """
 
     __slots__ = (
@@ -164,7 +164,10 @@ class Response:
             _log.error("response.too_short", extra={"missing_bytes": self._left})
 
     def _send_first(self, piece: bytes, length: int | None = None) -> None:
-        """Send the headers, if still unsent, and the first chunk, which may be empty. Use one call if both are small."""
+        """Send the headers, if they have not been sent yet, and the first chunk of the body, which may be empty.
+
+        If both are small, they are sent in one system call.
+        """
         head = b"" if self.is_begun else self._make_head(length)
         framed = self._framed(piece) if piece else b""
         if len(head) + len(framed) <= JOIN_MAX_BYTES:
@@ -174,7 +177,10 @@ class Response:
             self._send(framed)
 
     def _coalesced(self, pieces: Iterator[bytes]) -> Iterator[bytes]:
-        """Merge small chunks if the body's length is known. Otherwise yield each at once, as the client may be waiting."""
+        """Iterate over the body's chunks, merging small ones if the body's length is known.
+
+        If the length is unknown, each chunk is passed on immediately, because the client may be waiting for it.
+        """
         if self._left is None:
             yield from (piece for piece in pieces if piece)
             return
@@ -190,9 +196,9 @@ class Response:
             yield b"".join(waiting)
 
     def _framed(self, piece: bytes) -> bytes:
-        """Return a chunk with its transfer framing.
+        """Return a chunk of the body as it must be sent, with chunked transfer coding applied if the response uses it.
 
-        Bytes beyond the declared length are dropped, because the client would read them as the next response.
+        Bytes beyond the declared Content-Length are dropped, because the client would read them as the next response.
         """
         if self._is_chunked:
             return b"%x\r\n%b\r\n" % (len(piece), piece)
@@ -216,7 +222,10 @@ class Response:
         return self._request.method == "HEAD" or self._status[:3] in ("204", "304")
 
     def _make_head(self, length: int | None, *, has_body: bool = True) -> bytes:
-        """Build the response head and choose the framing. `length` is the body length, if known. Raises: BadResponse."""
+        """Serialise the status line and headers, and choose how the end of the body will be signalled.
+
+        `length` is the length of the body, if it is known. Raises: BadResponse.
+        """
         lines = [_opening(self._status, int(time()))]
         forbids_length = self._status[:3] in ("204", "304")
         has_length = False
@@ -240,7 +249,10 @@ class Response:
         return _joined(lines, len(lines) + _OPENING_LINES)
 
     def _make_own_head(self) -> bytes:
-        """Build the head for a pipeline response, whose headers include Content-Length and need no filtering."""
+        """Serialise the status line and headers of a response from the S3 pipeline.
+
+        Unlike those of an arbitrary WSGI application, these headers include Content-Length and need no filtering.
+        """
         lines = [_opening(self._status, int(time())), *map(": ".join, self._headers)]
         self._add_connection(lines)
         return _joined(lines, len(lines) + _OPENING_LINES)
@@ -266,7 +278,10 @@ class Response:
         self._send(data, more=more)
 
     def _begin_gathered(self, head: bytes, whole: bytes) -> None:
-        """Send the head and the body in one call without joining them, because the copy would flush the CPU cache."""
+        """Send the headers and the whole body in one system call, as two separate buffers.
+
+        Joining the buffers would copy the body, which would flush the CPU cache.
+        """
         self.is_begun = True
         sent = self._transport.send_now(head, whole)
         if sent < len(head):
@@ -276,7 +291,11 @@ class Response:
             self._transport.send(memoryview(whole)[sent - len(head) :], self._paced())
 
     def _send(self, data: bytes, *, more: bool = False) -> None:
-        """Send all of `data`. The kernel usually accepts it at once, and any remainder is subject to the minimum rate."""
+        """Send all of `data`.
+
+        The kernel usually accepts everything at once. If it does not, the client must read the rest at the minimum
+        transfer rate.
+        """
         sent = self._transport.send_now(data, more=more)
         if sent < len(data):
             self._transport.send(data[sent:] if sent else data, self._paced(), more=more)
@@ -289,7 +308,10 @@ class Response:
 
 @lru_cache(maxsize=256)
 def _special_header(name: str) -> str | None:
-    """Return the lower-case name for Content-Length and for headers that only the server sets, otherwise None."""
+    """Return the header's name in lower case if it needs special handling, otherwise None.
+
+    The special headers are Content-Length and those that only the server may set.
+    """
     lowered = name.lower()
     return lowered if lowered in _SERVER_HEADERS or lowered == "content-length" else None
 
@@ -338,7 +360,10 @@ _OPENING_LINES = 3
 
 
 def _joined(lines: list[str], line_ends: int) -> bytes:
-    """Encode the lines of a response head. Raises: BadResponse if a header contains CR, LF or NUL, or is not latin-1."""
+    """Join the status line and header lines, and encode them as bytes.
+
+    Raises: BadResponse if a header contains CR, LF or NUL, or is not latin-1.
+    """
     lines += ("", "")
     text = "\r\n".join(lines)
     if text.count("\n") != line_ends or text.count("\r") != line_ends or "\0" in text:

@@ -1,4 +1,8 @@
-"""A client connection over TLS. It keeps its greenlet while idle, because the kernel cannot see TLS's buffered input."""
+"""A client connection over TLS.
+
+Unlike a plain connection, it keeps its greenlet while it is idle. The TLS library may have buffered input that the
+kernel knows nothing about, so watching the socket is not enough to detect the next request.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +43,10 @@ class SecureConnection(Connection):
             self._service.loop.run_callback(self._interrupt)
 
     def _interrupt(self) -> None:
-        """Interrupt the greenlet's wait. If the wait is already over, do nothing: it may be serving another client."""
+        """Interrupt the greenlet that is waiting for this connection's next request.
+
+        If the wait has already ended, do nothing, because the pooled greenlet may be serving another client by now.
+        """
         waiting, self._waiting = self._waiting, None
         if waiting is not None:
             waiting.throw(Disconnected())

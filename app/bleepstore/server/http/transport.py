@@ -1,4 +1,4 @@
-"""The sending side of a client socket: writes with progress deadlines, sendfile for files, and closing."""
+"""The sending side of a client socket: writing with timeouts for slow clients, sending files, and closing."""
 
 from __future__ import annotations
 
@@ -38,9 +38,9 @@ class Transport(Receiver):
         self._slice_left = 0  # bytes left in the current file slice, which is known to be in the page cache
 
     def send_now(self, data: bytes, tail: bytes = b"", *, more: bool = False) -> int:
-        """Send as much of `data` and then `tail` as the kernel accepts without waiting. Raises: Disconnected.
+        """Send `data` followed by `tail`, but only as much as the kernel accepts without waiting.
 
-        Return the number of bytes sent, which is always 0 over TLS.
+        Return the number of bytes sent. Over TLS, nothing is sent and the result is 0. Raises: Disconnected.
         """
         if self.is_secure:
             return 0
@@ -68,9 +68,10 @@ class Transport(Receiver):
             view = view[sent:]
 
     def send_file_some(self, fd: int, offset: int, count: int, pace: MinTransferRate) -> int:
-        """Send some of the bytes [offset, offset + count) of a file with sendfile. Not for TLS.
+        """Send up to `count` bytes of a file, starting at `offset`, with sendfile. Not available with TLS.
 
-        Return how many were sent, or 0 if the file ends before `offset`.
+        Return the number of bytes sent, or 0 if the file ends before `offset`.
+
         Raises: TooSlow, Disconnected, and OSError if the file cannot be read.
         """
         while True:
@@ -87,9 +88,10 @@ class Transport(Receiver):
                 return sent
 
     def _send_slice(self, fd: int, offset: int, count: int) -> int:
-        """Send part of a file with sendfile, checking once per slice that the slice is in the page cache.
+        """Send part of a file with sendfile, without blocking the gevent hub on disk I/O (I8).
 
-        An uncached slice is sent from the disk pool, because sendfile would block the gevent hub on the disk (I8).
+        The file is sent in slices of up to SENDFILE_SLICE_BYTES, and each slice is checked once against the page cache.
+        A cached slice is sent directly. An uncached slice is sent from a thread in the disk pool.
         """
         if self._slice_left:
             count = min(count, self._slice_left)
@@ -115,7 +117,11 @@ class Transport(Receiver):
             raise Disconnected from error
 
     def _wait_writable(self, pace: MinTransferRate) -> None:
-        """Wait until the socket has room again. That counts as progress, because earlier data must have been sent."""
+        """Wait until the socket's send buffer has room again.
+
+        Room in the buffer means that earlier data was delivered, so it counts towards the client's minimum transfer
+        rate.
+        """
         while True:
             began = monotonic()
             try:
@@ -127,7 +133,7 @@ class Transport(Receiver):
             return
 
     def _yield_if_due(self, sent: int) -> None:
-        """Yield to other connections after every YIELD_AFTER_BYTES, so that a fast client cannot monopolise the hub."""
+        """Let other connections run after every YIELD_AFTER_BYTES sent, so a fast client cannot monopolise the worker."""
         self._unyielded += sent
         if self._unyielded >= YIELD_AFTER_BYTES:
             self._unyielded = 0
@@ -159,9 +165,9 @@ class Transport(Receiver):
 
 
 def _send_cold(socket_fd: int, fd: int, offset: int, count: int) -> int:
-    """Send file bytes that are not in the page cache.
+    """Send file bytes that are not in the page cache. This blocks on the disk.
 
-    A short first read starts read-ahead while the first bytes are sent.
+    A one-byte read comes first. It starts the kernel's read-ahead, which continues while the first bytes are sent.
     """
     os.preadv(fd, _PROBE, offset)
     return os.sendfile(socket_fd, fd, offset, count)

@@ -100,8 +100,8 @@ class Service:
     def stop(self) -> None:
         """Begin shutting down. Requests that have already arrived are still served.
 
-        Idle connections are closed immediately. New ones get `fresh_grace_ms` for a first request, until `end_idle`
-        runs.
+        Idle connections that have served a request are closed immediately. Connections that have not sent a request yet
+        stay open: the worker gives them `fresh_grace_ms`, and then calls `end_idle` to close them.
         """
         self.is_stopping = True
         for connection in list(self._connections):
@@ -116,7 +116,7 @@ class Service:
     def _end_overdue(self) -> None:
         """Close connections that have been idle for too long.
 
-        A connection without any request yet has a shorter timeout.
+        A connection that has not sent its first request yet has a shorter timeout.
         """
         now = monotonic()
         further_s, first_s = self.limits.idle_timeout_ms / 1_000, self.limits.head_timeout_ms / 1_000
@@ -127,7 +127,7 @@ class Service:
 
 
 def _nothing(value: object) -> None:
-    """Do nothing. The default for both callbacks."""
+    """Do nothing. The default for the `note_connections` and `note_rejected` callbacks of `Service`."""
 
 
 def _idle_since(connection: ManagedConnection) -> float:
