@@ -1,4 +1,4 @@
-"""`bleepstore clock`: compares the store's date with the wall clocks of the machines that use it."""
+"""`bleepstore clock`: compares the store's own clock with the wall clocks of the machines that use the store."""
 
 from __future__ import annotations
 
@@ -16,9 +16,10 @@ if TYPE_CHECKING:
 
 
 def show(config: Config, *, accepts: bool) -> int:
-    """Print the store's date and each machine's wall clock. Return 1 if any clock is far from that date, otherwise 0.
+    """Print the time on the store's own clock and on the wall clock of each machine that uses the store.
 
-    If `accepts` is true, first set the store's date to this machine's clock.
+    Return 1 if any wall clock is far from the store's clock, otherwise 0. If `accepts` is true, first set the store's
+    clock to this machine's time.
     """
     with opened(config) as store:
         clock = StoreClock(store)

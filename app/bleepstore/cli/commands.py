@@ -199,7 +199,10 @@ def config_show(invocation: Invocation) -> int:
 
 
 def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
-    """Build the parser for all commands. The many `admin` subcommands are optional because they slow down startup."""
+    """Build the parser for all commands.
+
+    `with_admin=False` omits the many `admin` subcommands, because building their parsers slows down startup.
+    """
     settings, server_settings = _settings_parser(), _settings_parser(SHORT_FLAGS)
     # A new setting could change the meaning of an abbreviated flag, hence allow_abbrev=False everywhere.
     parser = argparse.ArgumentParser("bleepstore", description="An S3-compatible object store.", allow_abbrev=False)
@@ -373,7 +376,7 @@ def _settings_parser(explained: Collection[str] = (), usage: str | None = None) 
 
 
 def _unknown(arguments: Sequence[str]) -> str:
-    """Return the error message for arguments that no option or parameter accepts."""
+    """Return the error message for unrecognised command-line arguments."""
     flag = arguments[0].partition("=")[0]
     known = ["--config", "--data-dir", *SHORT_FLAGS.values(), *(setting.flag for setting in all_settings().values())]
     near = nearest(flag, known) if flag.startswith("--") else None

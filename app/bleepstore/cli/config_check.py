@@ -82,9 +82,9 @@ def _data_problems(config: Config) -> Iterator[str]:
 
 
 def _check_existing(config: Config) -> bool:
-    """Check an existing store. Return False if the database server is healthy but holds no store yet.
+    """Run the startup checks on an existing store. Raises: S3Error, OSError.
 
-    Raises: S3Error, OSError.
+    Return False if the database server is healthy but holds no store yet, otherwise True.
     """
     store = build_store(config)
     try:
@@ -100,10 +100,15 @@ def _check_existing(config: Config) -> bool:
 
 
 def _open(store: Store) -> bool:
-    """Open the metadata store. If that fails for a reason that need not stop the server, warn and return False.
+    """Open the metadata store for checking, and return whether that succeeded.
 
-    At startup the server migrates old schemas and waits for a database server. A single-process engine may simply be
-    locked by the running server. Raises: S3Error for any other failure.
+    Some failures would not stop the server from starting, so they only print a warning:
+
+     * The schema is outdated. The server migrates it at startup.
+     * The database server is unavailable. The server waits for it at startup.
+     * The engine allows only one process, and the running server may have locked it.
+
+    Raises: S3Error for any other failure.
     """
     metadata = store.metadata
     try:

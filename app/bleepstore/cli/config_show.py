@@ -27,7 +27,10 @@ def as_yaml(settings: Iterator[Shown]) -> str:
 
 
 def where(config: Config, places: Mapping[str, str]) -> str:
-    """Return one line for the metadata and one for each backend, with its location and the source of that setting."""
+    """Describe where the data is stored, in one line for the metadata and one for each backend.
+
+    Each line shows the location and where it was configured, such as a file or a flag.
+    """
     sources = origins(config, places)
     return "".join(f"{name}: {place} ({sources[name]})\n" for name, place in places_of(config).items())
 

@@ -136,7 +136,11 @@ def import_(invocation: Invocation) -> int:
 
 
 def _blob_finder(config: Config) -> Callable[[BlobRef], bool]:
-    """Return a function that checks whether a blob exists. It creates the backends lazily: most imports need none."""
+    """Return a function that checks whether a blob exists.
+
+    The function creates the storage backends on its first call, because most runs of `bleepstore import` never need
+    them.
+    """
     from bleepstore import registry
     from bleepstore.core.ownership.check import blob_exists
 

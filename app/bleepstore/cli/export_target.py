@@ -1,4 +1,4 @@
-"""Writes the output of `bleepstore export` to a stream or a file, never over one of a store's own files."""
+"""Writes the output of `bleepstore export` to a stream or a file, and refuses to overwrite a store's own files."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ def is_stream(path: str) -> bool:
 
 
 def require_replaceable(config: Config, path: str) -> None:
-    """Reject a target that may be one of a store's files, as in `export metadata.db`. Raises: ConfigError, OSError."""
+    """Reject an output path that may be one of a store's own files, as in `bleepstore export metadata.db`.
+
+    Raises: ConfigError, OSError.
+    """
     if os.path.isdir(path):
         raise ConfigError(f"{path} is a directory: name the file that the export should be written to")
     if is_stream(path) or not os.path.exists(path):
@@ -45,7 +48,10 @@ def write_stream(lines: Iterable[str], path: str) -> None:
 
 
 def write_file(lines: Iterable[str], scratch: str, path: str) -> None:
-    """Write the file atomically. Only its owner may read it, because it includes the contents of small objects."""
+    """Write the export file atomically.
+
+    Only the file's owner may read it, because an export includes the contents of small objects.
+    """
     temporary = os.path.join(scratch, ".whole")  # cannot collide with a bucket name
     fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     with open(fd, "w", encoding="utf-8", newline="\n") as file:

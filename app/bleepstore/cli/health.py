@@ -16,7 +16,10 @@ _LOOPBACK_FOR_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104  # 
 
 
 def healthcheck(config: Config, *, is_live: bool) -> int:
-    """Return 0 if the server is ready or, with `is_live`, just running. Otherwise print the reason and return 1."""
+    """Query the server's health, and return 0 if it is healthy. Otherwise print the reason and return 1.
+
+    By default the server must be ready to serve requests. With `is_live`, it only has to be running.
+    """
     path, is_secure = "/healthz" if is_live else "/readyz", bool(config.server.tls.cert_file)
     try:
         status, text = _get(config, path, is_secure=is_secure)

@@ -1,4 +1,4 @@
-"""The argument that every command receives, and the exit codes that it returns."""
+"""Defines `Invocation`, which is passed to every command, and the commands' exit codes."""
 
 from __future__ import annotations
 

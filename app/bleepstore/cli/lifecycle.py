@@ -61,7 +61,11 @@ def _read(path: str) -> Configuration:
 
 
 def _next_actions(store: Store, bucket: str, rules: Configuration) -> Iterator[tuple[Verdict, str, bool]]:
-    """Yield the next action for each version and incomplete upload, its target, and whether a legal hold delays it."""
+    """Yield the next lifecycle action for each object version and incomplete upload that has one.
+
+    Each item is a tuple of the action with its due time, the name of the version or upload, and whether a legal hold
+    delays the action.
+    """
     day_ms = store.limits.lifecycle_day_s * 1_000
     for version, verdicts, _ in lifecycle.evaluate_bucket(store.metadata, bucket, rules, day_ms):
         if verdicts:

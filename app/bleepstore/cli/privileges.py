@@ -1,8 +1,8 @@
 """Drops root privileges when a command starts as root in the container image.
 
-The image starts as root because container engines create volume directories that root owns. The image sets
-BLEEPSTORE_RUN_AS. Before it opens the store, every command switches to that user or to the owner of the data. See
-specs/decisions/0048.
+The image starts as root because container engines create volume directories that root owns. The image's variable
+BLEEPSTORE_RUN_AS names an unprivileged user. Before it opens the store, every command switches to that user or to the
+owner of the data. See specs/decisions/0048.
 """
 
 from __future__ import annotations
@@ -46,8 +46,8 @@ def load_and_drop(
 ) -> Loaded:
     """Load the configuration as root, prepare the data directory `folder`, and drop privileges permanently.
 
-    `run_as` is UID:GID. If the process cannot change its user, it may re-execute itself through SETPRIV with
-    `arguments`. Raises: ConfigError.
+    `run_as` is the UID:GID to switch to. If the process is not allowed to change its user, it may instead re-execute
+    the command line `arguments` through the set-user-ID program SETPRIV. Raises: ConfigError.
     """
     wanted, folder = _parse(run_as), os.path.abspath(folder)
     if wanted.uid == 0:
@@ -97,8 +97,11 @@ def _parse(run_as: str) -> Account:
 def _choose_account(wanted: Account, folder: str) -> Account:
     """Choose the account that will use the data directory, and make it the real user of the process.
 
-    The effective user stays root, so files can still be opened while `os.access` checks the chosen account's
-    permissions. Raises: OSError if the user cannot be changed.
+    The account is `wanted`, or the owner of the data if only the owner can write to it. The effective user stays root,
+    so the process can still open any file. `os.access` uses the real user, so it checks the chosen account's
+    permissions.
+
+    Raises: OSError if the user cannot be changed.
     """
     # Drop only root's group. Any other supplementary groups were assigned to the container.
     os.setgroups([group for group in os.getgroups() if group != 0])
@@ -121,9 +124,10 @@ def _stay_root(loaded: Loaded, wanted: Account, store: str, *, uses_data: bool) 
 
 
 def _warn_of_unwritable_paths(config: Config, store: str) -> None:
-    """Warn about additional volumes that the user cannot write to.
+    """Warn about data and audit log paths outside the data directory, `store`, that the user cannot write to.
 
-    The server starts without them. It checks the data directory, `store`, itself.
+    The server would start even though these paths are unwritable. The data directory needs no warning, because the
+    server checks it at startup.
     """
     is_denied = not os.access(nearest_existing(os.path.join(store, LOCK_NAME)), os.W_OK)
     others = (path for path in _written_paths(config) if not (is_denied and _is_below(path, store)))
@@ -155,9 +159,10 @@ def _become(account: Account) -> None:
 
 
 def _restart_as(wanted: Account, folder: str, arguments: Sequence[str], *, uses_data: bool) -> None:
-    """Re-execute the command as `wanted` through SETPRIV, which needs no capabilities.
+    """Re-execute the command as the user `wanted` through the set-user-ID program SETPRIV.
 
-    Returns only if the command must stay root. Raises: ConfigError if the data belongs to another user.
+    This works even in a container without Linux capabilities. The function returns only if the command has to keep
+    running as root. Raises: ConfigError if the data belongs to another user.
     """
     setpriv = [SETPRIV, f"--reuid={wanted.uid}", f"--regid={wanted.gid}", "--keep-groups"]
     if not _was_served_by_root(folder) and _succeeds([*setpriv, "true"]):
@@ -221,9 +226,10 @@ def _prepare_directory(folder: str, account: Account) -> None:
 
 
 def _with_readable_certificate(config: Config) -> Config:
-    """Copy the TLS files that the new user cannot read into memory, and return a configuration that uses the copies.
+    """Return a configuration whose TLS certificate and key stay readable after privileges are dropped.
 
-    The copies stay open for the life of the process, because workers open them later.
+    Each TLS file that the new user cannot read is copied to an in-memory file, and the configuration points to the
+    copy. The copies stay open for the life of the process, because workers open them later.
     """
     copies: dict[str, object] = {}
     for field in fields(config.server.tls):
@@ -239,7 +245,8 @@ def _with_readable_certificate(config: Config) -> Config:
 def _was_served_by_root(folder: str) -> bool:
     """Return whether a server has run as root in this directory, judging by its lock file.
 
-    Ownership alone is not proof, because the user could rename another root-owned file. The content is checked too.
+    The lock file must be owned by root, and its content must be what a server writes. Ownership alone is not proof,
+    because an unprivileged user could rename any root-owned file in the directory to the lock file's name.
     """
     try:
         with open(os.open(os.path.join(folder, LOCK_NAME), os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as lock:

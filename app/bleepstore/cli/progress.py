@@ -17,7 +17,10 @@ BAR_CELLS: Final = 24
 
 
 class Display:
-    """A progress display. Call it with a report as often as you like; it rate-limits its own output."""
+    """Displays the progress of a backup, restore, export or import.
+
+    Call the instance with a progress report as often as you like. It limits how often it prints.
+    """
 
     def __init__(self) -> None:
         self._is_terminal = sys.stderr.isatty()
@@ -57,9 +60,9 @@ class Display:
 
 
 def share_of(report: BackupReport) -> float:
-    """Return the completed fraction of the current step, from 0 to 1.
+    """Return the completed fraction of the current step of a long command, from 0 to 1.
 
-    The result can be too low, because the total counts a shared blob once for each object that uses it.
+    The result can be too low. If several objects share a blob, the total counts that blob once for each of them.
     """
     if not report.blobs:
         return min(report.share, 1.0)

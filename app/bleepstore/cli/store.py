@@ -48,10 +48,13 @@ class Progress:
 
 
 def fsck(config: Config, *, verify_bytes: bool, adopts: bool = False, renews_checksums: bool = False) -> int:
-    """Check the store. Return 0 if there are no problems, otherwise 1.
+    """Check the store for inconsistencies. Return 0 if there are no problems, otherwise 1.
 
-    Two optional steps run first. `renews_checksums` rewrites the page checksums of a database that another program has
-    written. `adopts` turns orphans into objects.
+    Two optional steps run before the check:
+
+     * With `renews_checksums`, the database's page checksums are rewritten. This is needed after another program has
+       written to the database.
+     * With `adopts`, orphans (blobs that have no metadata) are turned into objects.
     """
     from bleepstore.core.maintenance.fsck import fsck as run
 
@@ -95,7 +98,7 @@ def _renew_checksums(config: Config) -> bool:
 
 
 def _adopt(config: Config, store: Store) -> bool:
-    """Turn orphans into objects, and return whether that succeeded."""
+    """Turn orphans (blobs that have no metadata) into objects, and return whether that succeeded."""
     from bleepstore.bootstrap.factory import root
     from bleepstore.core.maintenance.lost_and_found import adopt_orphans
 
@@ -110,9 +113,10 @@ def _adopt(config: Config, store: Store) -> bool:
 
 
 def sweep(config: Config, *, confirms_orphans: bool = False) -> int:
-    """Run the sweep once. Return 0 if it completed, or 1 if an error prevented part of it.
+    """Run the sweep (garbage collection) once. Return 0 if it completed, or 1 if an error prevented part of it.
 
-    `confirms_orphans` first resumes deletes that were suspended because too many orphans were found.
+    The sweep suspends its deletes when it finds too many orphans. If `confirms_orphans` is true, such deletes are
+    resumed before this run.
     """
     from bleepstore.core.gc.quarantine import confirm
     from bleepstore.core.gc.sweep import Sweeper
@@ -134,7 +138,8 @@ def sweep(config: Config, *, confirms_orphans: bool = False) -> int:
 def move_bucket(config: Config, bucket: str, backend: str, *, is_dry: bool) -> int:
     """Move a bucket's blobs to another backend.
 
-    Return 0 if all were moved, or 1 if some were not because they are damaged or a backend is unavailable.
+    Return 0 if all blobs were moved. Return 1 if any were left behind, because they are damaged or a backend is
+    unavailable.
     """
     from bleepstore.core.maintenance.move_bucket import Mover
 
@@ -240,7 +245,7 @@ def opened(config: Config) -> Iterator[Store]:
 
 
 def _format_finding(finding: Finding) -> str:
-    """Format a finding as one line, escaping any unprintable characters in its key."""
+    """Format an fsck finding as one line, escaping any unprintable characters in the object key."""
     where = finding.where if finding.where.isprintable() else ascii(finding.where)
     return " ".join(part for part in (finding.severity.name.lower(), finding.kind, where, finding.detail) if part)
 

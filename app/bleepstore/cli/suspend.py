@@ -15,9 +15,10 @@ if TYPE_CHECKING:
 
 @contextmanager
 def deferring_suspend(metadata: MetadataStore) -> Iterator[None]:
-    """Defer SIGTSTP while this process holds the write lock, because stopping then would block the server's writes.
+    """Delay Ctrl-Z (SIGTSTP) until this process has released the database's write lock.
 
-    Does nothing outside the main thread, or if SIGTSTP is ignored or already has a handler.
+    A process that was suspended while holding the lock would block the server's writes. This context manager does
+    nothing outside the main thread, or if SIGTSTP is ignored or already has a handler.
     """
     is_main = threading.current_thread() is threading.main_thread()
     if not is_main or signal.getsignal(signal.SIGTSTP) is not signal.SIG_DFL:
@@ -41,7 +42,10 @@ def deferring_suspend(metadata: MetadataStore) -> Iterator[None]:
 
 
 def _stop_on_signal(reading: int, metadata: MetadataStore) -> None:
-    """Stop the process, without the write lock, whenever SIGTSTP arrives on the pipe. Return when the pipe closes."""
+    """Suspend the process whenever SIGTSTP is reported on the pipe `reading`. Return when the pipe closes.
+
+    The process is suspended only at a moment when it does not hold the database's write lock.
+    """
     while numbers := os.read(reading, 1_024):
         if signal.SIGTSTP in numbers:
             with metadata.standing_aside():

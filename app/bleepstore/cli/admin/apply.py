@@ -8,7 +8,8 @@
       - {access_key: ann-key, user: ann, secret_key_file: ann.secret}
 
 Paths are relative to the file's directory. ${NAME} is expanded as in a configuration file, except in policy documents.
-Applying a file again changes only the differences. Users, keys and policies that the file omits are never removed.
+Applying a file again changes only what differs from the server's state. Users, keys and policies that the file omits
+are never removed.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from bleepstore.util.text_files import read_secret
 
 PAUSE_S: Final = 1.0  # between attempts to reach a server that is not responding yet
 WAIT_MAX_S: Final = 3_600
-ENTRIES_MAX: Final = 10_000  # of each kind
+ENTRIES_MAX: Final = 10_000  # the most policies, users or keys in a file, each counted separately
 
 _NAMES: Final = {
     "policies": ("name", "document"),
@@ -91,7 +92,10 @@ def _apply_policy(client: AdminClient, entry: Entry) -> Iterator[Change]:
 
 
 def _apply_user(client: AdminClient, entry: Entry) -> Iterator[Change]:
-    """Create or update a user with exactly the entry's policies. Their groups and enabled state do not change."""
+    """Create or update a user, so that they have exactly the policies that the file's entry lists.
+
+    An existing user's groups and enabled state do not change.
+    """
     name, policies = entry["name"], [str(each) for each in entry.get("policies") or ()]
     before = _get_or_none(client, "users", name)
     if before is None:
@@ -109,7 +113,10 @@ def _apply_user(client: AdminClient, entry: Entry) -> Iterator[Change]:
 
 
 def _apply_key(client: AdminClient, entry: Entry) -> Iterator[Change]:
-    """Create or update an access key. The secret is always set, because the server never returns it for comparison."""
+    """Create or update an access key.
+
+    The secret is set on every run. The server never returns a secret, so there is no way to tell whether it changed.
+    """
     name, user = entry["access_key"], entry["user"]
     changes = {"secret_key": entry["secret_key"], "policy": entry.get("policy")}
     before = _get_or_none(client, "credentials", name)
@@ -124,7 +131,10 @@ def _apply_key(client: AdminClient, entry: Entry) -> Iterator[Change]:
 
 
 def _key_remarks(key: Entry, entry: Entry) -> str:
-    """Return a remark about an inherited policy or an expiry date of the key, or "" if it has neither."""
+    """Return a suffix for the output line of an access key, which mentions an inherited policy or an expiry date.
+
+    Return "" if the key has neither.
+    """
     inherits = key.get("inherited_policies") or (key["policy"] and not entry.get("policy"))
     policy = "; inherits the policy of the key that applies the file" if inherits else ""
     return f"{policy}; expires {key['expires']}" if key["expires"] else policy
@@ -144,7 +154,10 @@ def _get_or_none(client: AdminClient, *path: str) -> dict[str, Any] | None:
 
 
 def read(path: str) -> dict[str, list[dict[str, Any]]]:
-    """Return the file's policies, users and keys, with each `secret_key_file` read. Raises: ConfigError."""
+    """Parse the file and return its policies, users and access keys. Raises: ConfigError.
+
+    If an access key has a `secret_key_file`, the secret is read from that file.
+    """
     document = read_document(path) or {}
     if not isinstance(document, dict):
         raise ConfigError(f"{path}: expected {', '.join(_NAMES)}, each a list")

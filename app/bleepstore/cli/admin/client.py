@@ -46,7 +46,9 @@ class AdminClient:
     """A client for the administration API at `url`. If `url` is empty, the address comes from the configuration.
 
     Requests carry `auth.admin_token` if it is set, and are otherwise signed with the root user's keys. `cert_file` is
-    the server's certificate, needed if no trusted CA has signed it. Raises: ConfigError if the address is unknown.
+    the server's certificate, which is needed if no trusted CA has signed it.
+
+    Raises: ConfigError if neither `url` nor the configuration gives an address.
     """
 
     def __init__(self, config: Config, url: str = "", cert_file: str = "") -> None:
@@ -69,7 +71,7 @@ class AdminClient:
     def request(self, method: str, *path: str, body: object = None, query: Query | None = None) -> Any:
         """Send a request and return the parsed JSON response, or None if it is empty. Raises: AdminError.
 
-        `path` is the path segments below /admin. `body` is encoded as JSON unless it is bytes.
+        `path` holds the segments of the URL path after /admin. `body` is encoded as JSON unless it is bytes.
         """
         text = self.request_text(method, *path, body=body, query=query)
         return json.loads(text) if text else None
@@ -134,10 +136,13 @@ class AdminClient:
 
 
 def _automatic_address(config: Config) -> str:
-    """Return the address that `server.admin_bind: auto` would use, if a process listens there. Raises: ConfigError.
+    """Guess the address of the administration API when none is configured.
 
-    `make run` starts the server with that setting. The port may belong to another program, which could reuse a bearer
-    token, so the address is never guessed when a token is configured.
+    The guess is the address that `server.admin_bind: auto` would use, because `make run` starts the server with that
+    setting. The port could belong to another program, which could capture a bearer token and reuse it. No guess is
+    therefore made if `auth.admin_token` is set.
+
+    Raises: ConfigError if a token is set, or if no process listens at the address.
     """
     address = fill(config, {"server.admin_bind": AUTO}).admin_address
     if address and not config.auth.admin_token:
@@ -158,7 +163,8 @@ def _connection(url: str, cert_file: str) -> http.client.HTTPConnection:
         return http.client.HTTPConnection(host, parts.port, timeout=TIMEOUT_S)
     context = ssl.create_default_context()
     if cert_file:
-        # Skip the host name check. The certificate may cover only public names, and only the server has its key.
+        # Skip the host name check, because the certificate may cover only public names. This is safe because only the
+        # server has the certificate's private key.
         try:
             with plain_path(cert_file) as path:
                 context = ssl.create_default_context(cafile=path)

@@ -53,7 +53,7 @@ def add_quota(add: Add, kind: str, what: str, argument: str = "NAME") -> None:
 
 
 def _quota(kind: str, client: AdminClient, options: Options) -> None:
-    """Print the quota, after setting any limits given as options. A limit that is not given keeps its value."""
+    """Print the quota. If the options give new limits, set them first. Limits that are not given stay unchanged."""
     found = client.request("GET", kind, options.name, "quota")
     given = {name: value for name in ("max_bytes", "max_objects") if (value := getattr(options, name)) is not None}
     if given:

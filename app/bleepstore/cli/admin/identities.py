@@ -138,7 +138,10 @@ def _change_key(client: AdminClient, options: Options) -> None:
 
 
 def _key_fields(options: Options) -> dict[str, Any]:
-    """Return the access key fields that the options set. Only `expires` can be None, which means "never expires"."""
+    """Return the fields of an access key that the command-line options specify.
+
+    No value is None, except that `expires` is None for a key that never expires.
+    """
     found: dict[str, Any] = {}
     if options.expires is not None:
         found["expires"] = options.expires or None

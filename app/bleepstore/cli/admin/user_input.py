@@ -1,4 +1,7 @@
-"""Reads input for `bleepstore admin`: expiry times, policy files, and secrets, which must stay off the command line."""
+"""Reads input for `bleepstore admin`: expiry times, policy files and secrets.
+
+Secrets are read from standard input, because they must not appear on the command line.
+"""
 
 from __future__ import annotations
 

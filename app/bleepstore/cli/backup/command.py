@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
 
-NICE = 10  # gives priority to a server on this machine
+NICE = 10  # lowers the CPU priority, so that a server on this machine takes precedence
 RESTORE_STATE_FILE = "restore.json"  # exists next to the metadata while a restore is in progress
 
 
@@ -75,7 +75,7 @@ def _add_repository_options(parser: argparse.ArgumentParser) -> None:
 
 
 def backup(invocation: Invocation) -> int:
-    """Run `bleepstore backup`. Return 0 for a complete snapshot, or 1 if it failed or skipped damaged objects.
+    """Run `bleepstore backup`. Return 0 for a complete snapshot, or 1 if the backup failed or skipped damaged objects.
 
     With --list, return 0 if there are snapshots and 1 if there are none.
     """
@@ -86,7 +86,10 @@ def backup(invocation: Invocation) -> int:
 
 
 def restore(invocation: Invocation) -> int:
-    """Run `bleepstore restore`. Return 0 if the restored store (with --verify, the backup) is complete, otherwise 1."""
+    """Run `bleepstore restore`. Return 0 if the restored store is complete, otherwise 1.
+
+    With --verify, the exit code reports whether the backup is complete.
+    """
     options, config = invocation.options, invocation.config
     return _run_and_report(lambda: _verify(options, config) if options.verify else _restore(options, config))
 
@@ -231,7 +234,10 @@ def _run_and_report(work: Callable[[], int]) -> int:
 
 
 def _require_no_metadata(config: Config) -> None:
-    """Fail early if metadata already exists, rather than after hours of copying. Raises: BackupError."""
+    """Check that the restore would not overwrite existing metadata. Raises: BackupError.
+
+    This runs first, so that the restore does not fail after hours of copying.
+    """
     from bleepstore.core.backup.repository import BackupError
 
     path = config.metadata.path

@@ -53,9 +53,9 @@ def open_repository(place: str, endpoint_url: str, *, makes: bool) -> Iterator[R
 
 @contextmanager
 def locked_for_reading(target: Repository) -> Iterator[Callable[[], object]]:
-    """Lock the repository so that no backup prunes the snapshot being read.
+    """Lock the backup repository while a snapshot is read, so that a concurrent backup cannot prune the snapshot.
 
-    Yields a function that renews the lock. The caller must call it often.
+    The context's value is a function that renews the lock. Call it often, or the lock expires.
     """
     repository_lock = RepositoryLock(target, f"{time.time_ns() // 1_000_000:x}-{secrets.token_hex(8)}")
     try:
@@ -72,9 +72,9 @@ def locked_for_reading(target: Repository) -> Iterator[Callable[[], object]]:
 
 @contextmanager
 def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
-    """Yield a temporary directory for this process, after removing any that killed backups left behind.
+    """Provide a temporary directory for this backup. First remove temporary directories left by killed backups.
 
-    Raises: BackupError if the free space is less than `needed_bytes` plus the default reserve.
+    Raises: BackupError if the free disk space is less than `needed_bytes` plus the default reserve.
     """
     place = os.path.join(parent, SCRATCH)
     file_modes.make_directories(place)

@@ -117,7 +117,10 @@ class _TransientError(ServiceUnavailable):
 
 
 class _Calls(Calls):
-    """Calls to the service that fail with the service's own error message. Only the operator sees these errors."""
+    """Makes calls to the S3 service, and raises errors that include the service's own error message.
+
+    Including the message is safe here, because only the operator sees these errors.
+    """
 
     def refuse(self, op: str, trouble: Trouble, attempts: int) -> NoReturn:
         if trouble.kind is Kind.MISSING:
