@@ -15,10 +15,11 @@ _SECTIONS: Final = tuple(dict.fromkeys(each.path.partition(".")[0] for each in w
 
 
 def config_of(config: Config, backend: Backend) -> Config:
-    """Return the configuration for creating a named backend, with its entry in place of the `storage` section.
+    """Return a copy of `config` in which the `storage` section describes the named backend `backend`.
 
-    Sections such as `local` and `aws` are not inherited from the main backend; omitted settings get their defaults.
-    Otherwise two backends could share a storage location, and each would delete the other's blobs as orphans.
+    A named backend does not inherit subsections such as `local` and `aws` from the main backend. Any of their settings
+    that it omits get their defaults. If they were inherited, two backends could end up sharing a storage location, and
+    each would delete the other's blobs as orphans.
     """
     common = replace(config.storage, backend=backend.kind, backends=(), garbage_grace_s="auto")
     blank = Storage()
@@ -62,7 +63,10 @@ def _check_classes(config: Config, place: str) -> None:
 
 
 def _check_paths(backend: Backend, place: str) -> None:
-    """Require a path for each local backend, because the default paths belong to the main backend."""
+    """Check that a named backend that stores local files sets its own path.
+
+    It cannot use the default path, because that belongs to the main backend.
+    """
     path, values = STORAGE_PATHS.get(backend.kind), dict(backend.values)
     if backend.kind == "memory" and not values.get("storage.memory.persistence"):
         return
@@ -85,7 +89,7 @@ def _check_places(config: Config, place: str) -> None:
 
 
 def _place_of(storage: Storage) -> tuple[object, ...] | None:
-    """Return a tuple that identifies the storage location, or None if this kind of backend has no known location."""
+    """Return a tuple that identifies where a backend stores its blobs, or None if that is unknown for its type."""
     kind = storage.backend
     if kind == "local":
         return kind, os.path.realpath(storage.local.root_dir)

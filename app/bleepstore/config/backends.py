@@ -29,7 +29,11 @@ _COMMON: Final = ("garbage_grace_s", "reserve_bytes")  # top-level `storage` set
 
 @dataclass(frozen=True, slots=True)
 class Backend:
-    """One entry of `storage.backends`. `values` has its settings by path ("storage.aws.bucket"), including secrets."""
+    """One entry of `storage.backends`.
+
+    `values` holds the entry's settings, including secrets, as pairs of a dotted name ("storage.aws.bucket") and a
+    value.
+    """
 
     name: str
     kind: str
@@ -40,7 +44,7 @@ class Backend:
     values: tuple[tuple[str, object], ...] = ()
 
     def __repr__(self) -> str:
-        """Omit `values`, which may contain secrets, because the result may be logged."""
+        """Describe the backend without `values`, which may contain secrets, because the result may be logged."""
         return f"Backend(name={self.name!r}, kind={self.kind!r}, buckets={self.buckets!r}, location={self.location!r})"
 
 
@@ -48,7 +52,7 @@ class Backend:
 class Backends:
     """Parses `storage.backends` from a YAML mapping or a JSON string. Errors never show secrets.
 
-    `settings` returns the settings that an entry may have (see `settings_of_entries`).
+    `settings` is a function that returns the settings allowed in an entry (see `settings_of_entries`).
     """
 
     settings: Callable[[], Mapping[str, Setting]]
@@ -66,7 +70,7 @@ class Backends:
 
 
 def settings_of_entries(storage: Iterable[Setting]) -> dict[str, Setting]:
-    """Return the `storage` settings that a named backend may set, keyed by their path below `storage`."""
+    """Return the `storage` settings that a named backend may set, keyed by dotted name without "storage."."""
     return {each.path: each for each in storage if "." in each.path or each.path in _COMMON}
 
 

@@ -141,7 +141,10 @@ def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
 
 
 def _check_domains(config: Config, given: Mapping[str, Given]) -> None:
-    """Reject an S3 domain that equals a website domain or is a subdomain of one: its requests would go to websites."""
+    """Reject an S3 domain that equals a website domain or is a subdomain of one.
+
+    S3 requests to such a domain would be handled as website requests.
+    """
     for website in domains_in(config.server.website_domain):
         for name in domains_in(config.server.domain):
             if f".{name}".endswith(f".{website}"):

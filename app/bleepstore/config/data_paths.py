@@ -1,9 +1,12 @@
 """Chooses the base directory for a configuration file's relative data paths and for the default data paths.
 
-All data paths share one base, so that metadata and blobs stay together. It is normally the file's directory. Earlier
-versions used the working directory. If data exists there and not next to the file, it is still used, and a warning
-shows the lines to add to the file. If both directories have data, the server refuses to start. See
-specs/decisions/0041.
+All data paths share one base directory, so that metadata and blobs stay together. The base is normally the directory of
+the configuration file, but earlier versions used the working directory. For compatibility:
+
+ * If only the working directory has data, that data is used. A warning shows the lines to add to the file.
+ * If both directories have data, the server refuses to start.
+
+See specs/decisions/0041.
 """
 
 from __future__ import annotations
@@ -33,9 +36,11 @@ BACKENDS = "storage.backends"
 def with_data_paths(
     config: Config, given: Mapping[str, Given], folders: SearchDirs | None, data_dir: str, *, reads_data: bool
 ) -> Config:
-    """Return `config` with absolute data paths, except for paths set by a variable or flag. `data_dir` may be empty.
+    """Return `config` with its data paths made absolute. Paths set by an environment variable or flag are unchanged.
 
-    Raises: ConfigError if several directories have data and `reads_data` is true.
+    `data_dir` is the directory given by --data-dir or BLEEPSTORE_DATA_DIR, or "" if there is none.
+
+    Raises: ConfigError if `reads_data` is true and data exists under more than one possible base directory.
     """
     if folders is None:
         return config
@@ -52,7 +57,10 @@ def with_data_paths(
 
 
 def default_path_sources(config: Config, given: Mapping[str, Given], folders: SearchDirs | None) -> dict[str, str]:
-    """Return a description of where each default data path comes from, by setting."""
+    """Return a source description, such as "default, relative to /etc", for each data path left at its default.
+
+    The result is keyed by setting name.
+    """
     base = "relative to the current directory" if folders is None else f"relative to {folders.home}"
     if folders is not None and config.elsewhere:
         base = f"with data outside {folders.home}"
@@ -60,7 +68,10 @@ def default_path_sources(config: Config, given: Mapping[str, Given], folders: Se
 
 
 def _in_use(config: Config, ours: Mapping[str, str], backends: Iterable[Backend]) -> Iterator[DataPath]:
-    """Yield the data paths in `ours` and `backends` that the configured engine and backends actually use."""
+    """Yield the data paths that the configured engine and backends actually use.
+
+    The candidates are the paths in `ours`, which maps setting names to paths, and those of the named `backends`.
+    """
     storage = config.storage
     names = [METADATA_PATHS.get(config.metadata.engine, "")]
     if storage.backend != "memory" or storage.memory.persistence:
@@ -73,9 +84,12 @@ def _in_use(config: Config, ours: Mapping[str, str], backends: Iterable[Backend]
 
 
 def _folder(paths: list[DataPath], folders: SearchDirs, data_dir: str, *, reads_data: bool) -> str:
-    """Return the directory that has data. Raises: ConfigError if several do and `reads_data` is true.
+    """Choose the base directory for relative data paths: the search directory under which data already exists.
 
-    If none has data, return the configuration file's directory, or the data directory if the former is read-only.
+    If there is no data yet, choose the configuration file's directory. If that directory is read-only and `data_dir` is
+    set, choose `data_dir` instead.
+
+    Raises: ConfigError if several directories have data and `reads_data` is true.
     """
     at_home = {os.path.realpath(each.below(folders.home).path) for each in paths}
     filled = [folders.home] if any(each.below(folders.home).has_data() for each in paths) else []
@@ -92,7 +106,10 @@ def _folder(paths: list[DataPath], folders: SearchDirs, data_dir: str, *, reads_
 
 
 def _ambiguity_message(filled: list[str], paths: list[DataPath], folders: SearchDirs) -> str:
-    """Return the error message for data found in several directories, with the configuration lines that select each."""
+    """Return the error message for data found in several directories.
+
+    For each directory, the message shows the lines to add to the configuration file in order to use it.
+    """
     lines = [f"{folders.file}: found data in {len(filled)} directories, and the file does not say which to use"]
     for folder in filled:
         why = "the base of relative paths" if folder == folders.home else "the default of earlier versions"

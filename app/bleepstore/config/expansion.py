@@ -1,7 +1,9 @@
 """Expands ${NAME} in the settings of a configuration file.
 
-Earlier versions took ${NAME} literally. So that their stores still open, a data path that exists under its literal name
-is not expanded, and the literal identity keys are kept as fallbacks.
+Earlier versions treated ${NAME} as literal text. Two rules keep the stores that they created working:
+
+ * A data path is not expanded if a file or directory exists under the unexpanded name.
+ * The keys that encrypt users' secrets are also kept in their unexpanded form, as fallbacks for decryption.
 """
 
 from __future__ import annotations
@@ -21,10 +23,10 @@ _IDENTITY_KEYS: Final = ("auth.identity_key", "auth.secret_key", "auth.former_id
 
 
 class Expanded(NamedTuple):
-    """The settings after expansion.
+    """The settings after ${NAME} has been expanded.
 
-    `kept_paths` are data paths that were not expanded because they exist under their literal names. `identity_keys` are
-    the values of `_IDENTITY_KEYS` before expansion.
+    `kept_paths` lists the data paths that were not expanded, because a file or directory exists under the unexpanded
+    name. `identity_keys` holds the original values of those `_IDENTITY_KEYS` settings that the expansion changed.
     """
 
     given: dict[str, Given]
@@ -35,7 +37,10 @@ class Expanded(NamedTuple):
 def expand(
     given: Mapping[str, Given], environ: Mapping[str, str], folders: SearchDirs | None, data_dir: str
 ) -> Expanded:
-    """Expand the settings that come from the file and that no other source overrides. Raises: ConfigError."""
+    """Expand ${NAME} in the settings from the configuration file, skipping any that a variable or flag overrides.
+
+    Raises: ConfigError.
+    """
     bases = [".", data_dir, *((folders.home, *folders.others) if folders else ())]
     kept: list[str] = []
 
@@ -65,6 +70,6 @@ def expand(
 
 
 def _is_overridden_by_file(name: str, given: Mapping[str, Given]) -> bool:
-    """Return whether a variable or flag overrides this secret by setting its `_file` counterpart."""
+    """Return whether a variable or flag sets `<name>_file`, which overrides the secret `name` in the configuration."""
     rival = given.get(f"{name}_file")
     return f"{name}_file" in SECRET_FILES and rival is not None and rival.rank > FILE and bool(rival.value)

@@ -12,9 +12,10 @@ _TOML_START = re.compile(r"\s*+(?:#.*+\s*+)*+(?:\[\[?[\w. ]+\]|[\w.]+ *=)")  # a
 
 
 def read_document(path: str) -> object:
-    """Parse a configuration file or pipe. Raises: ConfigError.
+    """Parse a configuration file or pipe as YAML or TOML. Raises: ConfigError.
 
-    If the extension does not identify the format, the first line does: no YAML mapping starts like a TOML document.
+    If the file name's extension does not identify the format, the first line that is not a comment decides. This is
+    unambiguous, because a YAML mapping never starts like a TOML document.
     """
     try:
         text = with_newlines(decoded(read_bytes(path)))

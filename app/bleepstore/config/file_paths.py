@@ -18,7 +18,10 @@ from bleepstore.util.text_files import read_bytes
 def with_file_paths(
     settings: Mapping[str, Setting], given: Mapping[str, Given], folders: SearchDirs | None
 ) -> dict[str, Given]:
-    """Return `given` with absolute paths for the keys, certificates and logs that the configuration file names."""
+    """Return the settings in `given`, with the paths of key, certificate and log files made absolute.
+
+    Only paths that come from the configuration file are changed.
+    """
     resolved = dict(given)
     if folders is None:
         return resolved
@@ -47,7 +50,10 @@ def _user(entry: object, folders: SearchDirs) -> object:
 
 
 def read_pipes(config: Config) -> None:
-    """Read and cache any token, credential or certificate file that is a pipe, so that workers inherit its content."""
+    """Read and cache each configured token, credential or certificate file that is a pipe.
+
+    A pipe can be read only once, so it is read before the fork and the workers inherit the cached content.
+    """
     values = [(each.path, each.default) for each in walk(config)]
     values += [each for backend in config.storage.backends for each in backend.values]
     for name, path in values:

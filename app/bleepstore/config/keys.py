@@ -22,16 +22,19 @@ class MasterKey:
     key: bytes
 
     def __repr__(self) -> str:
-        """Omit the key, because the result may be logged."""
+        """Describe the master key without its secret bytes, because the result may be logged."""
         return f"MasterKey({self.name!r})"
 
 
 @dataclass(frozen=True, slots=True)
 class MasterKeyRing:
-    """Parses NAME:KEY entries, separated by commas or newlines or given as a YAML list. Errors never show values.
+    """Parses master keys: NAME:KEY entries, separated by commas or newlines or given as a YAML list.
 
-    A comment runs from # to the end of the line. However, a valid key after a comma in a comment is still loaded,
-    because objects may be encrypted with it. In "#old:KEY,new:KEY", only the first key is ignored.
+    A comment runs from # to the end of the line, with one exception. If a comma in the comment is followed by a valid
+    entry, that entry is still loaded, because objects may be encrypted with its key. For example, "#old:KEY,new:KEY"
+    ignores `old` but loads `new`.
+
+    Error messages never show values.
     """
 
     def parse(self, value: object) -> tuple[MasterKey, ...]:
@@ -56,7 +59,10 @@ class MasterKeyRing:
 
 
 def _entries(text: str) -> Iterator[tuple[str, MasterKey | None]]:
-    """Yield the line and column of each entry, with its key, or with None if the entry is invalid."""
+    """Yield (position, master key) for each entry in the text. The key is None if the entry is invalid.
+
+    The position is a string such as "line 2, column 1".
+    """
     for number, line in enumerate(text.split("\n"), start=1):
         for entry in _ENTRY.finditer(line):
             written = entry[0].partition("#")[0]

@@ -28,18 +28,28 @@ _UNITS |= {f"{letter}b": 1000**power for power, letter in enumerate("kmgt", 1)}
 
 
 class ConfigError(Exception):
-    """The configuration is invalid. The message names the setting's source and the fix, and never contains a secret."""
+    """The configuration is invalid.
+
+    The message says where the faulty setting was given and how to fix it. It never contains a secret.
+    """
 
 
 class Kind(Protocol[Parsed_co]):
-    """The type of a setting's value. `parse` raises ValueError, and the caller prefixes the setting's source."""
+    """The type of a setting's value.
+
+    `parse` raises ValueError for an invalid value. The caller adds the setting's source, such as the variable's name,
+    to the front of the message.
+    """
 
     def parse(self, value: object) -> Parsed_co: ...
 
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """The definition of one setting. `path` is dotted: "server.tls.cert_file". No message ever shows a secret."""
+    """The definition of one setting.
+
+    `path` is the dotted name, such as "server.tls.cert_file". If `is_secret` is true, messages never show the value.
+    """
 
     path: str
     kind: Kind[Any]
@@ -58,7 +68,11 @@ class Setting:
 
 @dataclass(frozen=True, slots=True)
 class Given:
-    """A setting's unparsed value. `place` names its source for messages. The source with the highest `rank` wins."""
+    """A setting's unparsed value from one source: the configuration file, an environment variable or a flag.
+
+    `place` names the source in messages. If several sources give the same setting, the one with the highest `rank`
+    wins.
+    """
 
     value: object
     place: str
@@ -72,7 +86,10 @@ def setting(default: T, kind: Kind[T], help: str, *, is_secret: bool = False) ->
 
 
 def walk(section: object, prefix: str = "") -> Iterator[Setting]:
-    """Yield all settings of a section and its subsections in declaration order, with its values as their defaults."""
+    """Yield a `Setting` for every field of a configuration section and its subsections, in declaration order.
+
+    The `default` of each `Setting` is the field's current value in `section`.
+    """
     for each in dataclasses.fields(section):  # type: ignore[arg-type]  # an instance of a dataclass that we made
         value = getattr(section, each.name)
         if dataclasses.is_dataclass(value):
@@ -95,7 +112,10 @@ def fill(section: T, values: Mapping[str, object], prefix: str = "") -> T:
 
 
 def unknown(place: str, name: str, known: Iterable[str]) -> ConfigError:
-    """Return the error for an unknown name. It suggests the most similar known name, or lists all of them."""
+    """Return the error for an unknown name.
+
+    The message suggests the most similar known name. If none is similar, it lists all known names.
+    """
     names = sorted(known)
     near = nearest(name, names)
     hint = f"did you mean {near}?" if near else f"the known names are {', '.join(names)}"
@@ -103,7 +123,10 @@ def unknown(place: str, name: str, known: Iterable[str]) -> ConfigError:
 
 
 def without_value(name: str) -> str:
-    """Shorten an unknown name for an error message. It may be a mistyped "name: value" whose value is a secret."""
+    """Truncate an unknown name at its first ":", "=" or whitespace, for use in an error message.
+
+    The name may really be a mistyped "name: value" pair, and the value may be a secret.
+    """
     return re.sub(r"([:=\s]).+", r"\1…", name)
 
 
@@ -172,7 +195,7 @@ class Flag:
 
 @dataclass(frozen=True, slots=True)
 class FlagOr:
-    """A boolean, or `word` as a third choice."""
+    """A setting that is true, false, or the string in `word`."""
 
     word: str
 
@@ -220,7 +243,7 @@ class Size:
 
 @dataclass(frozen=True, slots=True)
 class AutoOr:
-    """The word "auto", or a value of another kind."""
+    """A setting that is either "auto" or a value that another `Kind` parses."""
 
     kind: Kind[int]
 
@@ -284,7 +307,10 @@ def _whole_number(value: object) -> int | None:
 
 
 def _by_last_word(name: str, names: Sequence[str]) -> list[str]:
-    """Return the setting whose last component is most similar, if any. This finds settings in the wrong section."""
+    """Return a list with the known name whose last dotted component is most like that of `name`, or an empty list.
+
+    This finds a setting that was put in the wrong section.
+    """
     last = name.rpartition(".")[2]
     by_last = {known.rpartition(".")[2]: known for known in names}
     return [by_last[near] for near in _nearest(last, by_last, 0.75)]

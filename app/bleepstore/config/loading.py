@@ -44,10 +44,12 @@ def load_with_places(
     reads_data: bool = True,
     current: str | None = None,
 ) -> tuple[Config, dict[str, str]]:
-    """Load the configuration as `load_config` does, and also return the source of each setting, keyed by path.
+    """Load the configuration as `load_config` does, and also return where each setting was given.
 
-    Settings left at their defaults have no source, except for data paths. `defaults` holds command-specific defaults.
-    With `reads_data=False`, finding data in several candidate directories is not an error.
+    The sources are keyed by dotted setting name. Settings left at their defaults have no entry, except for data paths.
+
+    `defaults` holds command-specific defaults. Finding data under more than one possible base directory is normally an
+    error. A command that does not read the data passes `reads_data=False` to allow it.
     """
     environ = minio.with_env_file(os.environ if environ is None else environ)
     file, directory = config_file(path, environ), data_dir(overrides or {}, environ)

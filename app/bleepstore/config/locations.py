@@ -36,9 +36,9 @@ def places(config: Config) -> dict[str, str]:
 
 
 def origins(config: Config, given: Mapping[str, str]) -> dict[str, str]:
-    """Return the source that sets each location, with the same keys as `places`.
+    """Return where the location of the metadata and of each backend was configured, with the same keys as `places`.
 
-    Examples: "b.yaml: storage.local.root_dir", "--data-dir", "default". `given` maps each setting to its source.
+    Example values: "b.yaml: storage.local.root_dir", "--data-dir", "default". `given` maps each setting to its source.
     """
     storage = config.storage
     settings = {
@@ -92,7 +92,10 @@ def _location(storage: Storage) -> str:
 
 
 def _database(url: str) -> str:
-    """Describe a database URL without its secrets. `urlsplit` would misparse a password that contains /, ? or #."""
+    """Describe a database URL without its secrets.
+
+    The URL is split by hand, because `urlsplit` would misparse a password that contains /, ? or #.
+    """
     scheme, _, rest = url.partition("://")
     address = re.split(r"\?\w+=", rest)[0].rpartition("@")[2]
     return f" at {scheme}://{address}" if address and not address.startswith("/") else ""

@@ -79,13 +79,19 @@ def with_env_file(environ: Mapping[str, str]) -> Mapping[str, str]:
 
 
 def check_env_file_remains(in_force: Config, wanted: Config) -> None:
-    """Reject a reload if MINIO_CONFIG_ENV_FILE has vanished, as it may hold the root keys. Raises: ConfigError."""
+    """Reject a reload if the file that MINIO_CONFIG_ENV_FILE names has disappeared since the last load.
+
+    The file may have held the root user's credentials. Raises: ConfigError.
+    """
     if ENV_FILE in wanted.ignored_variables and ENV_FILE not in in_force.ignored_variables:
         raise ConfigError(f"{ENV_FILE}: the file is gone, or the server's user cannot access its directory")
 
 
 def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:
-    """Map each setting that a MinIO variable sets to (value, variable name). Empty variables are ignored."""
+    """Return the settings given by MinIO's environment variables, as {setting: (value, variable name)}.
+
+    Empty variables are ignored.
+    """
     given: dict[str, tuple[str, str]] = {}
     for variable, path in VARIABLES.items():
         value = environ.get(variable, "")
@@ -142,10 +148,11 @@ DEFAULTS = {
 
 
 def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, str]) -> Config:
-    """Record the ignored MinIO variables in the configuration, and drop the default CORS origin "*" if it is unsafe.
+    """Return the configuration with two final adjustments for MinIO compatibility.
 
-    It is unsafe if authentication is off or the secret key is the default. Any web page opened in a browser that can
-    reach the server would then have full access to the store.
+    * The names of the MINIO_ variables that had no effect are recorded in `ignored_variables`.
+    * The default CORS origin "*" is removed if authentication is off or the secret key is the default. Otherwise any
+      web page, opened in a browser that can reach the server, would have full access to the store.
     """
     origins = given.get("server.cors_origins")
     if origins is not None and not origins.rank and not (config.auth.enabled and "auth.secret_key" in given):

@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 MINIO_FOLDER: Final = ".minio.sys"
 NAMED_MAX: Final = 20  # the most directories that warnings list by name
 
-_STORE_FILES: Final = (".lock", "metadata.db")  # a used store has the lock file; a copy has at least the database
+# A store that has been served has the lock file; a copy of one has at least the database.
+_STORE_FILES: Final = (".lock", "metadata.db")
 _RESERVED_NAMES: Final = ("access_logs", "lost+found")  # created by the server and by the file system
 _PLACEHOLDERS: Final = frozenset({".DS_Store", ".empty", ".gitignore", ".gitkeep", ".keep"})
 
@@ -62,9 +63,9 @@ def certificate_warning() -> str | None:
 
 
 def with_folders(config: Config) -> Config:
-    """Return the configuration with a default bucket for each empty subdirectory of the data directory.
+    """Add each empty subdirectory of the data directory to `server.default_buckets`, and return the configuration.
 
-    Compose files run `mkdir -p /data/photos && minio server /data`, because MinIO treats such a directory as a bucket.
+    MinIO treats such a directory as a bucket, so some Compose files run `mkdir -p /data/photos && minio server /data`.
     """
     found = tuple(DefaultBucket(entry.name) for entry in _folders(config) if _obstacle(entry, config) is None)
     return replace(config, server=replace(config.server, default_buckets=config.server.default_buckets + found))
@@ -82,7 +83,10 @@ def skipped_directory_warnings(config: Config) -> list[str]:
 
 
 def _folders(config: Config) -> list[os.DirEntry[str]]:
-    """Return the subdirectories that may be intended as buckets, sorted by name. Default buckets are excluded."""
+    """Return the data directory's subdirectories that may be intended as buckets, sorted by name.
+
+    Names that are already in `server.default_buckets` are excluded.
+    """
     if config.data_dir is None:
         return []
     known = {*_RESERVED_NAMES, *(bucket.name for bucket in config.server.default_buckets)}
@@ -95,7 +99,10 @@ def _folders(config: Config) -> list[os.DirEntry[str]]:
 
 
 def _obstacle(entry: os.DirEntry[str], config: Config) -> str | None:
-    """Return why a directory cannot become a bucket, or None if it can. Return "" for the server's own directories."""
+    """Return the reason why a directory cannot become a bucket, or None if it can.
+
+    The server's own directories cannot become buckets but need no warning, so the reason for them is "".
+    """
     if any(f"{path}/".startswith(f"{entry.path}/") or entry.path == f"{path}.writers" for path in _in_use(config)):
         return ""
     if entry.is_symlink():

@@ -168,7 +168,11 @@ class Server:
 
 @dataclass(frozen=True, slots=True)
 class Auth:
-    """Authentication settings. The loader reads each secret from its file, if set, and adds `users_file` to `users`."""
+    """Authentication settings.
+
+    If a secret's `_file` setting is given, the loader reads the secret from that file. The loader also appends the
+    users in `users_file` to `users`.
+    """
 
     enabled: bool = setting(True, Flag(), "authenticate requests; false: anyone has full access")
     allow_v2: bool | str = setting(
@@ -270,7 +274,7 @@ class Metadata:
 
 
 def entry_settings() -> dict[str, Setting]:
-    """Return the settings that an entry of `storage.backends` may have, keyed by their path below `storage`."""
+    """Return the settings that an entry of `storage.backends` may have, keyed by dotted name without "storage."."""
     return settings_of_entries(walk(Storage()))
 
 
@@ -428,7 +432,8 @@ class Config:
     def admin_address(self) -> str:
         """The listen address of the administration API, in the format of `server.admin_bind`, or "" if there is none.
 
-        "auto" is derived from the S3 port, so that commands find the right server when a machine runs several.
+        If the setting is "auto", the address is derived from the S3 port. Commands can then find the right server on a
+        machine that runs several servers.
         """
         server = self.server
         if server.admin_bind != AUTO:
@@ -442,8 +447,8 @@ class Config:
     def data_dir(self) -> str | None:
         """The directory that holds the store's lock file, or None if no data is kept in local files.
 
-        This is the directory that contains the metadata. If the metadata is not in local files, it is the directory
-        that contains the objects directory or file.
+        If the metadata is in local files, this is the directory that contains them. Otherwise it is the parent of the
+        directory or file in which the objects are stored.
         """
         storage = self.storage
         files = {"local": storage.local.root_dir.rstrip("/"), "sqlite": storage.sqlite.path}

@@ -1,4 +1,7 @@
-"""Rejects certain configuration mistakes for new stores only, so that existing stores with them keep working."""
+"""Rejects certain configuration mistakes, but only when a new store is about to be created.
+
+An existing store whose configuration has one of these mistakes keeps working.
+"""
 
 from __future__ import annotations
 
@@ -34,9 +37,10 @@ def check_new(config: Config, given: Mapping[str, Given]) -> None:
 
 
 def decomposed(config: Config) -> list[User]:
-    """Return the users whose ID is derived from a name that is not in Unicode NFC, such as one with combining accents.
+    """Return the users whose ID is derived from a name that is not in Unicode normal form NFC.
 
-    The NFC form of the same name would yield a different ID.
+    An example is a name written with combining accents. The same name in NFC looks identical, but would give the user a
+    different ID.
     """
     return [
         user
@@ -52,7 +56,10 @@ def composed(name: str) -> str:
 
 
 def _check_quotes(given: Mapping[str, Given]) -> None:
-    """Reject quoted credentials, because clients might use them with or without the quotes. Raises: ConfigError."""
+    """Reject credentials in BLEEPSTORE_ variables whose values are enclosed in quotes. Raises: ConfigError.
+
+    The server cannot know whether clients will use such a value with or without the quotes.
+    """
     for path in SHARED_CREDENTIALS:
         entry = given.get(path)
         if entry and entry.place.startswith("BLEEPSTORE_") and unquoted(text := str(entry.value or "")) != text:

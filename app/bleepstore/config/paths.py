@@ -1,8 +1,8 @@
 """Resolves relative paths in a configuration file against the file's directory.
 
-Paths in variables and flags are relative to the working directory. Earlier versions resolved paths in the file that way
-too, so the working directory is still searched as a fallback. Data paths are resolved in `data_paths.py`, which chooses
-one base directory for all of them. See specs/decisions/0041.
+Earlier versions resolved these paths against the working directory, so that directory is still searched as a fallback.
+Paths in environment variables and flags are always relative to the working directory. Data paths are resolved in
+`data_paths.py`, which chooses one base directory for all of them. See specs/decisions/0041.
 """
 
 from __future__ import annotations
@@ -43,12 +43,17 @@ class FilePath(Text):
 class SearchDirs:
     """The directories against which the relative paths in a configuration file are resolved.
 
-    `home` is normally the directory in the file's path as given. Symbolic links are not followed, because Kubernetes
-    mounts files as links into a directory whose name changes. A pipe has no directory, and the directory of a single
-    file mounted into a container is lost with the container. In those two cases, `home` is the data directory if one is
-    set, otherwise the working directory.
+    `home` is the primary directory, normally the one that contains the configuration file. If the file is a symbolic
+    link, `home` is the directory of the link and not of its target, because Kubernetes mounts files as links into a
+    directory whose name changes.
 
-    `others` are the fallbacks: the directory of the link's target, and the working directory.
+    In two cases the file has no usable directory, so `home` is the data directory if one is set, or otherwise the
+    working directory:
+
+     * The file is a pipe.
+     * The file is mounted into a container on its own, so its directory disappears with the container.
+
+    `others` holds the fallbacks: the directory of the link's target, and the working directory.
     """
 
     file: str
@@ -78,7 +83,7 @@ class SearchDirs:
         return cls(file, home, tuple(others))
 
     def resolve_path(self, path: str) -> str:
-        """Return the absolute path of a file such as a key or certificate, from the first directory that has it."""
+        """Return the absolute path of a file such as a key or certificate, in the first search directory that has it."""
         if not is_relative(path):
             return path
         paths = [joined(folder, path) for folder in (self.home, *self.others)]
@@ -100,8 +105,8 @@ def _is_mounted(file: str) -> bool:
 def clean_path(path: str) -> str:
     """Strip surrounding quotes and whitespace from a path, and expand "~". Raises: ValueError.
 
-    No shell does this for configuration files, `docker --env-file` or lists in Compose files. If a file exists under
-    the literal name, that name is kept.
+    A shell would normally do this, but no shell processes the values in configuration files, `docker --env-file` or
+    lists in Compose files. If a file exists under the path exactly as written, the path is not cleaned.
     """
     cleaned = os.path.expanduser(unquoted(path.strip()).strip())
     if cleaned == path and not cleaned.startswith(_SHELL_PREFIXES):
@@ -118,7 +123,10 @@ def unquoted(text: str) -> str:
 
 
 def joined(folder: str, path: str) -> str:
-    """Join like os.path.join, but drop "." components. Keep "..", which cannot be collapsed after a symbolic link."""
+    """Join paths like os.path.join, but drop "." components.
+
+    ".." components are kept, because collapsing one that follows a symbolic link would change the path's meaning.
+    """
     return os.path.join(folder, *(part for part in path.split("/") if part != ".")) if is_relative(path) else path
 
 
@@ -138,7 +146,7 @@ class DataPath:
 
     @property
     def line(self) -> str:
-        """The setting as a line for a configuration file."""
+        """The line that sets this path in a configuration file."""
         *sections, name = self.setting.split(".")
         text = f"{name}: {json.dumps(self.path, ensure_ascii=False)}"
         for section in reversed(sections):

@@ -28,7 +28,8 @@ _IN_DATA_DIR = {
     "storage.memory.snapshot_path": "memory.snapshot",
 }
 
-SHARED_CREDENTIALS = ("auth.access_key", "auth.secret_key", "observability.metrics_token")  # also used by clients
+# Credentials that clients must also know.
+SHARED_CREDENTIALS = ("auth.access_key", "auth.secret_key", "observability.metrics_token")
 
 # Each of these settings names a file that holds the value of the same setting without "_file".
 SECRET_FILES = frozenset(
@@ -88,8 +89,8 @@ def gather(
 def resolve(settings: Mapping[str, Setting], given: dict[str, Given]) -> dict[str, object]:
     """Parse the given values and return them, keyed by setting. Raises: ConfigError.
 
-    A setting such as `auth.secret_key_file` supplies the value of `auth.secret_key`, and `given` is updated with that
-    source.
+    Secrets are also read from their files here. For example, the file that `auth.secret_key_file` names supplies the
+    value of `auth.secret_key`. The source of the `_file` setting is then recorded in `given` as the secret's source.
     """
     values = {name: _parse(settings[name], entry) for name, entry in given.items()}
     for name in [name for name in values if name in SECRET_FILES]:
@@ -164,7 +165,8 @@ def _from_environment(
 ) -> dict[str, Given]:
     """Return the settings given as BLEEPSTORE_ variables.
 
-    An unknown variable is an error unless it is in `referred`, the variables that the configuration file expands.
+    A BLEEPSTORE_ variable that matches no setting is an error, unless it is in `referred`. That parameter holds the
+    variables that the configuration file uses as ${NAME}.
     """
     by_variable = {setting.variable: setting for setting in settings.values()}
     given = {}
@@ -183,7 +185,8 @@ def _from_environment(
 def _without_quotes(setting: Setting, value: str) -> str:
     """Strip the quotes that `docker --env-file` and lists in Compose files leave around a value.
 
-    Credentials and prefixes are unchanged, because their quotes may be intentional. Paths are cleaned when parsed.
+    Credentials and object key prefixes are returned unchanged, because their quotes may be intentional. File paths are
+    also unchanged, because `clean_path` strips their quotes later.
     """
     if setting.path in SHARED_CREDENTIALS or setting.path.endswith(".prefix") or isinstance(setting.kind, FilePath):
         return value

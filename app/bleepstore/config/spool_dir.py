@@ -17,8 +17,9 @@ _SECRETS: Final = re.compile(r"(?<=//)[^/@]*@|(?<=password=)[^&\s]*|(?<=AccountK
 def access_log_spool_dir(config: Config) -> str | None:
     """Return the directory for spooled access log records, or None if the server keeps nothing on disk.
 
-    A server without local data files does not lock its data directory, so several stores may share that directory. Each
-    then gets its own subdirectory, named after a hash of its metadata engine's settings.
+    This is normally the data directory. A server that keeps no metadata or blobs in local files does not lock that
+    directory, so the servers of several stores may share it. Each such store therefore gets its own subdirectory, named
+    after a hash of its metadata engine's settings.
     """
     engine = config.metadata.engine
     if config.data_dir is not None or engine == "memory":

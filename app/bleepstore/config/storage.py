@@ -16,7 +16,7 @@ _PREFIX = re.compile(r"[A-Za-z0-9!_.*'()/-]{0,512}", re.ASCII)
 
 
 def endpoint(text: str) -> str | None:
-    """Return an error message, unless the string is empty or a valid http(s) endpoint URL."""
+    """Validate an endpoint URL. Return None if it is empty or a valid http(s) URL, otherwise an error message."""
     parts = urlsplit(text)
     if not text or (parts.scheme in ("http", "https") and parts.hostname and not parts.query and not parts.fragment):
         return None
@@ -24,7 +24,7 @@ def endpoint(text: str) -> str | None:
 
 
 def prefix(text: str) -> str | None:
-    """Return an error message, unless the string is a key prefix that every cloud service accepts."""
+    """Validate an object key prefix. Return None if every cloud service accepts it, otherwise an error message."""
     if _PREFIX.fullmatch(text) and not text.startswith("/") and "//" not in text and "../" not in text:
         return None
     return "expected letters, digits and any of !_.*'()-/, with no leading slash and no double slash"
@@ -61,7 +61,8 @@ class SqliteObjects:
 class Aws:
     """Settings of the `aws` backend.
 
-    If no keys are set, boto3 tries the environment, a profile, a web identity and the instance role.
+    If no access key and secret are set, boto3 looks for credentials in the environment, a profile, a web identity and
+    the instance role.
     """
 
     bucket: str = setting("", Text(), "bucket for object data")

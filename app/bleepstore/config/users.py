@@ -32,7 +32,7 @@ class User:
     secret_key: str
 
     def __repr__(self) -> str:
-        """Omit the secret key, because the result may be logged."""
+        """Describe the user without the secret key, because the result may be logged."""
         return f"User(name={self.name!r}, id={self.id!r}, access_key={self.access_key!r})"
 
 
@@ -50,7 +50,10 @@ class Users:
 
 
 def read_users(path: str, others: tuple[User, ...], environ: Mapping[str, str]) -> tuple[User, ...]:
-    """Return `others` plus the users in a file of KEY:SECRET lines, named by their access keys. Raises: ValueError."""
+    """Read users from a file of ACCESS_KEY:SECRET_KEY lines, and return them appended to the users in `others`.
+
+    Each user's name is their access key. Raises: ValueError.
+    """
     users, variables = list(others), Variables(environ)
     for number, written in enumerate(read_text(path).split("\n"), start=1):
         line = _COMMENT.sub("", written).rstrip()
@@ -100,7 +103,10 @@ def _user(place: str, entry: object) -> User:
 
 
 def _user_text(place: str, value: object) -> str:
-    """Return a user's field as it was written. Numbers are accepted only from YAML, which keeps their original text."""
+    """Return the value of one field of an `auth.users` entry as a string, exactly as it was written.
+
+    An unquoted number is accepted only from a YAML file, because only the YAML loader preserves its original text.
+    """
     value = str(value) if isinstance(value, TypedNumber) else value
     if not isinstance(value, str):
         raise ValueError(f"{place}: expected text; put it in quotes")

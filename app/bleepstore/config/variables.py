@@ -28,9 +28,10 @@ class Variables:
         return _REFERENCE.sub(self._replacement, text)
 
     def expand(self, value: object, key: str = "", keeps: Callable[[str, str], bool] = lambda *_: False) -> object:
-        """Return the value of `key` with all of its strings expanded, except for mapping keys. Raises: ValueError.
+        """Return `value` with ${NAME} expanded in all of its strings, including nested ones. Raises: ValueError.
 
-        A string is left unchanged if `keeps(key, string)` returns true.
+        `key` is the mapping key under which `value` appears. Mapping keys themselves are never expanded. A string is
+        also left unchanged if `keeps(key, string)` returns true.
         """
         return _mapped(value, key, lambda key, text: text if keeps(key, text) else self.expand_text(text))
 
@@ -54,7 +55,7 @@ def names_in(value: object) -> set[str]:
 
 
 def escaped(text: str) -> str:
-    """Escape "${", so that a configuration file reproduces the string literally."""
+    """Escape "${" in a string, so that it is not expanded when it is read back from a configuration file."""
     return text.replace("${", "$${")
 
 

@@ -34,7 +34,10 @@ def parse_yaml(path: str, text: str) -> object:
 
 
 def _problem(error: Any, text: str) -> str:
-    """Describe a syntax error and its position. PyYAML's own message quotes the line, which may contain a secret."""
+    """Describe a YAML syntax error and its position.
+
+    PyYAML's own message is not used as it is, because it quotes the faulty line, which may contain a secret.
+    """
     if not hasattr(error, "problem_mark"):
         return f"{position(text, error.position)}: {error.reason}"
     problem = f"{_location(error.problem_mark)}: {_without_values(error.problem)}"
@@ -48,7 +51,10 @@ def _location(mark: Any) -> str:
 
 
 def _without_values(message: str) -> str:
-    """Remove quoted input from a PyYAML message. A quoted token that the parser expected is kept."""
+    """Remove quotations of the input from a PyYAML error message, because they may contain secrets.
+
+    If the message quotes a token that the parser expected, as in "expected ':'", that token is kept.
+    """
     problem = message.partition(", but ")[0]
     return (
         problem if "expected" in problem.split()[:4] and not problem.startswith("found") else _QUOTED.sub("", problem)
@@ -93,9 +99,10 @@ def _load(path: str, text: str, base: Any) -> object:
 
 
 def _is_deep(text: str) -> bool:
-    """Return whether more than DEPTH_MAX brackets are open at once.
+    """Return whether the text nests brackets more than DEPTH_MAX levels deep.
 
-    Brackets inside quotes are counted too, which is harmless: no real configuration has that many unclosed ones.
+    Brackets inside quoted strings are counted too. That is harmless, because no real configuration has that many
+    unclosed brackets in its strings.
     """
     depth = 0
     for bracket in _BRACKET.finditer(text):
