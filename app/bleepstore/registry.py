@@ -32,7 +32,10 @@ STORAGE_GROUP = "bleepstore.storage"
 
 @runtime_checkable
 class Instrumented(Protocol):
-    """An engine or backend that records its own metrics. Its `watch` attribute is set to the recorder before `open`."""
+    """An engine or backend that records its own metrics.
+
+    Its `watch` attribute is set to a metrics recorder before `open` is called.
+    """
 
     watch: Any
 
@@ -83,8 +86,8 @@ def object_storage(name: str, config: Config) -> ObjectStorage:
 def object_storages(config: Config, watch_for: WatchFor | None = None, guard: Guard | None = None) -> ObjectStorage:
     """Build the main backend, combined with any named backends from `storage.backends`. Nothing is opened.
 
-    `watch_for(name)` returns the metrics recorder for a backend. `guard(name, backend)` wraps a backend in its
-    ownership guard. Raises: ConfigError.
+    `watch_for(name)` returns the metrics recorder for a backend. `guard(name, backend)` wraps a backend in a guard that
+    checks that its storage location belongs to this store. Raises: ConfigError.
     """
 
     def wrapped(name: str, storage: ObjectStorage) -> ObjectStorage:
@@ -111,9 +114,9 @@ def _named(backend: Backend, config: Config) -> ObjectStorage:
 
 
 def _watched(storage: ObjectStorage, name: str, watch_for: WatchFor | None) -> ObjectStorage:
-    """Attach request metrics to a backend.
+    """Return the backend, set up to record metrics for its requests.
 
-    A backend with a `watch` attribute records them itself, and others are wrapped.
+    A backend that has a `watch` attribute records the metrics itself. Any other backend is wrapped.
     """
     if watch_for is None:
         return storage
@@ -126,13 +129,16 @@ def _watched(storage: ObjectStorage, name: str, watch_for: WatchFor | None) -> O
 
 
 def names(group: str) -> list[str]:
-    """Return all names in METADATA_GROUP or STORAGE_GROUP, including those of third parties."""
+    """Return the names of all engines (`group` is METADATA_GROUP) or backends (STORAGE_GROUP), including plug-ins."""
     own = METADATA_STORES if group == METADATA_GROUP else OBJECT_STORAGES
     return sorted({*own, *_third_party(group)})
 
 
 def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> type:
-    """Import and return the class registered under `name`. Raises: ConfigError, also if it has no `from_config`."""
+    """Import and return the class registered under `name`.
+
+    Raises: ConfigError if the class cannot be loaded or has no `from_config` method.
+    """
     entry = entries.get(name)
     if entry is None and (entry := _third_party(group).get(name)) is not None:
         legacy_imports.accept_former_name()

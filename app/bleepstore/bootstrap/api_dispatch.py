@@ -27,7 +27,7 @@ def _is_for_iam(incoming: Incoming) -> bool:
 def _is_for_minio_admin(incoming: Incoming) -> bool:
     """Return whether a request is for MinIO's admin API rather than for a bucket named minio.
 
-    MinIO's admin clients sign with an empty region, which distinguishes the two.
+    The paths look alike, but MinIO's admin clients sign their requests with an empty region, and S3 clients do not.
     """
     if not incoming.raw_target.startswith(MINIO_ADMIN_PATHS):
         return False

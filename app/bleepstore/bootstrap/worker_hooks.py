@@ -1,6 +1,6 @@
 """Opens the store in a worker after the fork, and starts the worker's background tasks.
 
-`import bleepstore` loads this module, so its imports are inside the functions to keep that cheap.
+`import bleepstore` loads this module. To keep that import fast, the module's own imports are inside its functions.
 """
 
 from __future__ import annotations
@@ -26,7 +26,10 @@ class _HasWriteQueue(Protocol):
 
 
 class Lifecycle:
-    """Opens and closes a worker's resources. The worker finds it in the WSGI application's `lifecycle` attribute."""
+    """Opens and closes a worker process's resources. Unrelated to S3 lifecycle rules.
+
+    The worker finds this object in the WSGI application's `lifecycle` attribute.
+    """
 
     def __init__(
         self,
@@ -36,8 +39,9 @@ class Lifecycle:
         counters: Metrics | None = None,
         traces: Traces | None = None,
     ) -> None:
-        """`prepare` is called after the engines are opened and before the first request is served.
+        """Store the resources without opening them.
 
+        `open` calls `prepare` after it has opened the metadata and storage, before the first request is served.
         `counters` is None if metrics are disabled.
         """
         self.store = store
@@ -49,7 +53,8 @@ class Lifecycle:
     def open(self) -> None:
         """Open the metadata and the storage, and start background tasks such as the sweep. Call this after the fork.
 
-        Gunicorn stops the whole server if this raises, so an unavailable metadata server is not treated as an error.
+        If a remote metadata server is unavailable, this method still succeeds, because an exception here would make
+        Gunicorn stop the whole server.
         """
         import os
         import socket
@@ -66,7 +71,8 @@ class Lifecycle:
         holder = f"{socket.gethostname()}:{os.getpid()}"
         if isinstance(self.store.delete_gate, OwnershipMonitor):
             runtime.spawn(self.store.delete_gate.watch_forever, holder)
-        if _open_storage(self.store):  # if the metadata is unavailable, each of these calls would wait for it again
+        # Skip these calls if the metadata is unavailable, because each would wait for it again.
+        if _open_storage(self.store):
             _read_clock(self.store)
             _prepare_identities(self.store)
             record_backend_names(self.store)
@@ -86,7 +92,7 @@ class Lifecycle:
             runtime.spawn(_deliver_access_logs, self.store, self.store.access_logs, holder, watch)
 
     def leave(self) -> None:
-        """Flush buffered traces before an orderly exit, which takes a few seconds at most. This call is optional."""
+        """Flush buffered traces before the worker exits. This takes a few seconds at most, and may be skipped."""
         if self._traces is not None:
             from bleepstore import runtime
 
@@ -100,8 +106,9 @@ class Lifecycle:
 def _open_storage(store: Store) -> bool:
     """Open the storage backends. Return False if the metadata server is unavailable or busy.
 
-    A backend's guard needs the metadata to verify that the storage location belongs to this store. If it cannot, the
-    backend stays closed, and the guard tries again on the first request that needs the backend.
+    Before a backend is opened, its ownership guard reads the metadata to verify that the storage location belongs to
+    this store. If the metadata cannot be read, the backend stays closed, and the guard tries again on the first request
+    that needs the backend.
     """
     import os
     from logging import getLogger
@@ -133,7 +140,10 @@ def _read_clock(store: Store) -> None:
 
 
 def _prepare_identities(store: Store) -> None:
-    """If the store has users, load the key that encrypts their secrets in the background, so no request waits for it."""
+    """If the store has users, start loading the key that encrypts their secrets.
+
+    The key is loaded in the background, so that no request has to wait for it later.
+    """
     from contextlib import suppress
 
     from bleepstore import runtime
@@ -146,7 +156,10 @@ def _prepare_identities(store: Store) -> None:
 
 
 def _deliver_access_logs(store: Store, spool: Spool, holder: str, watch: StepObserver | None) -> None:
-    """Wait until access logging is used, then deliver the logs. Most servers never import the delivery code."""
+    """Wait until access logging is first used, then deliver the logs for as long as the worker runs.
+
+    The delivery code is imported only after the wait, so most servers never load it.
+    """
     from bleepstore import runtime
 
     spool.wait_until_used(runtime.sleep)

@@ -1,8 +1,9 @@
-"""Thread pools, background tasks and cooperative yielding. Outside server/, only this package depends on gevent.
+"""Thread pools, background tasks and cooperative multitasking. Outside server/, only this package depends on gevent.
 
 gevent is not used until `enable_gevent` is called. The command line and the tests run in plain threads, where `offload`
 simply calls its function. A worker calls `enable_gevent` once, after the fork. From then on, blocking work runs in
-pools of native threads, and the calling greenlet waits while the gevent hub serves other requests (I8).
+pools of native threads, and the calling greenlet waits while the gevent hub (the event loop) serves other requests
+(I8).
 """
 
 from __future__ import annotations
@@ -52,7 +53,9 @@ class Threads:
         self._free_threads: Any = None
 
     def offload(self, function: Callable[..., R], *args: Any) -> R:
-        """Run the function in a thread and return its result. Outside the hub's thread, call it directly.
+        """Run the function in a pool thread and return its result.
+
+        If the caller is not in the gevent hub's thread, the function is called directly instead.
 
         Raises: the function's exception; SlowDown if no thread became free in time.
         """
@@ -73,10 +76,15 @@ class Threads:
         return _unwrap(outcome)
 
     def begin(self, function: Callable[..., R], *args: Any) -> Callable[[], R] | None:
-        """Start the function in a thread. Return a callable that waits for its result, or raises its exception.
+        """Start the function in a pool thread, without waiting for it to finish.
 
-        Return None without starting anything outside the hub's thread, before the pool's first use, or if the pool has
-        a `wait_max_s`. The caller must then use `offload`.
+        Return a callable that waits for the function and returns its result or raises its exception.
+
+        In the following cases, start nothing and return None. The caller must then use `offload`.
+
+         * The caller is not in the gevent hub's thread.
+         * The pool has not been used yet.
+         * The pool has a `wait_max_s`.
         """
         if _gevent is None or not _gevent.is_hub_thread() or self._pool is None or self._wait_max_s is not None:
             return None
@@ -91,7 +99,10 @@ offload_scan = Threads(SCAN_THREADS).offload
 
 
 def gather(jobs: Sequence[Callable[[], R]], concurrent_max: int) -> list[R]:
-    """Return the results of all jobs in order. At most `concurrent_max` run at a time. Raises: the first exception."""
+    """Run the jobs, at most `concurrent_max` at a time, and return their results in order.
+
+    Raises: the first exception that a job raises.
+    """
     if len(jobs) < 2 or _gevent is None or not _gevent.is_hub_thread():
         return [job() for job in jobs]
     return _gevent.gather(jobs, concurrent_max)
@@ -106,9 +117,10 @@ def spawn(function: Callable[..., object], *args: Any) -> None:
 
 
 def after_turn(function: Callable[[], object]) -> None:
-    """Call a function at the end of the hub's current loop iteration, so that it can batch that iteration's work.
+    """Call a function at the end of the gevent hub's current loop iteration.
 
-    Outside the hub's thread, call it immediately. The function must not wait.
+    The function can then handle all the work that was queued during the iteration as one batch. It must not block. If
+    the caller is not in the hub's thread, the function is called immediately.
     """
     if _gevent is None or not _gevent.is_hub_thread():
         function()
@@ -131,8 +143,9 @@ def sleep(seconds: float) -> None:
 class Yielder:
     """Lets other requests run during long work on the gevent hub. Call `pause` between the steps of the work.
 
-    `pause` yields only after STEP_MAX_S have passed, and never outside the hub's thread. An event loop callback cannot
-    yield, so there `pause` raises SlowDown and the caller must do the work in a greenlet instead.
+    `pause` switches to other greenlets only once the work has run for STEP_MAX_S. Outside the hub's thread, it does
+    nothing. An event loop callback cannot switch greenlets, so in a callback `pause` raises SlowDown when the time is
+    up. The caller must then do the work in a greenlet.
     """
 
     __slots__ = ("_until_s",)
@@ -165,16 +178,17 @@ def now_ms() -> int:
 
 
 class SerialThread(QueueThread[T, R]):
-    """A native thread that runs submitted work in groups, in order, while the submitting greenlets or threads wait.
+    """A native thread that processes submitted items in order, in batches called groups, while the submitters wait.
 
-    Work that has not started by its deadline is withdrawn with SlowDown. `QueueThread` describes the callbacks.
+    A submitter is a greenlet or a thread. If work on an item has not started by its deadline, the item is removed from
+    the queue and its submitter gets SlowDown. `QueueThread` describes the callbacks.
     """
 
     def submit(self, item: T, wait_max_s: float = QUEUE_WAIT_MAX_S) -> R:
-        """Queue `item`, wait until its group is done, and return its result. Safe in hub greenlets and in any thread.
+        """Queue `item`, wait until it has been processed, and return its result. Any greenlet or thread may call this.
 
-        Raises: the item's error, or SlowDown if work on the item did not start within `wait_max_s`. On the hub,
-        SlowDown may be up to WITHDRAW_EVERY_S late.
+        Raises: the item's error, or SlowDown if work on the item did not start within `wait_max_s`. For a greenlet, the
+        deadline is checked only every WITHDRAW_EVERY_S, so SlowDown can be raised that much later.
         """
         ticket: Ticket[T, R] = Ticket(item, time.monotonic() + wait_max_s)
         if _gevent is not None and _gevent.is_hub_thread():
@@ -188,12 +202,16 @@ class SerialThread(QueueThread[T, R]):
         return ticket.result  # type: ignore[return-value]
 
     def submit_all(self, items: Sequence[T], wait_max_s: float = QUEUE_WAIT_MAX_S) -> list[Ticket[T, R]]:
-        """Queue several items in order, and return their tickets when all are done. The items may share a group."""
+        """Queue several items in order, and wait until all are done. They may be processed in the same batch.
+
+        Return one `Ticket` per item, which holds the item's result or error.
+        """
         deadline_s = time.monotonic() + wait_max_s
         tickets: list[Ticket[T, R]] = [Ticket(item, deadline_s) for item in items]
         if _gevent is not None and _gevent.is_hub_thread():
             self._put_from_hub(tickets, _gevent)
-            # Tickets complete in order, so normally only the last one needs a wait, unless it was withdrawn.
+            # Tickets complete in order, so waiting for the last one normally suffices. The exception is a last ticket
+            # that was withdrawn at its deadline.
             for ticket in reversed(tickets):
                 if not ticket.is_done:
                     ticket.greenlet = _gevent.current()
@@ -205,7 +223,8 @@ class SerialThread(QueueThread[T, R]):
     def probe(self, item: T, wait_max_s: float) -> bool:
         """Queue `item` and return whether it was done within `wait_max_s`.
 
-        Unlike `submit`, this never waits longer, even if work on the item has started. Raises: the item's error.
+        Unlike `submit`, this stops waiting after `wait_max_s` even if work on the item has started. Raises: the item's
+        error.
         """
         ticket: Ticket[T, R] = Ticket(item, time.monotonic() + wait_max_s)
         if _gevent is not None and _gevent.is_hub_thread():
@@ -224,10 +243,11 @@ class SerialThread(QueueThread[T, R]):
         return True
 
     def _put_from_hub(self, tickets: Sequence[Ticket[T, R]], gevent: GeventHub) -> None:
-        """Queue tickets, and wake the thread at the end of the hub's current loop iteration.
+        """Queue tickets, and wake the queue's thread at the end of the gevent hub's current loop iteration.
 
-        All tickets of one iteration therefore form one group. The delay also keeps the thread from competing with the
-        hub for the GIL while the group fills, which would cost both more than the work itself.
+        All tickets of one iteration are therefore processed as one batch. If the thread woke earlier, it would compete
+        with the hub for the GIL while the batch fills. That contention would cost both threads more than the work
+        itself.
         """
         self._queue.extend(tickets)
         if self._is_idle and not self._will_ring:
@@ -251,7 +271,10 @@ class SerialThread(QueueThread[T, R]):
                 ticket.lock.acquire()
 
     def _withdraw_late(self) -> bool:
-        """Fail the hub's queued tickets that have passed their deadline. Return whether the periodic check continues."""
+        """Fail the queued tickets of greenlets whose deadline has passed.
+
+        This runs periodically on the gevent hub. Return False to stop the periodic check when the queue is empty.
+        """
         if not self._queue:
             self._is_watched = False
             return False
@@ -261,7 +284,7 @@ class SerialThread(QueueThread[T, R]):
         return True
 
     def _give_up(self, late: Sequence[Ticket[T, R]]) -> None:
-        """Withdraw the given tickets and fail them with SlowDown, except those that the thread has already taken."""
+        """Remove these tickets from the queue and fail them with SlowDown. Skip any that the thread has started on."""
         withdrawn = [ticket for ticket in late if self._withdraw(ticket)]
         for ticket in withdrawn:
             ticket.error = SlowDown("The metadata writer is busy. Please reduce your request rate.")
@@ -286,7 +309,10 @@ def _taken_lock() -> Any:
 
 
 def _attempt(function: Callable[..., R], args: tuple[Any, ...]) -> Outcome[R]:
-    """Call a function and return (result, exception). gevent's pool would print a traceback if the call raised."""
+    """Call a function and return (result, exception).
+
+    The exception is returned instead of raised, because gevent's thread pool would print its traceback.
+    """
     try:
         return function(*args), None
     except BaseException as error:

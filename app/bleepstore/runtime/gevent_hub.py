@@ -15,7 +15,7 @@ R = TypeVar("R")
 
 
 class GeventHub:
-    """This process's gevent hub and the operations on it. Created once, in the hub's thread."""
+    """Wraps this process's gevent hub (its event loop). Create one instance, in the thread that runs the hub."""
 
     def __init__(self) -> None:
         import gevent
@@ -79,7 +79,10 @@ class GeventHub:
         timer.start(tick)
 
     def park(self, ticket: Ticket[Any, Any]) -> None:
-        """Suspend the calling greenlet until its ticket is done. Works for plain greenlets as well as gevent's."""
+        """Suspend the calling greenlet until the queued work in `ticket` is done.
+
+        The caller may be a plain greenlet or a gevent greenlet.
+        """
         hub = self.hub
         assert ticket.greenlet is not hub, "the hub waits for nobody"
         try:

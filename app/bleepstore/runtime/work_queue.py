@@ -20,7 +20,8 @@ def _nothing() -> None:
 class Ticket(Generic[T, R]):
     """A work item in a SerialThread's queue.
 
-    Its submitter is either a waiting `greenlet` or a thread blocked on `lock`.
+    The submitter waits for the item to complete. A greenlet that waits is stored in `greenlet`, and a thread that waits
+    blocks on `lock`.
     """
 
     __slots__ = ("deadline_s", "error", "greenlet", "is_done", "item", "lock", "result")
@@ -36,16 +37,17 @@ class Ticket(Generic[T, R]):
 
 
 class QueueThread(ABC, Generic[T, R]):
-    """A native thread that takes tickets from a queue and processes them in groups, in order. It never logs.
+    """A native thread that takes work items (tickets) from a queue and processes them in order, in batches.
 
-    The thread calls three callbacks for each group, none of which may raise:
+    The thread never logs. It calls three callbacks for each batch, none of which may raise:
 
      1. `prepare()` runs when work has arrived, before any ticket is taken from the queue. Long waits belong here,
-        because submitters can still withdraw their tickets.
+        because submitters that time out can still withdraw their tickets.
      2. `perform(tickets)` sets `result` or `error` on every ticket. The submitters are woken when it returns.
      3. `settle()` runs after the submitters have been woken.
 
-    A ticket is removed from the queue by either the thread or the submitter, and that side also completes it.
+    Either the thread takes a ticket from the queue or the submitter withdraws it. The side that removes the ticket is
+    responsible for completing it.
     """
 
     def __init__(
@@ -75,7 +77,10 @@ class QueueThread(ABC, Generic[T, R]):
         _thread.start_new_thread(self._run, ())
 
     def stop(self) -> None:
-        """Finish the queued work and stop the thread. Used by tests and the command line. A worker simply exits."""
+        """Finish the queued work and stop the thread.
+
+        Only tests and the command line call this. A server's worker process exits without stopping the thread.
+        """
         self._is_stopping = True
         self._bell.put(None)
         self._ended.acquire()
