@@ -1,13 +1,12 @@
 """BleepStore: an S3-compatible object store. app/DESIGN.md maps the packages; docs/python.md lists the public API."""
 
-from bleepstore.bootstrap.factory import (
+from bleepstore.bootstrap.app_factory import create_app, read_lifecycle_rules
+from bleepstore.bootstrap.store_factory import (
     DEFAULT_REGION,
     build_store,
     check_master_keys,
-    create_app,
     credentials,
     ensure_default_buckets,
-    read_lifecycle_rules,
     root,
 )
 from bleepstore.bootstrap.worker_hooks import Lifecycle

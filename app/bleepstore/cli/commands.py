@@ -156,7 +156,7 @@ def presign(invocation: Invocation) -> int:
     from bleepstore.auth.canonical import encode_path
     from bleepstore.auth.credentials import Credential
     from bleepstore.auth.signing import presign as sign
-    from bleepstore.bootstrap.factory import DEFAULT_REGION
+    from bleepstore.bootstrap.store_factory import DEFAULT_REGION
     from bleepstore.cli.endpoint import endpoint as endpoint_of
     from bleepstore.domain.principals import Principal
 

@@ -14,7 +14,8 @@ from contextlib import closing
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from bleepstore.bootstrap.factory import build_store, check_master_keys, create_app
+from bleepstore.bootstrap.app_factory import create_app
+from bleepstore.bootstrap.store_factory import build_store, check_master_keys
 from bleepstore.cli import config_show
 from bleepstore.cli.failures import reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation

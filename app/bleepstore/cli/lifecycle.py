@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from bleepstore.bootstrap.factory import read_lifecycle_rules
+from bleepstore.bootstrap.app_factory import read_lifecycle_rules
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.cli.store import opened

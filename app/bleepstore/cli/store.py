@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, TypeAlias
 
-from bleepstore.bootstrap.factory import build_store
+from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.cli.failures import print_error, reason_of
 from bleepstore.cli.suspend import deferring_suspend
 from bleepstore.config.kinds import ConfigError
@@ -99,7 +99,7 @@ def _renew_checksums(config: Config) -> bool:
 
 def _adopt(config: Config, store: Store) -> bool:
     """Turn orphans (blobs that have no metadata) into objects, and return whether that succeeded."""
-    from bleepstore.bootstrap.factory import root
+    from bleepstore.bootstrap.store_factory import root
     from bleepstore.core.maintenance.lost_and_found import adopt_orphans
 
     try:
@@ -164,7 +164,7 @@ def move_prefix(config: Config, source: str, target: str, *, overwrites: bool) -
 
     Return 0 on success, or 1 if an object kept its old key or an error stopped the command.
     """
-    from bleepstore.bootstrap.factory import root
+    from bleepstore.bootstrap.store_factory import root
     from bleepstore.core.objects.rename_prefix import PrefixRenamer
 
     (bucket, old), (other, new) = _location(source), _location(target)

@@ -10,7 +10,7 @@ import traceback
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.bootstrap.factory import build_store, check_master_keys
+from bleepstore.bootstrap.store_factory import build_store, check_master_keys
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.identities.sealing_key import IdentityKeyUnknown
 from bleepstore.domain.errors import S3Error

@@ -13,7 +13,7 @@ import traceback
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from bleepstore.bootstrap.factory import build_store, check_master_keys, ensure_default_buckets
+from bleepstore.bootstrap.store_factory import build_store, check_master_keys, ensure_default_buckets
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.export.import_state import require_finished
 from bleepstore.core.ownership.check import PlaceForeign

@@ -56,7 +56,7 @@ def reload(
     `server` is Gunicorn's arbiter, and `replace_workers` is its original SIGHUP handler. `at_startup` is the
     configuration that the server started with, and `in_force` is the one from the last successful reload.
     """
-    from bleepstore.bootstrap.factory import create_app
+    from bleepstore.bootstrap.app_factory import create_app
     from bleepstore.server.key_check import check_in_child
 
     try:

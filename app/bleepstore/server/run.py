@@ -33,7 +33,7 @@ def serve(config: Config, reread: Reread | None = None) -> NoReturn:
         raise SystemExit(1)
 
     def load() -> Application:
-        from bleepstore.bootstrap.factory import create_app
+        from bleepstore.bootstrap.app_factory import create_app
 
         return create_app(config)
 

@@ -1,0 +1,247 @@
+"""Builds the store from a configuration: the metadata engine, the storage backends, the master keys and the users.
+
+Imports are inside the functions, so that a process loads only the features that its configuration uses.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from bleepstore.auth.credentials import Credential
+    from bleepstore.config import Config
+    from bleepstore.config.model import Encryption
+    from bleepstore.core.encryption.data_keys import Keys
+    from bleepstore.core.identities.directory import Identities
+    from bleepstore.core.ownership.monitor import OwnershipMonitor
+    from bleepstore.core.store import Store
+    from bleepstore.domain.principals import Principal
+    from bleepstore.keys.base import MasterKeys
+    from bleepstore.keys.ring import KeyRing
+    from bleepstore.metadata.base import MetadataStore
+    from bleepstore.observe.metrics.registry import Metrics, NoMetrics
+    from bleepstore.storage.base import ObjectStorage
+
+DEFAULT_REGION = "us-east-1"
+
+
+def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> Store:
+    """Build the store for a configuration, without opening its metadata engine or storage backends.
+
+    If `counters` is given, the engine and the backends record their metrics in it. Raises: ConfigError.
+    """
+    from bleepstore import registry, runtime
+    from bleepstore.config.kinds import chosen
+    from bleepstore.config.spool_dir import access_log_spool_dir
+    from bleepstore.core.access_logs.spool import Spool
+    from bleepstore.core.clock.local_clock import LocalClock
+    from bleepstore.core.ownership.delete_gate import OpenDeleteGate
+    from bleepstore.core.placement import Placement, Rule
+    from bleepstore.core.store import KnownUsers, Limits, Store, no_identities
+
+    metadata = registry.metadata_store(config.metadata.engine, config)
+    metrics = if_enabled(counters)
+    if metrics is not None and isinstance(metadata, registry.Instrumented):
+        metadata.watch = metrics.sqlite()
+    monitor = _ownership_monitor(config, metadata) if metadata.keeps_notes else None
+    guard = None if monitor is None else _guard(config, monitor)
+    storage = registry.object_storages(config, None if metrics is None else metrics.backend, guard)
+    rules = [
+        Rule(each.name, each.buckets, each.location, each.is_default, each.storage_class)
+        for each in config.storage.backends
+    ]
+    limits = Limits(
+        max_object_size_bytes=config.server.max_object_size_bytes,
+        inline_max_bytes=min(config.storage.inline_max_bytes, metadata.inline_max_bytes),
+        garbage_grace_s=chosen(config.storage.garbage_grace_s, storage.garbage_grace_s),
+        orphan_grace_s=config.storage.orphan_grace_s,
+        orphan_keep_s=config.storage.orphan_keep_s if metadata.keeps_notes else 0,
+        upload_expiry_s=config.storage.upload_expiry_days * 86_400,
+        lifecycle_day_s=config.lifecycle.day_seconds,
+    )
+    names = {known.principal.id: known.principal.name for known in credentials(config).values()}
+    identities = _identities(config, metadata, None if metrics is None else metrics.identity_changed)
+    directory = KnownUsers(names, lambda name: identities().is_known(name)) if identities else KnownUsers(names)
+    is_encrypted = config.storage.encrypted_at_rest
+    spool_dir = access_log_spool_dir(config)
+    clock = LocalClock(runtime.now_ms, is_trusted=config.server.trust_clock)
+    return Store(
+        metadata,
+        storage,
+        clock.stamp_ms,
+        limits,
+        config.server.region,
+        directory,
+        is_encrypted,
+        placement=Placement(storage, rules) if rules else None,
+        delete_gate=monitor or OpenDeleteGate(),
+        keys=_keys(config.encryption),
+        access_logs=None if spool_dir is None else Spool(spool_dir, is_alone=config.data_dir is None),
+        identities=identities or no_identities,
+        local_clock=clock,
+    )
+
+
+def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True, records: bool = True) -> None:
+    """Check that each master key in `encryption.keys` is the key that the store has used under that name.
+
+    The metadata must be open. Raises: S3Error.
+    """
+    if config.encryption.keys:
+        from bleepstore.core.encryption import key_checks
+
+        key_checks.check(store.metadata, _ring(config.encryption), may_read_all=may_read_all, records=records)
+
+
+def ensure_default_buckets(config: Config, store: Store) -> None:
+    """Create the missing buckets of `server.default_buckets`. The store's metadata must be open. Raises: S3Error."""
+    buckets = config.server.default_buckets
+    if buckets:
+        from bleepstore.core.buckets import defaults as default_buckets
+
+        default_buckets.ensure(store, buckets, root(config).id)
+
+
+def root(config: Config) -> Principal:
+    """Return the root user, who owns `auth.access_key`. The user's id stays the same when the key changes."""
+    from bleepstore.domain.names import canonical_id
+    from bleepstore.domain.principals import Principal
+
+    return Principal(canonical_id("root"), "root", config.auth.access_key, is_root=True)
+
+
+def credentials(config: Config) -> dict[str, Credential]:
+    """Return the credentials of root and of the users in the configuration, by access key."""
+    from bleepstore.auth.credentials import Credential
+    from bleepstore.domain.principals import Principal
+
+    known = {config.auth.access_key: Credential(config.auth.access_key, config.auth.secret_key, root(config))}
+    for user in config.auth.users:
+        principal = Principal(user.id, user.name, user.access_key)
+        known[user.access_key] = Credential(user.access_key, user.secret_key, principal)
+    return known
+
+
+def if_enabled(counters: Metrics | NoMetrics | None) -> Metrics | None:
+    """Return `counters`, or None if metrics are disabled. Components that get None skip counting altogether."""
+    if counters is None:
+        return None
+    from bleepstore.observe.metrics.registry import NoMetrics
+
+    return None if isinstance(counters, NoMetrics) else counters
+
+
+def _identities(
+    config: Config, metadata: MetadataStore, count: Callable[[str, str], object] | None
+) -> Callable[[], Identities] | None:
+    """Return a function that returns the store's IAM identities, which are set up on its first call.
+
+    Return None if the metadata engine cannot store identities.
+    """
+    from functools import cache
+
+    if not metadata.keeps_identities:
+        return None
+
+    @cache
+    def identities() -> Identities:
+        from bleepstore.core.identities.directory import Identities, OpenId
+        from bleepstore.core.identities.sealing_key import IdentityKey
+        from bleepstore.observe.identity_log import identity_log
+
+        auth = config.auth
+        text = auth.identity_key or auth.secret_key
+        key = IdentityKey(metadata, text, auth.former_identity_key, auth.literal_identity_keys)
+        configured = credentials(config)
+        fixed = {known.principal.name: known for known in configured.values() if not known.principal.is_root}
+        openid = OpenId(
+            auth.openid_config_url,
+            auth.openid_client_id,
+            auth.openid_claim_name,
+            keys_url=auth.openid_keys_url,
+            ca_file=auth.openid_ca_file,
+            token_file=auth.openid_token_file,
+        )
+        log = identity_log(config.observability.audit_file, count)
+        return Identities(
+            metadata, key, root(config), fixed, configured, openid if auth.openid_config_url else None, log
+        )
+
+    return identities
+
+
+def _keys(encryption: Encryption) -> Keys:
+    """Return the configured master keys for object encryption. Raises: ConfigError if a KMS's package is missing."""
+    from bleepstore.core.encryption.data_keys import Keys
+
+    return Keys(
+        _ring(encryption) if encryption.keys else None,
+        _kms(encryption, "kms", encryption.kms, encryption.kms_endpoint_url),
+        former_kms=_kms(encryption, "former_kms", encryption.former_kms, encryption.former_kms_endpoint_url),
+        by_default=encryption.by_default,
+    )
+
+
+def _ring(encryption: Encryption) -> KeyRing:
+    from bleepstore.keys.ring import KeyRing
+
+    return KeyRing({each.name: each.key for each in encryption.keys})
+
+
+def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) -> MasterKeys | None:
+    """Return a client for the key management service named by `service`, "vault" or "aws", or None if it is not set.
+
+    Raises: ConfigError if the service's package is not installed.
+    """
+    from bleepstore.config.kinds import ConfigError
+
+    try:
+        if service == "vault":
+            from bleepstore.keys.vault import Transit
+
+            return Transit(encryption.kms_key_id, endpoint_url, encryption.kms_token_file)
+        if service == "aws":
+            from bleepstore.keys.aws import AwsKms
+
+            return AwsKms(encryption.kms_key_id, encryption.kms_region, endpoint_url)
+    except ImportError:
+        raise ConfigError(f"encryption.{setting}: {service} requires the package bleepstore[{service}]") from None
+    return None
+
+
+def _ownership_monitor(config: Config, metadata: MetadataStore) -> OwnershipMonitor:
+    """Return the monitor that checks that the storage locations belong to this store.
+
+    The monitor starts out empty. Each location is added later, when its backend is built.
+    """
+    import socket
+
+    from bleepstore.config.locations import places
+    from bleepstore.core.ownership.marker_store import home_in
+    from bleepstore.core.ownership.monitor import OwnershipMonitor
+
+    seen_as = f"{places(config)['metadata']} on {socket.gethostname()}"
+    return OwnershipMonitor(metadata, partial(home_in, config.data_dir), seen_as=seen_as, adopt=config.storage.adopt)
+
+
+def _guard(config: Config, monitor: OwnershipMonitor) -> Callable[[str, ObjectStorage], ObjectStorage]:
+    from bleepstore.config.locations import places
+    from bleepstore.storage.base import MAIN
+    from bleepstore.storage.guard import GuardedBackend
+
+    locations = places(config)
+
+    def guard(name: str, storage: ObjectStorage) -> ObjectStorage:
+        """Wrap a backend in a guard that checks that its storage location belongs to this store.
+
+        A backend that cannot store an ownership marker is returned unwrapped.
+        """
+        if not storage.keeps_mark:
+            return storage
+        monitor.add(name, storage, locations["storage" if name == MAIN else f"storage.{name}"])
+        return GuardedBackend(name, storage, monitor)
+
+    return guard
