@@ -24,7 +24,7 @@ from typing import Any, Final
 
 from bleepstore import runtime
 from bleepstore.core.encryption import key_checks
-from bleepstore.core.export import import_checks
+from bleepstore.core.export import import_checks, import_multipart
 from bleepstore.core.export.file_reader import (
     BackendLine,
     CheckedFile,
@@ -44,22 +44,17 @@ from bleepstore.core.identities.sealing_key import NOTE as IDENTITY_KEY
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, NoSuchBucket, NoSuchUpload, S3Error
 from bleepstore.domain.identities import Kind
-from bleepstore.domain.multipart import PART_NUMBER_MAX, runs_of
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.quotas import NO_LIMITS, Limits
 from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.domain.types import (
     BlobRef,
-    Completion,
-    Content,
-    Manifest,
     NewBucket,
     NewVersion,
     Part,
     Removal,
     Upload,
     UploadQuery,
-    UploadState,
     Version,
     Versioning,
     VersionQuery,
@@ -69,10 +64,8 @@ from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, Identity
 
 SAVE_EVERY_S: Final = 1.0
 GROUP_MAX: Final = 200  # the number of versions written together
-EDITS_MAX_CHARS: Final = (
-    500_000  # the size limit for a batch of identities: a commit is limited to 2 MB in Cosmos DB and 4 MB in DynamoDB
-)
-PLACEHOLDER: Final = "import"  # the id of a version that exists only to complete an upload
+# The size limit for a batch of identities. A commit is limited to 2 MB in Cosmos DB and 4 MB in DynamoDB.
+EDITS_MAX_CHARS: Final = 500_000
 
 
 @dataclass(slots=True)
@@ -254,8 +247,6 @@ class Importer:
         self._flush_versions()
         self._flush_identities()
 
-    # -- the store and its identities ----------------------------------------------------------------------------
-
     def _note(self, name: str, text: str) -> None:
         """Import a system property.
 
@@ -307,8 +298,6 @@ class Importer:
         self._metadata.limit_user(user, Limits(max_bytes, max_objects))
         self._state = self._state._replace(quotas=tuple(each for each in self._state.quotas if each[0] != user))
 
-    # -- buckets -------------------------------------------------------------------------------------------------
-
     def _bucket(self, new: NewBucket) -> None:
         """Create a bucket from the file, unless an existing bucket with its name is kept.
 
@@ -354,8 +343,6 @@ class Importer:
         for kind, text in documents.items():
             self._metadata.put_document(bucket, kind, text, new_op_id())
 
-    # -- objects and uploads -------------------------------------------------------------------------------------
-
     def _version(
         self, version: Version, parts: Sequence[Part], annotations: Sequence[tuple[Annotation, bytes]]
     ) -> None:
@@ -372,9 +359,10 @@ class Importer:
             version.etag, version.content, version.attributes, version.tags, version.acl, version.checksum,
             lock=version.lock, encryption=version.encryption, writer=version.writer,
         )  # fmt: skip
-        if version.content.manifest is not None:
+        if (manifest := version.content.manifest) is not None:
             self._flush_versions()
-            self._publish_parts(new, version.content.manifest, parts)
+            shared = self._file.shared.get(manifest.upload_id)
+            import_multipart.publish_version(self._metadata, new, manifest, parts, shared, self._state.salt)
         else:
             self._versions.append(new)
         if annotations:
@@ -397,81 +385,13 @@ class Importer:
         for annotation, payload in annotations:
             self._metadata.put_annotation(row, annotation, payload, new_op_id())
 
-    def _publish_parts(self, new: NewVersion, manifest: Manifest, parts: Sequence[Part]) -> None:
-        """Publish a multipart version, first creating and completing its upload if the store does not have it yet.
-
-        Several versions, such as copies and appended versions, can share one upload. Normally the first of them
-        completes the upload, which turns the parts that it does not use into garbage. If later versions need those
-        parts, the upload is completed by a temporary placeholder version that uses all of them.
-        """
-        shared = self._file.shared.get(manifest.upload_id)
-        if self._state.salt:
-            upload_id = hashlib.sha256(f"{self._state.salt}{manifest.upload_id}".encode()).hexdigest()[:32]
-            manifest = replace(manifest, upload_id=upload_id)
-            new = new._replace(content=Content(manifest=manifest))
-        upload_id = manifest.upload_id
-        # An earlier run may have left the upload open. Check for that first, because some engines would publish the
-        # version without completing the upload.
-        if self._open_upload(new.bucket, new.key, upload_id) is not None or not self._try_publish(new):
-            if shared is None:
-                self._complete(new, upload_id, parts)
-                return
-            needed = {**shared, **{each.number: each for each in parts}}
-            whole = Manifest(upload_id, runs_of((number, needed[number].size_bytes) for number in sorted(needed)))
-            placeholder = new._replace(version_id=PLACEHOLDER, etag="", content=Content(manifest=whole), lock=None)
-            self._complete(placeholder, upload_id, list(needed.values()))
-            self._metadata.publish(new, None, new_op_id())
-        if shared is not None:  # an earlier run may have left the placeholder
-            self._metadata.remove(Removal(new.bucket, new.key, PLACEHOLDER, "", "", new.created_ms), None, new_op_id())
-
-    def _try_publish(self, new: NewVersion) -> bool:
-        """Publish a multipart version. Return False if the store does not have its upload yet."""
-        try:
-            self._metadata.publish(new, None, new_op_id())
-        except BlobCondemned:
-            return False
-        return True
-
-    def _complete(self, new: NewVersion, upload_id: str, parts: Sequence[Part]) -> None:
-        checksum = new.checksum
-        upload = Upload(
-            upload_id, new.bucket, new.key, new.owner_id, new.owner_id, runtime.now_ms(), new.attributes, new.tags, new.acl,
-            checksum_algorithm=None if checksum is None else checksum.algorithm,
-            checksum_type=None if checksum is None else checksum.type,
-            encryption=new.encryption, writer=new.writer,
-        )  # fmt: skip
-        self._fill(upload, parts)
-        revision = self._metadata.upload(new.bucket, new.key, upload_id).revision
-        self._metadata.publish(new._replace(completes=Completion(upload_id, revision)), None, new_op_id())
-
     def _upload(self, upload: Upload, parts: Sequence[Part]) -> None:
         try:
-            self._fill(upload, parts)
+            import_multipart.fill_upload(self._metadata, upload, parts)
         except (NoSuchUpload, BlobCondemned):  # replacing the bucket aborted this upload
             self.report.aborted += 1
         else:
             self.report.uploads += 1
-
-    def _fill(self, upload: Upload, parts: Sequence[Part]) -> None:
-        """Create an upload and add its parts, skipping any work that an earlier run did. Raises: NoSuchUpload."""
-        if self._open_upload(upload.bucket, upload.key, upload.upload_id) is None:
-            if self._metadata.parts(upload.upload_id, 1, PART_NUMBER_MAX, 1):
-                # The upload has ended in this store; its parts await the sweep.
-                raise NoSuchUpload(UploadId=upload.upload_id)
-            self._metadata.create_upload(upload, new_op_id())
-            self._metadata.upload(upload.bucket, upload.key, upload.upload_id)
-        last = max((each.number for each in parts), default=0)
-        there = {each.number for each in self._metadata.parts(upload.upload_id, 1, last, last)} if last else set()
-        for part in parts:
-            if part.number not in there:
-                self._metadata.put_part(upload.bucket, upload.key, upload.upload_id, part, new_op_id())
-
-    def _open_upload(self, bucket: str, key: str, upload_id: str) -> Upload | None:
-        try:
-            found = self._metadata.upload(bucket, key, upload_id)
-        except NoSuchUpload:
-            return None
-        return found if found.state is UploadState.OPEN else None
 
 
 def abandon(metadata: MetadataStore) -> bool:
