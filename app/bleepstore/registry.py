@@ -114,9 +114,10 @@ def _named(backend: Backend, config: Config) -> ObjectStorage:
 
 
 def _watched(storage: ObjectStorage, name: str, watch_for: WatchFor | None) -> ObjectStorage:
-    """Return the backend, set up to record metrics for its requests.
+    """Return the backend `storage`, set up to record metrics for its requests.
 
-    A backend that has a `watch` attribute records the metrics itself. Any other backend is wrapped.
+    A backend that has a `watch` attribute records metrics itself, and only needs to be given the recorder. Any other
+    backend is wrapped in `Measured`, which records the metrics for it.
     """
     if watch_for is None:
         return storage

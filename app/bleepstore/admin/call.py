@@ -1,4 +1,7 @@
-"""Access to the current admin API request (`call()`), with its caller, permissions and input, and paging helpers."""
+"""Helpers for the views of the admin API.
+
+`call()` returns the current request, with its caller, permissions and input. `Paging` splits listings into pages.
+"""
 
 from __future__ import annotations
 
@@ -58,11 +61,14 @@ class Call:
         return Permissions(request)
 
     def fields(self, *known: str) -> Fields:
-        """Return the JSON object in the body. Raises: ValidationError."""
+        """Return the fields of the request's JSON body.
+
+        Raises: ValidationError if the body is neither empty nor a JSON object, or has a field that is not in `known`.
+        """
         return Fields.read(self.body, known)
 
     def query(self, *known: str) -> Fields:
-        """Return the query parameters. Raises: ValidationError."""
+        """Return the request's query parameters. Raises: ValidationError if a parameter's name is not in `known`."""
         return Fields(flask.request.args.to_dict(), known, "parameter")
 
 
@@ -73,7 +79,7 @@ def call() -> Call:
 
 
 def allowed(*actions: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
-    """Restrict a view to callers who are allowed at least one of these actions."""
+    """Return a decorator that runs a view only if the caller has permission for at least one of these actions."""
 
     def decorate(view: Callable[P, R]) -> Callable[P, R]:
         @wraps(view)
@@ -89,7 +95,7 @@ def allowed(*actions: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
 
 @dataclass(frozen=True, slots=True)
 class Paging:
-    """The page of a listing that a request selects: up to `limit` entries after the entry named `after`."""
+    """The paging parameters of a listing request, which asks for up to `limit` entries that follow the name `after`."""
 
     after: str
     limit: int
@@ -105,10 +111,11 @@ class Paging:
     def page(
         self, name: str, entries: Iterable[T], described: Callable[[T], Mapping[str, Any]], key: str = "name"
     ) -> dict[str, Any]:
-        """Return the JSON for one page of a listing.
+        """Return the JSON response for one page of a listing: the entries under the field `name`, and the next cursor.
 
-        `entries` must already start after the cursor `self.after`, and must be sorted by the JSON field that `key`
-        names.
+        The function `described` converts each entry to a JSON object. The parameter `key` names the field of that
+        object that serves as the cursor. The caller must pass `entries` sorted by that field, and starting after the
+        request's cursor (`self.after`).
         """
         found = [described(each) for each in islice(entries, self.limit + 1)]
         shown = found[: self.limit]

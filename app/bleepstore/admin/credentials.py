@@ -125,7 +125,7 @@ def _configured(identities: Identities) -> dict[str, AccessKey]:
 
 
 def _all(identities: Identities, after: str) -> Iterator[AccessKey]:
-    """Yield all access keys in order, starting after `after`."""
+    """Yield the stored and configured access keys in order of their ids, starting after the id `after`."""
     configured = _configured(identities)
     kept = (each for each in paced(identities.all(AccessKey, after)) if each.name not in configured)
     return merge((configured[name] for name in sorted(configured) if name > after), kept, key=lambda key: key.name)

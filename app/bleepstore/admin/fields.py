@@ -94,7 +94,11 @@ class Fields:
 
 
 def read_json(text: str) -> Any:
-    r"""Parse JSON. Raises: ValueError, also for lone surrogates such as \ud800, which cannot be stored."""
+    r"""Parse JSON text and return its value.
+
+    Raises: ValueError if the text is not valid JSON, is nested too deeply, or contains a lone surrogate such as \ud800,
+    which cannot be stored.
+    """
     try:
         value = json.loads(text)
         json.dumps(value, ensure_ascii=False).encode()

@@ -43,7 +43,10 @@ def current_request(store: Store, proxies: TrustedProxies | None, caller: Princi
 
 
 def _unavailable(*_: object) -> NoReturn:
-    """A placeholder for the body reader and the view of the `S3Request`. Flask handles both, so it is never called."""
+    """Raise InternalError. This placeholder fills the body reader and view fields of an `S3Request`.
+
+    It is never called, because Flask itself reads the body and calls the view.
+    """
     raise InternalError
 
 

@@ -35,9 +35,10 @@ from bleepstore.s3.request import S3Request
 
 @dataclass(frozen=True, slots=True)
 class Permissions:
-    """Checks the permissions of a request's caller.
+    """Checks the permissions of the caller of an admin API request.
 
-    If the caller lacks a permission, the methods that return None log the denial and raise AccessDenied.
+    The methods that return None enforce a permission: if the caller lacks it, they log the denial and raise
+    AccessDenied.
     """
 
     request: S3Request
@@ -78,10 +79,13 @@ class Permissions:
     def as_iam(
         self, action: str, of: type[IdentityRecord], name: str = "", *, path: str = "/", policy: str = ""
     ) -> None:
-        """Check that no policy denies an IAM action, such as "CreateUser", on the identity `name`.
+        """Check that no policy denies the caller an IAM action, such as "CreateUser", on an identity.
 
-        For an action that lists identities, leave `name` empty. For an identity that does not exist yet, pass its IAM
-        `path`. For an action that attaches or detaches a policy, pass the policy's name as `policy`.
+        The parameter `of` is the kind of identity, and `name` is its name.
+
+        * For an action that lists identities, leave `name` empty.
+        * For an identity that does not exist yet, pass its IAM path as `path`.
+        * For an action that attaches or detaches a policy, pass the policy's name as `policy`.
         """
         caller = self.request.principal
         if not caller.origin.may_call_iam:
@@ -121,12 +125,20 @@ class Permissions:
                 self.as_iam(f"{verb}{of.kind.title()}Policy", of, name, path=path, policy=policy)
 
     def switch_user(self, name: str) -> None:
-        """Authorise enabling or disabling a user, which also enables or disables all their access keys."""
+        """Check that no policy denies the caller the IAM actions that correspond to enabling or disabling a user.
+
+        The change also enables or disables all the user's access keys, so UpdateAccessKey is checked as well as
+        UpdateUser.
+        """
         self.as_iam("UpdateUser", User, name)
         self.as_iam("UpdateAccessKey", User, name)
 
     def switch_group(self, name: str, *, is_enabled: bool) -> None:
-        """Authorise enabling or disabling a group, which has the same effect as adding or removing its members."""
+        """Check that no policy denies the caller the IAM actions that correspond to enabling or disabling a group.
+
+        Enabling a group has the same effect as adding its members, and disabling it has the same effect as removing
+        them. The check therefore covers AddUserToGroup or RemoveUserFromGroup, in addition to UpdateGroup.
+        """
         self.as_iam("UpdateGroup", Group, name)
         self.as_iam("AddUserToGroup" if is_enabled else "RemoveUserFromGroup", Group, name)
 
@@ -145,7 +157,7 @@ class Permissions:
         self.as_iam("CreateAccessKey", User, name)
 
     def delete(self, of: type[User | Group], name: str) -> None:
-        """Authorise deleting a user or group.
+        """Check that no policy denies the caller the IAM actions that correspond to deleting a user or group.
 
         The deletion also removes the identity's policies, access keys and group memberships. In IAM these are separate
         actions, so each of them is checked too.

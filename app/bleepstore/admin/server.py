@@ -26,10 +26,11 @@ class Authenticates(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """The dependencies of the admin API.
+    """The objects that the admin API needs in order to handle requests.
 
-    The callback `record` receives the outcome of each request. `metrics` is None if metrics are disabled. `failures`
-    rate-limits failed authentication attempts, to slow down the guessing of tokens and keys.
+    * `record`: a callback that receives the outcome of each request.
+    * `metrics`: the server's metrics, or None if they are disabled.
+    * `failures`: a rate limit on failed authentication attempts, which slows down the guessing of tokens and keys.
     """
 
     config: Config

@@ -42,7 +42,7 @@ class ChunkSigner:
     __slots__ = ("_context", "_key", "signature")
 
     def __init__(self, key: bytes, timestamp: str, scope: str, seed: str) -> None:
-        """Start the chain from `seed`, the signature of the request's headers."""
+        """Start the chain of chunk signatures from the signature of the request's headers (`seed`)."""
         self._key = key
         self._context = f"\n{timestamp}\n{scope}\n"
         self.signature = seed

@@ -38,7 +38,7 @@ class Scope(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The scope as it appears in the string to sign, without the access key."""
+        """The credential scope as it appears in the string to sign: "date/region/service/aws4_request"."""
         return f"{self.date}/{self.region}/{self.service}/{self.terminal}"
 
 

@@ -14,7 +14,10 @@ from bleepstore.domain.principals import Principal
 
 
 class DisabledAuthenticator:
-    """An `Authenticator` that checks no signatures. Bodies are still decoded and checked against their hash."""
+    """An `Authenticator` that checks no signatures.
+
+    Request bodies are still decoded, and verified against the hash that the client declares.
+    """
 
     def __init__(self, principal: Principal) -> None:
         self._principal = principal
@@ -43,7 +46,7 @@ class DisabledAuthenticator:
         return ParsedSignature(None, b"", payload, -math.inf, math.inf, in_query) if seed is None else None
 
     def alike(self, _method: str, _headers: Mapping[str, str], _proof: ParsedSignature) -> None:
-        """Return None. A `SignatureTemplate` only speeds up signature checks, and this authenticator makes none."""
+        """Return None, because this authenticator checks no signatures and so has no use for a `SignatureTemplate`."""
 
     def verify(self, proof: ParsedSignature) -> Authenticated:
         return Authenticated(self._principal, proof.payload, None, proof.is_presigned)

@@ -1,4 +1,4 @@
-"""Parsed request signatures that can be reused, and the result of authentication."""
+"""Data types for authentication: its result, and parsed signatures that later requests can reuse."""
 
 from __future__ import annotations
 
@@ -31,9 +31,11 @@ class Authenticated(NamedTuple):
 class ParsedSignature(NamedTuple):
     """A request's signature and string to sign, parsed once and reused for byte-identical requests.
 
-    Only the parsing is reused: `Authenticator.verify` still verifies each request. The signature is valid from
-    `since_s` to `until_s`, in seconds since the epoch. `claim` holds the signature parameters, or None if there is no
-    signature to verify. `token` is the session token.
+    Only the parsing is reused: `Authenticator.verify` still verifies each request.
+
+    The fields `since_s` and `until_s` give the period in which the signature is valid, in seconds since the epoch. The
+    field `claim` holds the signature parameters, or None if there is no signature to verify. The field `token` is the
+    session token.
 
     Elsewhere in the code, a `ParsedSignature` is often called `proof`.
     """
@@ -82,9 +84,9 @@ class SignatureTemplate:
     ) -> None:
         """Create a template from a request that `Authenticator.proof` has accepted.
 
-        The server measures the authentication time of a sample of requests. The callback `is_timed` counts a request
-        and returns whether it is in that sample. If so, the request must go through `Authenticator.authenticate`
-        instead of this template.
+        The server measures how long authentication takes, but only for a sample of requests. The callback `is_timed` is
+        called for each request, and returns whether the request is in that sample. A sampled request must go through
+        `Authenticator.authenticate` instead of this template.
         """
         self.is_timed = is_timed
         self._method = method
@@ -99,10 +101,10 @@ class SignatureTemplate:
     def proof(
         self, path: str, query: str, timestamp: str, invocation_id: str, signature: str
     ) -> ParsedSignature | None:
-        """Return the parsed signature of a request that fits this template. `path` and `query` must be canonical.
+        """Build the parsed signature of a new request from this template and the parts in which the request differs.
 
-        Return None if `timestamp` is malformed, or has a different date from the request that the template was built
-        from.
+        `path` and `query` must be in canonical form. The template is valid only for the date of the request that it was
+        built from. Return None if `timestamp` has a different date or is malformed.
         """
         if timestamp != self._claim.timestamp and not self._set_time(timestamp):
             return None

@@ -44,10 +44,10 @@ _SHA256 = re.compile(r"[0-9a-fA-F]{64}").fullmatch
 
 
 class PayloadHashMissing(InvalidRequest):
-    """A signed request has no x-amz-content-sha256 header, although its signature covers the body's hash.
+    """A signed request has no x-amz-content-sha256 header, so the body's hash is not known in advance.
 
-    AWS rejects such requests. BleepStore can receive the body first, and then authenticate the request with the
-    computed hash.
+    The hash is needed to verify the signature. AWS rejects such requests. BleepStore can instead receive the body
+    first, compute its hash, and then authenticate the request.
     """
 
     default = f"Missing required header for this request: {HEADER}"

@@ -47,10 +47,10 @@ Pairs = Sequence[tuple[str, str]]
 
 
 class Claim(NamedTuple):
-    """The signature parameters of a request, parsed but not yet verified.
+    """The Signature Version 4 parameters of a request, parsed but not yet verified.
 
-    `signed` holds the names of the signed headers, and `query` is the canonical query. `payload_hash` is the last line
-    of the canonical request.
+    The field `signed` holds the names of the signed headers, and the field `query` is the canonical query string. The
+    field `payload_hash` is the body's hash as it appears in the last line of the canonical request.
     """
 
     scope: Scope
@@ -299,9 +299,10 @@ def cached_presigned_query(raw_query: str, region: str) -> tuple[PresignedQuery 
 
 
 def split_signature(text: str, mark: str) -> tuple[str, str]:
-    """Split a string of the form prefix + `mark` + signature, and return (prefix, signature).
+    """Split the trailing signature off `text`, and return (the text before the separator `mark`, the signature).
 
-    The returned signature is empty if it is missing or malformed, or if the prefix is too long to cache.
+    The returned signature is empty if it is missing or malformed. It is also empty if the text before it is too long
+    for the caller to cache.
     """
     before, _, signature = text.rpartition(mark)
     if (
@@ -347,7 +348,10 @@ _PLAIN_QUERY = re.compile(
 
 
 def _read_plain_query(plain: re.Match[str], region: str) -> PresignedQuery | None:
-    """Parse a match of _PLAIN_QUERY, as `_read_query` would. If it is invalid, return None or raise S3Error."""
+    """Parse a presigned query that has matched the regular expression _PLAIN_QUERY.
+
+    This is a faster equivalent of `_read_query`. For an invalid query, it either returns None or raises S3Error.
+    """
     access_key, date, scope_region, service, terminal, timestamp, expires, names = plain.groups()
     scope = Scope(access_key, date, scope_region, service, terminal)
     moment_s, signed = read_timestamp(timestamp), signed_header_names(names.replace("%3B", ";"))

@@ -53,7 +53,7 @@ class SignedHeaders:
     __slots__ = ("_names", "_signed", "lines", "values")
 
     def __init__(self, signed: tuple[str, ...]) -> None:
-        """Create the state for `signed`, which must have at least two names."""
+        """Precompute the data for a list of signed header names. The list (`signed`) must have at least two names."""
         self._signed = signed
         self._names: frozenset[str] = frozenset()  # headers known to be signed or exempt from signing
         self.values: Callable[[Mapping[str, str]], tuple[Any, ...]] = itemgetter(*signed)
@@ -61,7 +61,10 @@ class SignedHeaders:
         self.lines = f"{lines}\n{';'.join(signed).replace('%', '%%')}\n"
 
     def covers(self, headers: Mapping[str, str]) -> bool:
-        """Return whether every header in `headers` is signed or exempt from signing. A positive result is cached."""
+        """Return whether this list of signed headers includes every header in `headers` that must be signed.
+
+        Header names that pass the check are cached, so that later requests are checked faster.
+        """
         if headers.keys() <= self._names:
             return True
         if unsigned_headers(headers, self._signed):
@@ -85,9 +88,11 @@ class KnownSigner:
     def string_to_sign(
         self, method: str, path: str, query: str, headers: Mapping[str, str], timestamp: str, payload_hash: str
     ) -> bytes | None:
-        """Return the request's string to sign, or None if the request needs full parsing.
+        """Return the SigV4 "string to sign" for a request, built from precomputed templates.
 
-        `path` and `query` must be canonical.
+        Return None if the templates do not fit the request, for example because a signed header is missing or has extra
+        whitespace. The caller must then parse the request in full. The parameters `path` and `query` must already be in
+        canonical form.
         """
         signed = self._headers
         if not signed.covers(headers):

@@ -154,7 +154,10 @@ class DualVersionAuthenticator(Authenticator):
         return text if amz_date is None else ""
 
     def _expiry(self, expires: str) -> str:
-        """Return `expires` if it is a valid time that has not passed. Raises: AccessDenied."""
+        """Check that a presigned URL's Expires value is a valid time that has not passed, and return it unchanged.
+
+        Raises: AccessDenied.
+        """
         if not (expires.isascii() and expires.isdigit() and len(expires) <= EXPIRES_CHARS_MAX):
             raise AccessDenied("Invalid date (should be seconds since epoch): Expires")
         now_s = self._now_s()

@@ -116,9 +116,11 @@ class Authenticator:
         self._timing_interval = self._until_timed = 1
 
     def report_stages(self, report: ReportStage, one_of: int) -> None:
-        """Time the stages of authentication for one request in every `one_of`, and pass the durations to `report`.
+        """Measure how long each stage of authentication takes, for a sample of the requests.
 
-        Requests that reuse the parsed signature of a byte-identical earlier request are not counted.
+        The parameter `one_of` is the sampling interval: if it is 100, one request in 100 is timed. The durations are
+        passed to `report`. A request that reuses the parsed signature of a byte-identical earlier request does not
+        count towards the interval.
         """
         self._report_stage = report
         self._timing_interval = self._until_timed = one_of
@@ -198,9 +200,11 @@ class Authenticator:
     ) -> PayloadHashMissing:
         """Return the PayloadHashMissing error for a signed request without x-amz-content-sha256.
 
-        The server reacts to this error by receiving the body in order to hash it. To ensure that it does so only for
-        clients that know a valid access key, first run every check except that of the signature.
-        Raises: the same errors as `authenticate`.
+        The server reacts to this error by receiving the whole body in order to hash it. It should do that work only for
+        clients that know a valid access key. This method therefore first runs the other authentication checks, but does
+        not verify the signature, which depends on the hash.
+
+        Raises: the same errors as `authenticate`, if one of those checks fails.
         """
         hashed = {**headers, payload_mode.HEADER: payload_mode.EMPTY_SHA256}
         region = "" if services else self._region
@@ -329,9 +333,10 @@ class Authenticator:
         return credential.principal
 
     def _is_timed(self) -> bool:
-        """Count a request, and return whether it is one of the sample whose authentication is timed.
+        """Return whether the current request is due to have its authentication timed. Only a sample of requests is.
 
-        A sampled request must go through `authenticate`, which takes the measurements.
+        If the request is not due, count it towards the sampling interval. If it is due, the caller must pass it to
+        `authenticate`, which takes the measurements.
         """
         if self._report_stage is None:
             return False

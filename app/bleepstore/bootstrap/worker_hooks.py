@@ -39,10 +39,10 @@ class Lifecycle:
         counters: Metrics | None = None,
         traces: Traces | None = None,
     ) -> None:
-        """Store the resources without opening them.
+        """Keep references to the worker's resources. They are not opened until `open` is called.
 
-        `open` calls `prepare` after it has opened the metadata and storage, before the first request is served.
-        `counters` is None if metrics are disabled.
+        The `open` method first opens the metadata and storage, and then calls the callback `prepare`, before the first
+        request is served. The parameter `counters` is None if metrics are disabled.
         """
         self.store = store
         self.counters = counters
@@ -92,7 +92,7 @@ class Lifecycle:
             runtime.spawn(_deliver_access_logs, self.store, self.store.access_logs, holder, watch)
 
     def leave(self) -> None:
-        """Flush buffered traces before the worker exits. This takes a few seconds at most, and may be skipped."""
+        """Flush buffered traces before the worker exits. This takes a few seconds at most, and callers may omit it."""
         if self._traces is not None:
             from bleepstore import runtime
 
@@ -129,7 +129,10 @@ def _open_storage(store: Store) -> bool:
 
 
 def _read_clock(store: Store) -> None:
-    """Read the store's clock before the first request. If that fails, the background tasks read it later."""
+    """Read the store's own clock from the metadata before the worker serves its first request.
+
+    If the metadata is unavailable or busy, the error is ignored. The background tasks read the clock later.
+    """
     from contextlib import suppress
 
     from bleepstore.core.clock.store_clock import StoreClock

@@ -16,7 +16,7 @@ _COLUMN = 48  # where comments begin
 def rendered(config: Config, places: Mapping[str, str]) -> str:
     """Return the configuration as YAML, with full paths and masked secrets.
 
-    The secrets must be filled in before the text can be used as a configuration file.
+    To use the output as a configuration file, the operator must first replace the masks with the real secrets.
     """
     return as_yaml(shown(config, places))
 

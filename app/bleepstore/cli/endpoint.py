@@ -9,9 +9,10 @@ _LOOPBACK_FOR_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104  # 
 
 
 def endpoint(config: Config, host: str = "", port: int = 0) -> str:
-    """Return the server's S3 URL or, if `port` is given, the URL of the server's listener on that port.
+    """Return the URL at which a command on this machine can reach the server.
 
-    If `port` is given and `host` is empty, that listener is assumed to listen on all addresses.
+    By default, this is the URL of the S3 port. To reach another listener, pass its `host` and `port`. If only `port` is
+    given, that listener is assumed to listen on all addresses.
     """
     host = host or ("::" if port and ":" in config.server.host else "0.0.0.0" if port else config.server.host)  # noqa: S104
     host = _LOOPBACK_FOR_WILDCARD.get(host, host)

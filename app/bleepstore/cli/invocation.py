@@ -14,7 +14,10 @@ INTERRUPTED = 130
 
 @dataclass(frozen=True, slots=True)
 class Invocation:
-    """A parsed command line: its options, the configuration, and the source of each setting (`places`)."""
+    """A parsed command line, with its options and the configuration that was loaded for it.
+
+    The field `places` records where the value of each setting came from.
+    """
 
     options: argparse.Namespace
     config: Config

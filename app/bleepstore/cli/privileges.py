@@ -44,10 +44,11 @@ class Account:
 def load_and_drop(
     run_as: str, load: Callable[[], Loaded], folder: str, arguments: Sequence[str], *, uses_data: bool
 ) -> Loaded:
-    """Load the configuration as root, prepare the data directory `folder`, and drop privileges permanently.
+    """Load the configuration as root, prepare the data directory (`folder`), and drop privileges permanently.
 
-    `run_as` is the UID:GID to switch to. If the process is not allowed to change its user, it may instead re-execute
-    the command line `arguments` through the set-user-ID program SETPRIV. Raises: ConfigError.
+    `run_as` is the UID:GID to switch to. Some containers do not allow a process to change its user. This function may
+    then restart the command as that user instead, by running the set-user-ID program SETPRIV with the command line in
+    `arguments`. Raises: ConfigError.
     """
     wanted, folder = _parse(run_as), os.path.abspath(folder)
     if wanted.uid == 0:
@@ -97,9 +98,11 @@ def _parse(run_as: str) -> Account:
 def _choose_account(wanted: Account, folder: str) -> Account:
     """Choose the account that will use the data directory, and make it the real user of the process.
 
-    The account is `wanted`, or the owner of the data if only the owner can write to it. The effective user stays root,
-    so the process can still open any file. `os.access` uses the real user, so it checks the chosen account's
-    permissions.
+    Normally this is the account `wanted`. If that account cannot write to the existing data but the data's owner can,
+    the owner is chosen instead.
+
+    Only the real user changes. The effective user stays root, so the process can still open any file. Meanwhile
+    `os.access`, which checks the real user, shows what the chosen account will be allowed to do.
 
     Raises: OSError if the user cannot be changed.
     """
@@ -124,10 +127,10 @@ def _stay_root(loaded: Loaded, wanted: Account, store: str, *, uses_data: bool) 
 
 
 def _warn_of_unwritable_paths(config: Config, store: str) -> None:
-    """Warn about data and audit log paths outside the data directory, `store`, that the user cannot write to.
+    """Warn about each configured path for data or the audit log that the user cannot write to.
 
-    The server would start even though these paths are unwritable. The data directory needs no warning, because the
-    server checks it at startup.
+    The server would start even though these paths are unwritable. The data directory itself (`store`) needs no warning,
+    because the server checks it at startup.
     """
     is_denied = not os.access(nearest_existing(os.path.join(store, LOCK_NAME)), os.W_OK)
     others = (path for path in _written_paths(config) if not (is_denied and _is_below(path, store)))
@@ -159,10 +162,12 @@ def _become(account: Account) -> None:
 
 
 def _restart_as(wanted: Account, folder: str, arguments: Sequence[str], *, uses_data: bool) -> None:
-    """Re-execute the command as the user `wanted` through the set-user-ID program SETPRIV.
+    """Re-execute the command as the account `wanted`, through the set-user-ID program SETPRIV.
 
-    This works even in a container without Linux capabilities. The function returns only if the command has to keep
-    running as root. Raises: ConfigError if the data belongs to another user.
+    This works even in a container without Linux capabilities. On success, the function does not return. If it does
+    return, the command has to keep running as root.
+
+    Raises: ConfigError if the command cannot switch users and the data belongs to a user other than root.
     """
     setpriv = [SETPRIV, f"--reuid={wanted.uid}", f"--regid={wanted.gid}", "--keep-groups"]
     if not _was_served_by_root(folder) and _succeeds([*setpriv, "true"]):

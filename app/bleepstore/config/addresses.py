@@ -68,7 +68,10 @@ def printable(text: str) -> str | None:
 
 
 def token(text: str) -> str | None:
-    """Accept a bearer token. The length limit leaves room for MinIO's tokens, which have about 200 characters."""
+    """Validate a bearer token. Return an error message, or None if the token is valid.
+
+    The maximum length is large enough for MinIO's tokens, which have about 200 characters.
+    """
     if text.isascii() and " " not in text and len(text) <= TOKEN_CHARS_MAX:
         return None
     return f"expected at most {TOKEN_CHARS_MAX} ASCII characters without spaces"

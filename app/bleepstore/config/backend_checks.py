@@ -28,7 +28,10 @@ def config_of(config: Config, backend: Backend) -> Config:
 
 
 def check(config: Config, place: str) -> None:
-    """Reject conflicting named backends. `place` is the setting's source, for error messages. Raises: ConfigError."""
+    """Check that the named backends (`storage.backends`) do not conflict. Raises: ConfigError.
+
+    The parameter `place` says where that setting was given, and is quoted in error messages.
+    """
     backends = config.storage.backends
     defaults = [each.name for each in backends if each.is_default]
     if len(defaults) > 1:

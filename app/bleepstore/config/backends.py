@@ -50,9 +50,10 @@ class Backend:
 
 @dataclass(frozen=True, slots=True)
 class Backends:
-    """Parses `storage.backends` from a YAML mapping or a JSON string. Errors never show secrets.
+    """Parses `storage.backends` from a YAML mapping or a JSON string. Error messages never show secrets.
 
-    `settings` is a function that returns the settings allowed in an entry (see `settings_of_entries`).
+    The field `settings` is a function that returns the settings that each named backend may set (see
+    `settings_of_entries`).
     """
 
     settings: Callable[[], Mapping[str, Setting]]

@@ -3,7 +3,8 @@
 All data paths share one base directory, so that metadata and blobs stay together. The base is normally the directory of
 the configuration file, but earlier versions used the working directory. For compatibility:
 
- * If only the working directory has data, that data is used. A warning shows the lines to add to the file.
+ * If only the working directory has data, that data is used. A warning shows the settings that the operator should add
+   to the configuration file.
  * If both directories have data, the server refuses to start.
 
 See specs/decisions/0041.
@@ -70,7 +71,8 @@ def default_path_sources(config: Config, given: Mapping[str, Given], folders: Se
 def _in_use(config: Config, ours: Mapping[str, str], backends: Iterable[Backend]) -> Iterator[DataPath]:
     """Yield the data paths that the configured engine and backends actually use.
 
-    The candidates are the paths in `ours`, which maps setting names to paths, and those of the named `backends`.
+    The parameter `ours` maps setting names to paths. The paths of the metadata engine and the main backend are taken
+    from it. Each named backend in `backends` has its path in its own settings.
     """
     storage = config.storage
     names = [METADATA_PATHS.get(config.metadata.engine, "")]

@@ -23,10 +23,12 @@ _IDENTITY_KEYS: Final = ("auth.identity_key", "auth.secret_key", "auth.former_id
 
 
 class Expanded(NamedTuple):
-    """The settings after ${NAME} has been expanded.
+    """The result of expanding ${NAME} references in the settings.
 
-    `kept_paths` lists the data paths that were not expanded, because a file or directory exists under the unexpanded
-    name. `identity_keys` holds the original values of those `_IDENTITY_KEYS` settings that the expansion changed.
+    * `given`: the settings after expansion.
+    * `kept_paths`: the data paths that were left unexpanded, because a file or directory exists under the literal name.
+    * `identity_keys`: the unexpanded values of the secrets listed in `_IDENTITY_KEYS`. A value is included only if the
+      expansion changed it.
     """
 
     given: dict[str, Given]

@@ -18,7 +18,7 @@ from bleepstore.util.text_files import read_bytes
 def with_file_paths(
     settings: Mapping[str, Setting], given: Mapping[str, Given], folders: SearchDirs | None
 ) -> dict[str, Given]:
-    """Return the settings in `given`, with the paths of key, certificate and log files made absolute.
+    """Return the configured values (`given`), with the paths of key, certificate and log files made absolute.
 
     Only paths that come from the configuration file are changed.
     """
@@ -43,7 +43,10 @@ def _resolved(path: str, folders: SearchDirs) -> str:
 
 
 def _user(entry: object, folders: SearchDirs) -> object:
-    """Return an `auth.users` entry with an absolute `secret_key_file`. Invalid entries are left for the parser."""
+    """Return an entry of the setting `auth.users`, with the path in its `secret_key_file` made absolute.
+
+    An invalid entry is returned unchanged, so that the configuration parser can report it.
+    """
     if isinstance(entry, dict) and isinstance(path := entry.get("secret_key_file"), str):
         return entry | {"secret_key_file": _resolved(path, folders)}
     return entry

@@ -12,7 +12,10 @@ from bleepstore.util.text_files import read_text
 
 
 def credentials_in(path: str, scope: str, setting: str) -> service_account.Credentials:
-    """Load credentials from a service account's JSON file. `setting` is used in error messages. Raises: ConfigError."""
+    """Load credentials from a service account's JSON file.
+
+    Raises: ConfigError, whose message names the configuration setting that is given as `setting`.
+    """
     try:
         account = json.loads(read_text(path))
         if not isinstance(account, dict):

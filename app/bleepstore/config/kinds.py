@@ -35,10 +35,10 @@ class ConfigError(Exception):
 
 
 class Kind(Protocol[Parsed_co]):
-    """The type of a setting's value.
+    """The interface of a setting's value type, such as a string or a list.
 
-    `parse` raises ValueError for an invalid value. The caller adds the setting's source, such as the variable's name,
-    to the front of the message.
+    The `parse` method raises ValueError for an invalid value. Its caller prefixes the error message with the setting's
+    source, such as the name of the environment variable.
     """
 
     def parse(self, value: object) -> Parsed_co: ...
@@ -153,7 +153,10 @@ def from_json(text: str, example: str) -> object:
 
 @dataclass(frozen=True, slots=True)
 class Text:
-    """A string without control characters. `check` returns an error message for an invalid string, otherwise None."""
+    """A setting type for strings without control characters.
+
+    The field `check` is an optional validator. It returns an error message for an invalid string, and otherwise None.
+    """
 
     check: Callable[[str], str | None] | None = None
     is_secret: bool = False
@@ -195,7 +198,7 @@ class Flag:
 
 @dataclass(frozen=True, slots=True)
 class FlagOr:
-    """A setting that is true, false, or the string in `word`."""
+    """A setting type that accepts true, false, or one special keyword, which is given in the field `word`."""
 
     word: str
 
@@ -267,7 +270,7 @@ def host_and_port(text: str) -> tuple[str, int]:
 
 
 def chosen(value: int | Auto, automatic: T) -> int | T:
-    """Return the value of an `AutoOr` setting, or `automatic` if it is "auto"."""
+    """Resolve a setting that may be "auto": return the parameter `automatic` in that case, and otherwise `value`."""
     return automatic if value == "auto" else value
 
 
@@ -286,7 +289,7 @@ class TextList:
 
 
 def shown(value: object) -> str:
-    """Return the ", not VALUE" suffix of an error message. A long value is truncated."""
+    """Format a rejected value for the end of an error message, as ", not VALUE". A long value is truncated."""
     text = "nothing" if value is None else repr(value)
     return f", not {text if len(text) <= 60 else text[:57] + '...'}"
 
@@ -307,9 +310,10 @@ def _whole_number(value: object) -> int | None:
 
 
 def _by_last_word(name: str, names: Sequence[str]) -> list[str]:
-    """Return a list with the known name whose last dotted component is most like that of `name`, or an empty list.
+    """Suggest a known name for the unknown setting `name`, comparing only the part after the last dot.
 
-    This finds a setting that was put in the wrong section.
+    This finds a setting that was put in the wrong section. Return a list with the best match, or an empty list if no
+    known name is similar.
     """
     last = name.rpartition(".")[2]
     by_last = {known.rpartition(".")[2]: known for known in names}
@@ -317,7 +321,10 @@ def _by_last_word(name: str, names: Sequence[str]) -> list[str]:
 
 
 def _nearest(name: str, known: Iterable[str], cutoff: float) -> list[str]:
-    """Return the most similar name, if any. difflib is imported lazily, because most configurations have no typos."""
+    """Return a list with the known name that is most similar to `name`, or an empty list if none is similar.
+
+    difflib is imported lazily, because most configurations have no typos.
+    """
     import difflib
 
     return difflib.get_close_matches(name, list(known), n=1, cutoff=cutoff)

@@ -46,10 +46,11 @@ def load_with_places(
 ) -> tuple[Config, dict[str, str]]:
     """Load the configuration as `load_config` does, and also return where each setting was given.
 
-    The sources are keyed by dotted setting name. Settings left at their defaults have no entry, except for data paths.
+    The second result maps each dotted setting name to its source. Settings left at their defaults have no entry, except
+    for data paths. The parameter `defaults` holds command-specific defaults.
 
-    `defaults` holds command-specific defaults. Finding data under more than one possible base directory is normally an
-    error. A command that does not read the data passes `reads_data=False` to allow it.
+    A relative data path has several possible base directories. If data exists under more than one of them, the path is
+    ambiguous and loading fails. A command that does not read the data can pass `reads_data=False` to skip this check.
     """
     environ = minio.with_env_file(os.environ if environ is None else environ)
     file, directory = config_file(path, environ), data_dir(overrides or {}, environ)

@@ -25,9 +25,10 @@ _METADATA_SERVICES: Final = {
 
 
 def places(config: Config) -> dict[str, str]:
-    """Return the locations of "metadata", "storage" and each named backend ("storage.NAME").
+    """Return where the configuration stores the metadata and each backend's blobs.
 
-    A location is an absolute path, or a bucket and the prefix of its blobs.
+    The keys of the result are "metadata", "storage", and "storage.NAME" for each named backend. Each value is an
+    absolute path, or a bucket and the prefix of its blobs.
     """
     found = {"metadata": _metadata(config.metadata), "storage": _location(config.storage)}
     for backend in config.storage.backends:
@@ -36,9 +37,10 @@ def places(config: Config) -> dict[str, str]:
 
 
 def origins(config: Config, given: Mapping[str, str]) -> dict[str, str]:
-    """Return where the location of the metadata and of each backend was configured, with the same keys as `places`.
+    """Return the source (file, flag or default) that set the location of the metadata and of each storage backend.
 
-    Example values: "b.yaml: storage.local.root_dir", "--data-dir", "default". `given` maps each setting to its source.
+    The result has the same keys as the result of `places`. Example values are "b.yaml: storage.local.root_dir",
+    "--data-dir" and "default". The parameter `given` maps each setting to its source.
     """
     storage = config.storage
     settings = {

@@ -99,9 +99,10 @@ def _folders(config: Config) -> list[os.DirEntry[str]]:
 
 
 def _obstacle(entry: os.DirEntry[str], config: Config) -> str | None:
-    """Return the reason why a directory cannot become a bucket, or None if it can.
+    """Return the reason why a subdirectory of the data directory cannot become a bucket, or None if it can.
 
-    The server's own directories cannot become buckets but need no warning, so the reason for them is "".
+    For a directory in which the server keeps its own data, the result is an empty string. Such a directory cannot
+    become a bucket either, but the operator needs no warning about it.
     """
     if any(f"{path}/".startswith(f"{entry.path}/") or entry.path == f"{path}.writers" for path in _in_use(config)):
         return ""

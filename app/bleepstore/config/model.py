@@ -170,8 +170,9 @@ class Server:
 class Auth:
     """Authentication settings.
 
-    If a secret's `_file` setting is given, the loader reads the secret from that file. The loader also appends the
-    users in `users_file` to `users`.
+    A setting such as `secret_key_file` names a file that contains a secret. If it is given, the configuration loader
+    reads the corresponding setting (`secret_key`) from that file. The loader also appends the users listed in
+    `users_file` to the `users` setting.
     """
 
     enabled: bool = setting(True, Flag(), "authenticate requests; false: anyone has full access")
@@ -430,10 +431,11 @@ class Config:
 
     @property
     def admin_address(self) -> str:
-        """The listen address of the administration API, in the format of `server.admin_bind`, or "" if there is none.
+        """The listen address of the administration API, or "" if the API has no address.
 
-        If the setting is "auto", the address is derived from the S3 port. Commands can then find the right server on a
-        machine that runs several servers.
+        The address has the same format as the setting `server.admin_bind`. If that setting is "auto", the port is
+        derived from the S3 port. On a machine that runs several servers, each server then has its own admin port, and
+        commands can find the right one.
         """
         server = self.server
         if server.admin_bind != AUTO:

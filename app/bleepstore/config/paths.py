@@ -62,9 +62,10 @@ class SearchDirs:
 
     @classmethod
     def of(cls, file: str, data_dir: str = "", current: str | None = None) -> Self | None:
-        """Return the search directories for `file`, or None if `file` is "" or does not exist.
+        """Return the directories in which to look up the relative paths of the configuration file `file`.
 
-        `current` overrides the working directory.
+        Return None if `file` is "" or does not exist. If the parameter `current` is given, it is used in place of the
+        process's working directory.
         """
         try:
             if not file:
@@ -83,7 +84,11 @@ class SearchDirs:
         return cls(file, home, tuple(others))
 
     def resolve_path(self, path: str) -> str:
-        """Return the absolute path of a file such as a key or certificate, in the first search directory that has it."""
+        """Return the absolute path of a file that the configuration names, such as a key or a certificate.
+
+        A relative path is resolved against the first search directory in which the file exists, or against the primary
+        directory (`home`) if it exists in none.
+        """
         if not is_relative(path):
             return path
         paths = [joined(folder, path) for folder in (self.home, *self.others)]
@@ -146,7 +151,7 @@ class DataPath:
 
     @property
     def line(self) -> str:
-        """The line that sets this path in a configuration file."""
+        """The line of YAML that would set this path in a configuration file."""
         *sections, name = self.setting.split(".")
         text = f"{name}: {json.dumps(self.path, ensure_ascii=False)}"
         for section in reversed(sections):

@@ -60,7 +60,11 @@ def escaped(text: str) -> str:
 
 
 def _mapped(value: object, key: str, change: Callable[[str, str], object], depth: int = 0) -> object:
-    """Return a copy of a value in which each string that needs expansion is replaced by `change(key, text)`."""
+    """Return a copy of a configuration value, with the function `change` applied to each string that needs expansion.
+
+    Nested lists and mappings are searched too. `change` receives the mapping key under which the string appears and the
+    string itself, and returns the replacement.
+    """
     if isinstance(value, str) and _REFERENCE.search(value):
         return change(key, value)
     if isinstance(value, list) and depth < _DEPTH_MAX:

@@ -24,10 +24,11 @@ LEASE_EVERY_S = 20.0
 
 
 class Background:
-    """A background task that runs its `steps` only while this process holds the lease called `name`.
+    """A background task that runs its steps only while this process holds the task's lease.
 
-    A subclass defines the steps. The steps count their work in `report`, a dataclass of counters. `holder` identifies
-    this process as the lease holder. Use an instance from one thread or greenlet at a time.
+    A subclass defines the steps. The constructor's parameter `name` is the name of the lease, and `holder` identifies
+    this process as the lease holder. The steps count their work in `report`, which is a dataclass of counters. Use an
+    instance from one thread or greenlet at a time.
     """
 
     steps: Sequence[Step]
@@ -99,7 +100,11 @@ class Background:
         return result
 
     def _finish(self, step: Step, before: dict[str, int]) -> None:
-        """Update the metrics after a step's last batch, and log the counters that changed."""
+        """Update the metrics when a step of the background task has finished its last batch.
+
+        Also log the task's counters that changed during the step. The parameter `before` holds their values at the
+        start of the step.
+        """
         done = {name: count - before[name] for name, count in asdict(self._counts).items() if count != before[name]}
         if done:
             self._log.info(f"{self._name}.finished", extra={"step": step.name, **done})
@@ -147,7 +152,10 @@ class Background:
         """Called after every attempt at a step, whether or not it succeeded. Subclasses may override this."""
 
     def _lost(self) -> None:
-        """Called when another process holds the lease. Subclasses may override this."""
+        """Hook that is called when this process fails to get the task's lease, because another process holds it.
+
+        Subclasses may override this to discard work in progress.
+        """
 
 
 __all__ = ["LEASE_EVERY_S", "LEASE_TTL_MS", "Background"]

@@ -18,10 +18,10 @@ SILENCE_S: Final = 3 * TICK_S  # if the tick counter does not change for this lo
 
 
 class Peers:
-    """A context manager that holds the startup lease, so that only one server starts at a time.
+    """A context manager that holds a lease in the metadata during startup, so that only one server starts at a time.
 
-    Without the lease, two servers that start a new store at the same time could each claim a different disk as its
-    storage.
+    Servers that share their metadata must also share their storage. Without the lease, two servers that start a new
+    store at the same time could each claim a different disk as the store's storage.
     """
 
     def __init__(self, metadata: MetadataStore, now_ms: Callable[[], int], sleep: Callable[[float], object]) -> None:
@@ -43,8 +43,8 @@ class Peers:
     def are_running(self) -> bool:
         """Return whether another running server uses the same metadata.
 
-        This watches the tick counter, which running servers advance. If no other server is running, the call takes
-        SILENCE_S seconds.
+        Running servers regularly increment the progress counter in the metadata, so this method waits to see whether
+        the counter changes. If no other server is running, the call takes SILENCE_S seconds.
         """
         ticks = Ticks(self._metadata)
         before = ticks.read()

@@ -59,10 +59,10 @@ class Placement:
         return self._locations.get(location)
 
     def name_for(self, bucket: Bucket) -> str:
-        """Return the name of a bucket's backend.
+        """Return the name of a bucket's storage backend.
 
-        If the name is stored with the bucket, it may refer to a backend that has since been removed from the
-        configuration.
+        If a backend name is stored with the bucket, that name is returned, even if the backend has since been removed
+        from the configuration. Otherwise the bucket name patterns select the backend, or the default backend is used.
         """
         text = bucket.documents.get(DOCUMENT)
         if text is not None:
@@ -83,7 +83,7 @@ class Placement:
 
 
 def document(name: str) -> str:
-    """Return the bucket configuration document that assigns a bucket to this backend."""
+    """Return the bucket configuration document that assigns a bucket to the backend called `name`."""
     return json.dumps({"backend": name}, separators=(",", ":"))
 
 

@@ -78,10 +78,10 @@ def no_identities() -> Identities:
 
 @dataclass(frozen=True, slots=True)
 class Store:
-    """The metadata engine, storage, clocks, master keys and limits that an operation needs.
+    """The shared resources that every operation needs: the metadata engine, storage, clocks, master keys and limits.
 
-    `identities()` returns the directory of stored users, groups and roles. The modules that implement the directory are
-    imported on the first call.
+    Calling the field `identities` returns the `Identities` object, which looks up stored users, groups and roles. The
+    modules that implement that object are imported on the first call.
     """
 
     metadata: MetadataStore
@@ -101,17 +101,17 @@ class Store:
     local_clock: LocalClock | None = None  # the source of `now_ms`; None if `now_ms` is a trusted wall clock
 
     def date_ms(self) -> int:
-        """Return the store's date: a conservative current time that is never ahead of the real time.
+        """Return a conservative estimate of the current time, which is never later than the real time.
 
-        Use this, never `now_ms`, to decide whether an Object Lock retention has expired, because a wall clock may be
-        fast.
+        Use this method, never `now_ms`, to decide whether an Object Lock retention has expired. `now_ms` reads the wall
+        clock, and a wall clock that is ahead would end the retention early.
         """
         return self.now_ms() if self.local_clock is None else self.local_clock.date_ms()
 
     def storage_for(self, bucket: str, storage_class: str = "") -> ObjectStorage:
-        """Return the backend for new data of this storage class in a bucket. Call this in the gevent hub's thread.
+        """Return the backend that stores new data of the given storage class in the given bucket.
 
-        Raises: NoSuchBucket, ServiceUnavailable.
+        Call this only in the gevent hub's thread. Raises: NoSuchBucket, ServiceUnavailable.
         """
         if self.placement is None:
             return self.storage

@@ -57,8 +57,9 @@ class UnsupportedMediaType(S3Error):
 class Annotation(NamedTuple):
     """The metadata of an annotation. The payload is not included.
 
-    `size_bytes`, `etag` and `checksum` describe the payload as the client sent it. If the payload is encrypted, it uses
-    the data key of its object, and `seal` holds its salt and ciphertext checksum.
+    The fields `size_bytes`, `etag` and `checksum` describe the payload as the client sent it. An encrypted payload is
+    encrypted with the data key of the annotated object. In that case, the field `seal` holds the salt and the checksum
+    of the ciphertext.
     """
 
     name: str

@@ -165,5 +165,5 @@ def _dos_time(modified_s: int) -> tuple[int, int]:
 
 
 def _stamp(member: ArchiveMember) -> bytes:
-    """Return the "extended timestamp" extra field, which is in UTC."""
+    """Return ZIP's "extended timestamp" extra field, which holds the member's modification time in UTC."""
     return struct.pack("<HHBl", 0x5455, 5, 1, min(member.modified_s, 2**31 - 1))

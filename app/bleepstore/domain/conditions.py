@@ -84,8 +84,8 @@ def write_condition(get: GetHeader) -> Condition | None:
 def rename_conditions(get: GetHeader) -> tuple[Condition | None, Condition | None]:
     """Parse the conditional headers of a RenameObject request into (source condition, destination condition).
 
-    Unlike other writes, a rename supports If-Modified-Since on both objects. That header is ignored if If-None-Match is
-    present. Raises: InvalidArgument.
+    Unlike other writes, a rename supports If-Modified-Since, for both the source and the destination. If an object also
+    has an If-None-Match condition, its If-Modified-Since condition is ignored. Raises: InvalidArgument.
     """
     source, target = (_with_modified_since(get, prefix) for prefix in ("x-amz-rename-source-", ""))
     return source, target
@@ -150,7 +150,10 @@ def _failed_match(get: GetHeader, prefix: str, etag: str, modified_ms: int) -> s
 
 
 def _failed_none_match(get: GetHeader, prefix: str, etag: str, modified_ms: int) -> str:
-    """Check If-None-Match or If-Modified-Since. Return the name of the header that fails, or "" if none does."""
+    """Evaluate the If-None-Match header or, if that header is absent, If-Modified-Since.
+
+    Return the header's name if its condition fails, and otherwise "".
+    """
     none_match = get(prefix + "if-none-match")
     if none_match is not None:
         # Compare weakly: a client may have received this object with a weak ETag, for example from a compressing proxy.

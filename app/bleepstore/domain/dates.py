@@ -74,11 +74,13 @@ def parse_date(text: str) -> int | None:
 
 
 def _parse_http(text: str) -> int:
-    """Parse one of HTTP's three date forms. Raises: ValueError, KeyError for anything else.
+    """Parse a date in one of HTTP's three formats, and return it in seconds since the epoch.
 
-    Sun, 06 Nov 1994 08:49:37 GMT     IMF-fixdate
-    Sunday, 06-Nov-94 08:49:37 GMT    RFC 850
-    Sun Nov  6 08:49:37 1994          asctime
+        Sun, 06 Nov 1994 08:49:37 GMT     IMF-fixdate
+        Sunday, 06-Nov-94 08:49:37 GMT    RFC 850
+        Sun Nov  6 08:49:37 1994          asctime
+
+    Raises: ValueError or KeyError if the text is in none of these formats.
     """
     weekday, comma, rest = text.partition(",")
     if not comma:

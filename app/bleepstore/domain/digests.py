@@ -50,7 +50,10 @@ class Digests:
     __slots__ = ("_checksums", "_md5", "_sha256", "_updates", "size_bytes")
 
     def __init__(self, algorithms: Iterable[str] = (), sha256: bool = False) -> None:
-        """`algorithms` are names from CHECKSUM_ALGORITHMS. Raises: KeyError for any other name."""
+        """Start computing the MD5, a checksum for each of the `algorithms`, and the SHA-256 if `sha256` is true.
+
+        Raises: KeyError if an algorithm's name is not in CHECKSUM_ALGORITHMS.
+        """
         self.size_bytes = 0
         self._md5 = hashlib.md5(usedforsecurity=False)
         self._updates: list[Callable[[Chunk], object]] = []  # the update methods of all digests except MD5
@@ -81,7 +84,7 @@ class Digests:
         self._md5.update(chunk)
 
     def update_others(self, chunk: Chunk) -> None:
-        """Update `size_bytes` and all digests except the MD5."""
+        """Add a chunk to every digest except the MD5, which `update_md5` handles, and add its length to `size_bytes`."""
         self.size_bytes += len(chunk)
         for update in self._updates:
             update(chunk)
@@ -93,11 +96,15 @@ class Digests:
         return self._md5.hexdigest()
 
     def sha256_hex(self) -> str:
-        """Return the SHA-256 in hexadecimal. Raises: KeyError unless `sha256` or the SHA256 algorithm was requested."""
+        """Return the SHA-256 digest in hexadecimal.
+
+        Raises: KeyError if the digest was not computed. The constructor must be given either `sha256=True` or "SHA256"
+        as one of its algorithms.
+        """
         return (self._sha256 or self._checksums["SHA256"]).digest().hex()
 
     def checksum(self, algorithm: str) -> str:
-        """Return the checksum of one of the `algorithms`, as base64. Raises: KeyError for any other."""
+        """Return the checksum for `algorithm`, as base64. Raises: KeyError if the constructor was not given it."""
         return _base64(self._checksums[algorithm].digest())
 
 
@@ -157,9 +164,10 @@ def combine_crcs(algorithm: str, parts: Iterable[tuple[str, int]]) -> str:
 
 
 def composite_checksum(algorithm: str, parts: Sequence[str]) -> str:
-    """Return the COMPOSITE checksum of parts with these base64 checksums, in order.
+    """Return a multipart object's checksum of type COMPOSITE, given the base64 checksums of its parts in order.
 
-    It is the base64 digest of the parts' digests, then "-" and the number of parts.
+    The parts' binary digests are concatenated and hashed again. The result is that hash in base64, followed by "-" and
+    the number of parts.
     """
     return f"{checksum_of(algorithm, b''.join(map(base64.b64decode, parts)))}-{len(parts)}"
 

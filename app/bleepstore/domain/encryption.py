@@ -83,7 +83,10 @@ class DataKey(NamedTuple):
 
 
 class Configuration(NamedTuple):
-    """A bucket's default encryption. `blocked` lists the kinds of encryption that the bucket rejects."""
+    """A bucket's encryption configuration, which sets the default encryption for new objects.
+
+    The field `blocked` lists the kinds of encryption that the bucket rejects.
+    """
 
     kind: str = SSE_S3
     key_id: str = ""
@@ -123,7 +126,10 @@ def context_pairs(context: str) -> dict[str, str]:
 
 
 def bucket_key_in(headers: Iterable[tuple[str, str]]) -> tuple[tuple[str, str], ...]:
-    """Return the stored header that holds S3's bucket key flag, as a tuple of one header, or () if it is absent."""
+    """Filter an object's stored headers down to x-amz-server-side-encryption-bucket-key-enabled.
+
+    The result is a tuple that contains that header's (name, value) pair, or is empty if the object lacks the header.
+    """
     return tuple(header for header in headers if header[0] == BUCKET_KEY)
 
 

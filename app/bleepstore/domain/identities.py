@@ -273,9 +273,10 @@ def new_secret() -> str:
 
 
 class Actor(NamedTuple):
-    """The caller who is changing an identity, as recorded in the log.
+    """Describes the caller who is changing an IAM identity, so that the log can show who made the change.
 
-    If the caller creates an access key, the key inherits the restrictions in `origin`.
+    The field `origin` holds the restrictions on the caller's own credentials. If the caller creates an access key, the
+    new key inherits those restrictions.
     """
 
     name: str

@@ -28,7 +28,10 @@ class Stretch:
 
 
 def runs_of(parts: Iterable[tuple[int, int]]) -> tuple[PartRun, ...]:
-    """Build the index from (part number, size in bytes) pairs. The part numbers must be strictly ascending."""
+    """Build a multipart object's run-length encoded part index from (part number, size in bytes) pairs.
+
+    The part numbers must be strictly ascending.
+    """
     runs: list[PartRun] = []
     first = count = size = 0
     for number, size_bytes in parts:

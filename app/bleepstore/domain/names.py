@@ -150,7 +150,11 @@ def version_id_after(newest: str | None, version_id: str) -> str:
 
 
 def is_same_version_id(stored: str, version_id: str) -> bool:
-    """Return whether `stored` is `version_id`, possibly with its timestamp advanced by `version_id_after`."""
+    """Return whether a stored version id (`stored`) is the id that was generated as `version_id`.
+
+    `version_id_after` may advance the timestamp at the start of an id before the id is stored, so the comparison
+    ignores the timestamps.
+    """
     return stored[VERSION_TIME_DIGITS:] == version_id[VERSION_TIME_DIGITS:] != ""
 
 
@@ -180,7 +184,10 @@ def new_op_id() -> str:
 
 
 def key_name(key_id: str) -> str:
-    """Return NAME for a master key id in MinIO's form, arn:aws:kms:NAME. Return AWS ARNs and other ids unchanged."""
+    """Return the name of a master key, given its id.
+
+    If the id has MinIO's form, arn:aws:kms:NAME, the result is NAME. AWS ARNs and other ids are returned unchanged.
+    """
     name = key_id.removeprefix(KMS_ARN_PREFIX)
     return name if name and ":" not in name else key_id
 

@@ -33,7 +33,7 @@ class Lock(NamedTuple):
         return self.until_ms is not None and now_ms <= self.until_ms
 
     def protects(self, now_ms: int, *, bypasses_governance: bool = False) -> bool:
-        """Return whether the version must not be deleted now."""
+        """Return whether a legal hold or a retention period forbids deleting the version at the time `now_ms`."""
         return bool(self.legal_hold) or (self.retains(now_ms) and not (bypasses_governance and self.mode == GOVERNANCE))
 
 

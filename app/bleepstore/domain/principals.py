@@ -20,8 +20,8 @@ class CallerIdentity(Protocol):
     def account(self) -> Principal:
         """The principal of the account to which the caller belongs.
 
-        This is normally the root user. A user who is defined in the server's configuration is a separate account, so
-        for that user's temporary credentials it is the user.
+        This is normally the root user. However, each user who is defined in the server's configuration is a separate
+        account. If the caller has temporary credentials of such a user, the result is that user's principal.
         """
 
     @property
@@ -55,17 +55,19 @@ class CallerIdentity(Protocol):
 
 
 class Origin(NamedTuple):
-    """Where a caller's credentials came from, and which restrictions they pass on to credentials that they create.
+    """Where a caller's credentials came from, and the restrictions that pass to credentials that the caller creates.
 
-    `user` and `user_id` identify the user whose access key signed the request. For temporary credentials, they identify
-    the user whose access key started the first session in the chain. Both are empty for users of an identity provider.
-    `revocation` identifies the last revocation of that user's sessions.
+    The fields are:
 
-    Every access key and session that the caller creates inherits the restricting policies in `limits` and the expiry
-    time in `expires_ms`. `packed_limits` is `limits` in the form that is stored in a session token.
-
-    `role_limits` holds the session policies of a role session or of an identity provider's user. An access key that the
-    caller creates inherits them. If the caller assumes another role, the new session does not inherit them, as at AWS.
+    * `user`, `user_id`: the user whose access key signed the request. For temporary credentials, this is the user whose
+      access key started the first session in the chain. Both are empty for users of an identity provider.
+    * `revocation`: a random string that changes whenever that user's sessions are revoked.
+    * `limits`, `expires_ms`: the caller's restricting policies and expiry time. Every access key and session that the
+      caller creates inherits them.
+    * `packed_limits`: the same policies as `limits`, in the form that is stored in a session token.
+    * `role_limits`: the session policies of a role session or of an identity provider's user. An access key that the
+      caller creates inherits them. If the caller assumes another role, the new session does not inherit them, as at
+      AWS.
     """
 
     user: str = ""
@@ -82,11 +84,15 @@ class Origin(NamedTuple):
 class Principal:
     """The caller of a request. The anonymous principal has an empty `id` and no access key.
 
-    All IAM users share the root user's `id`, because the resources that they create belong to the account.
+    The main fields are:
 
-    `member` is the caller's IAM identity, if any. If the caller has temporary credentials but no IAM identity, `values`
-    holds the policy condition keys of those credentials. `origin` is empty for access keys that are defined in the
-    server's configuration.
+    * `id`: the canonical user id. All IAM users share the root user's id, because the resources that they create belong
+      to the account.
+    * `member`: the caller's IAM identity, if any.
+    * `values`: if the caller has temporary credentials but no IAM identity, the values of the policy condition keys for
+      those credentials.
+    * `origin`: where the credentials came from. It is empty for access keys that are defined in the server's
+      configuration.
     """
 
     id: str  # canonical user id: 64 hexadecimal digits
@@ -121,7 +127,8 @@ class Principal:
     def writer_id(self) -> str | None:
         """The id of the user whose quota is charged for the caller's writes, or None if the caller is anonymous.
 
-        This is the unique id of the user in `origin` if there is one, and otherwise the canonical id.
+        If the caller's credentials can be traced to a user (`origin`), this is that user's unique id. Otherwise it is
+        the caller's canonical id.
         """
         return self.origin.user_id or self.id or None
 

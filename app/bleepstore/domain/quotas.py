@@ -28,9 +28,10 @@ NO_LIMITS: Final = Limits()
 
 
 class Quota(NamedTuple):
-    """The quota limits and the usage of a bucket or a user.
+    """The quota limits of a bucket or a user, together with the current usage.
 
-    `size_bytes` is the total size of all versions. `objects` counts only current versions.
+    The usage is in two fields: `size_bytes` is the total size of all versions, and `objects` is the number of current
+    versions.
     """
 
     max_bytes: int | None
@@ -53,7 +54,11 @@ def limits_of(bucket: Bucket) -> Limits:
 
 
 def counted(writer: str | None, owner_id: str) -> str | None:
-    """Return the id of the user whose quota a version counts towards, or None for root, who has no quota."""
+    """Return the id of the user whose quota a version counts towards.
+
+    This is the user who wrote the version or, if no writer is recorded, its owner. Return None if that user is root,
+    because root has no quota.
+    """
     user_id = writer or owner_id
     return None if user_id == ROOT_ID else user_id
 

@@ -14,7 +14,7 @@ _HEADER_MAX = 128  # characters; no useful single range needs a longer header
 
 @dataclass(frozen=True, slots=True)
 class ByteRange:
-    """The bytes [start, start + length); length is at least 1."""
+    """A range of `length` bytes that begins at the offset `start`. It contains at least one byte."""
 
     start: int
     length: int

@@ -11,21 +11,24 @@ TOKEN_WINDOW_MS = 3_600_000  # an idempotency token is kept for between one and 
 
 
 class Token(NamedTuple):
-    """A client's idempotency token, which identifies a retried request. `request` is a digest of the parameters."""
+    """The idempotency token of a RenameObject request, by which the server recognises a retry.
+
+    The field `text` is the token that the client sent. The field `request` is a digest of the request's parameters.
+    """
 
     text: str
     request: str
 
 
 class Rename(NamedTuple):
-    """The arguments of RenameObject, which moves the current object from the key `source` to the key `key`.
+    """The arguments of RenameObject, which moves the current object from one key (`source`) to another (`key`).
 
-    In a versioned bucket, the rename creates a new version with the id `version_id`, and leaves a delete marker at
-    `source`. `marker_id` and `owner_id` are that marker's id and owner. `retention` is the bucket's default retention
-    for new versions.
+    In a versioned bucket, the rename creates a new version with the id `version_id`, and leaves a delete marker at the
+    source key. The fields `marker_id` and `owner_id` are that marker's id and owner. The field `retention` is the
+    bucket's default retention for new versions.
 
-    `seen` is the sequence number that the source object had when the request was authorised, or 0 if it did not exist.
-    If `seen` is set and the source has changed since, the rename fails.
+    The field `seen` makes the rename fail if the source object has changed since the request was authorised. It holds
+    the sequence number that the object had at that time, or 0 if the object did not exist. None disables the check.
     """
 
     bucket: str

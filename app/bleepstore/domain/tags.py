@@ -21,7 +21,10 @@ _CATEGORIES = frozenset("LMNZ")  # Unicode letters, combining marks, numbers and
 
 
 def validate_tags(tags: Tags, max_count: int = OBJECT_TAGS_MAX) -> Tags:
-    """Validate and return `tags`. Raises: BadRequest for more than `max_count`, InvalidTag for a bad key or value."""
+    """Validate the tags and return them.
+
+    Raises: BadRequest if there are more than `max_count` tags, InvalidTag if a key or value is invalid.
+    """
     if len(tags) > max_count:
         noun = "Object tags" if max_count == OBJECT_TAGS_MAX else "Bucket tag count"
         raise BadRequest(f"{noun} cannot be greater than {max_count}")

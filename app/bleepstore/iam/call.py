@@ -1,4 +1,4 @@
-"""One call of an IAM or STS action: its parameters, its caller and its permission checks."""
+"""Represents one call of an IAM or STS action, with its parameters and its caller, and checks the caller's permissions."""
 
 from __future__ import annotations
 

@@ -58,7 +58,11 @@ class WebIdentity(NamedTuple):
 
     @property
     def provider_names(self) -> frozenset[str]:
-        """The names by which a trust policy may refer to the provider, in the format of `Principals.roles`."""
+        """The names by which a trust policy may refer to the token's identity provider.
+
+        Each name has the prefix PROVIDER, so that it can be compared with the entries of `Principals.roles`, where a
+        compiled trust policy lists its identity providers.
+        """
         names = (self.provider, *(() if self.configured is None else (self.configured.name,)))
         return frozenset(f"{PROVIDER}{name}" for name in names)
 
@@ -82,7 +86,10 @@ class WebIdentity(NamedTuple):
         return {name.lower(): values for name, values in found.items() if values}
 
     def all_values(self) -> dict[str, tuple[str, ...] | None]:
-        """Return the condition values for a role's trust policy. Unlike `values`, they include every claim."""
+        """Return the policy condition values against which a role's trust policy is evaluated, by condition key.
+
+        They include every claim of the token, whereas the method `values` returns only selected claims.
+        """
         found = {f"{self.provider}:{name}".lower(): _strings(value) or None for name, value in self.claims.items()}
         return {**found, f"{self.provider}:oaud".lower(): _strings(self.claims["aud"]), **self.values()}
 
@@ -146,8 +153,11 @@ def _verified(token: str, identities: Identities) -> WebIdentity:
 def _provider(issuer: str, identities: Identities) -> tuple[str, tuple[str, ...], OpenId | None]:
     """Look up the identity provider for a token's issuer.
 
-    Return the provider's discovery URL, the audiences that it accepts, and its settings from the server configuration
-    (None if it was created through IAM). The server never sends a request to an unknown issuer.
+    Return the provider's discovery URL, the audiences that it accepts, and its settings from the server configuration.
+    The settings are None if the provider was created through IAM instead.
+
+    A token from an unknown issuer is rejected without sending any request to that issuer.
+
     Raises: _TokenRejected, Unreachable.
     """
     stored = identities.find(Provider, issuer.partition("://")[2])

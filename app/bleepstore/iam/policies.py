@@ -111,9 +111,10 @@ class Uses(NamedTuple):
 
 
 def all_policy_targets(identities: Identities, after: str = "", containing: str = "") -> Iterator[PolicyTarget]:
-    """Yield all groups, roles and users, starting after the marker `after`, which has the form "KIND/NAME".
+    """Yield all groups, roles and users, starting after the pagination marker `after` ("KIND/NAME").
 
-    `containing` is passed to `Identities.all`, which skips records that do not contain that string.
+    If the string `containing` is not empty, identities whose stored record does not contain it are skipped (see
+    `Identities.all`).
     """
     kind, _, name = after.partition("/")
     kinds: tuple[type[PolicyTarget], ...] = (Group, Role, User)

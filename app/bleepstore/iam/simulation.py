@@ -64,7 +64,7 @@ _Keys = Mapping[str, tuple[str, ...]]
 
 
 def _simulate(call: Call, policies: list[Policy], limits: list[list[Policy]], keys: _Keys) -> str:
-    """Evaluate each action on each resource, and render one page of results."""
+    """Simulate the policies for each action and resource in the request, and return one page of results as XML."""
     policies = [*policies, *_given(call, "PolicyInputList")]
     limits = [*limits, *([boundary] if (boundary := _given(call, "PermissionsBoundaryPolicyInputList")) else [])]
     actions, arns = call.members("ActionNames"), call.members("ResourceArns") or ["*"]

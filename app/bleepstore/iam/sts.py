@@ -78,9 +78,9 @@ def decode_authorization_message(call: Call) -> str:  # noqa: ARG001 - as for al
 
 
 def get_session_token(call: Call) -> str:
-    """Issue temporary credentials with the caller's own permissions, except for IAM actions.
+    """Issue temporary credentials that have the caller's own permissions, except that they cannot call IAM actions.
 
-    As at AWS, no permission is needed.
+    As at AWS, the caller needs no permission to request them.
     """
     origin = require_user(call)
     return issue(call, SessionSpec(_user_duration(call), origin, user=call.principal.name, may_call_iam=False))
@@ -251,9 +251,12 @@ def _session_without_role(call: Call) -> str:
 
 
 def _session_from_claim(call: Call, identity: openid.WebIdentity) -> SessionSpec:
-    """Return the specification of a session without a role, whose policies are listed in a claim of the token.
+    """Return the specification of a session for a web identity that does not assume a role.
 
-    Raises: AccessDenied if none of those policies exists, InvalidIdentityToken if the provider requires a role.
+    The session gets the policies whose names are listed in a claim of the identity provider's token.
+
+    Raises: AccessDenied if none of those policies exists, InvalidIdentityToken if the provider's tokens can only be
+    used to assume a role.
     """
     identities, provider = call.identities, identity.configured
     if provider is None:

@@ -172,9 +172,10 @@ def read_duration(call: Call, default_s: int, longest_s: int) -> int:
 
 
 def read_text(call: Call, name: str, chars_max: int) -> tuple[str, ...] | None:
-    """Return the parameter `name` as a one-item tuple for use as a policy condition value, or None if it is missing.
+    """Return the value of the request parameter called `name`, or None if the request does not have it.
 
-    Raises: ValidationError.
+    The value is wrapped in a one-item tuple, because policy condition keys take their values in that form. Raises:
+    ValidationError unless the value has 2 to `chars_max` printable characters.
     """
     text = call.get(name)
     if not text:
@@ -187,7 +188,9 @@ def read_text(call: Call, name: str, chars_max: int) -> tuple[str, ...] | None:
 def read_limits(call: Call) -> PolicyLimits:
     """Return the session policies from the Policy and PolicyArns parameters, or an empty tuple if there are none.
 
-    The policies are returned as a single set, so the session may perform an action only if that set allows it.
+    `PolicyLimits` is a tuple of policy sets, each of which must allow an action. All policies of the request go into
+    one set, so they are evaluated together as a single restriction on the session.
+
     Raises: ValidationError, MalformedPolicyDocument.
     """
     found: list[str] = []
@@ -230,11 +233,14 @@ class SessionTags(NamedTuple):
         return SessionTags(self.added, (*inherited, *self.transitive))
 
     def values(self) -> dict[str, tuple[str, ...]]:
-        """Return the policy condition values that these tags give to requests signed with the session's credentials."""
+        """Return the tags as policy condition keys and values, for requests signed with the session's credentials."""
         return tag_values((*self.added, *self.transitive))
 
     def request_values(self) -> dict[str, tuple[str, ...] | None]:
-        """Return the policy condition values that these tags give to the STS request that creates the session."""
+        """Return the policy condition keys, with their values, for authorising the STS request that sets these tags.
+
+        The keys are aws:RequestTag/<name>, aws:TagKeys and sts:TransitiveTagKeys, in lower case.
+        """
         names = {name.lower() for name, _ in self.added}
         passed_on = tuple(name for name, _ in self.transitive if name.lower() in names)
         return {

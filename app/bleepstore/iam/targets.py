@@ -100,9 +100,9 @@ def policy(call: Call, keys: Keys = NO_KEYS) -> ManagedPolicy:
 
 
 def own_policy(call: Call, keys: Keys = NO_KEYS) -> ManagedPolicy:
-    """Return the managed policy that PolicyArn names, for an action that modifies it.
+    """Return the managed policy that the call's PolicyArn parameter names, and check that it can be modified.
 
-    Raises: UnmodifiableEntity for a built-in policy, and the errors of `policy`.
+    Raises: UnmodifiableEntity if the policy is built in, and the same errors as the function `policy`.
     """
     found = policy(call, keys)
     if found.is_builtin:
@@ -111,8 +111,9 @@ def own_policy(call: Call, keys: Keys = NO_KEYS) -> ManagedPolicy:
 
 
 def need_policy(identities: Identities, arn: str) -> ManagedPolicy:
-    """Return the managed policy with this ARN. The caller must already be authorised.
+    """Return the managed policy with this ARN.
 
+    This function checks no permissions, so call it only after the request has been authorised.
     Raises: NoSuchEntity, ValidationError.
     """
     found = _find_policy(identities, arn)

@@ -15,7 +15,7 @@ _WRAPPED: Final = re.compile(r"[A-Za-z0-9+/]{80}")  # base64 of a nonce, a data 
 
 class KeyRing(MasterKeys):
     def __init__(self, keys: Mapping[str, bytes]) -> None:
-        """`keys` maps names to 32-byte keys. The first key is the default."""
+        """Create a key ring from `keys`, which maps names to 32-byte master keys. The first key is the default."""
         self._keys = dict(keys)
         self.names: Sequence[str] = tuple(keys)
 

@@ -71,13 +71,14 @@ class MetadataStore(
     * `shared`: several processes may use the same data.
     * `inline_max_bytes`: the largest object body that can be stored in a row.
     * `is_volatile`: the rows are lost when the process ends.
-    * `keeps_notes`: `note`, `put_note`, `progress` and `some_blobs` work. Without these methods, the store cannot check
-      that it owns its storage locations.
-    * `doubts_copies`: `move_blob` and `move_part` accept `sure_until_s`, so rows that share a blob can share its copy.
-      Otherwise, moving a bucket copies such a blob separately for each row.
+    * `keeps_notes`: the methods `note`, `put_note`, `progress` and `some_blobs` are implemented. Without them, the
+      store cannot check that it owns its storage locations.
+    * `doubts_copies`: the methods `move_blob` and `move_part` accept the argument `sure_until_s`. This matters when a
+      bucket is moved and several rows share a blob: with the argument, the blob can be copied once for all of them.
+      Without it, the blob is copied separately for each row.
     * `locks`: the engine enforces Object Lock.
-    * `is_remote`: the data is on a server that may be temporarily unavailable. `migrate` needs that server, but `open`
-      does not.
+    * `is_remote`: the data is on a database server that may be temporarily unavailable. The method `migrate` needs that
+      server to be available, but `open` does not.
     * `writes_at_once`: how many metadata writes one S3 request may have in progress at a time.
     * `backup_advice`: tells the operator how to back up an engine that does not implement `copy`.
     """
@@ -110,9 +111,9 @@ class MetadataStore(
         """
 
     def open_existing(self) -> None:
-        """Open the engine like `open`, but without initialising a database server that contains no BleepStore data yet.
+        """Open the engine like `open`, but never initialise an empty database server.
 
-        Raises: MetadataMissing in that case.
+        Raises: MetadataMissing if the database server contains no BleepStore data yet.
         """
         self.open()
 
@@ -211,9 +212,9 @@ class MetadataStore(
         """
 
     def file_bytes(self) -> Mapping[str, int]:
-        """Return the sizes of the engine's files: "database", and "wal" for its write-ahead log.
+        """Return the sizes of the engine's files in bytes, or an empty mapping if the engine has no files.
 
-        Empty if it has no files.
+        The keys are "database" for the database itself and "wal" for its write-ahead log.
         """
         return {}
 
@@ -230,7 +231,10 @@ class MetadataStore(
 
     @abstractmethod
     def changes(self, after_sequence: int, limit: int) -> Sequence[Change]:
-        """Return the committed changes after `after_sequence`, in order, at most CHANGES_PAGE_MAX."""
+        """Return the committed entries of the change log whose sequence numbers are above `after_sequence`, in order.
+
+        One call returns at most `limit` entries, and never more than CHANGES_PAGE_MAX.
+        """
 
     @abstractmethod
     def acknowledge(self, consumer: str, sequence: int) -> None:

@@ -43,8 +43,8 @@ class PolledGeneration:
     def value(self) -> int:
         """Return the current generation, or UNKNOWN if the local copy of the counter has expired. Never blocks.
 
-        The generation is twice the counter, because callers treat an odd generation (such as UNKNOWN) as "do not
-        cache".
+        Callers treat an odd generation, such as UNKNOWN, as "do not cache". A known generation must therefore be even,
+        so this method returns the counter multiplied by two.
         """
         now_s = self._used_s = self._monotonic()
         if not self._is_running:
@@ -52,7 +52,11 @@ class PolledGeneration:
         return self._number if now_s < self._until_s else UNKNOWN
 
     def change(self, commit: Callable[[], bool]) -> bool:
-        """Call `commit`, which changes the counter, and return its result once every process has noticed the change."""
+        """Call the function `commit`, which tries to change the shared counter, and return whether it succeeded.
+
+        After a successful change, wait LIFETIME_S seconds before returning, so that no process still uses the old
+        value.
+        """
         self._until_s = self._monotonic()
         is_done = commit()
         if is_done:

@@ -37,12 +37,14 @@ S = TypeVar("S", bound=type[MetadataStore])
 
 
 def in_threads(*, except_for: Collection[str] = ()) -> Callable[[S], S]:
-    """Return a class decorator that runs an engine's public methods in a dedicated thread pool.
+    """Return a class decorator that makes a metadata engine's public methods run in a dedicated thread pool.
 
-    Two groups of methods are not wrapped: those named in `except_for`, and default implementations inherited from
-    `MetadataStore`. The defaults only call other methods, several at a time, and those calls use the pool.
+    The decorator does not wrap the methods named in `except_for`. Nor does it wrap the default implementations that the
+    engine inherits from `MetadataStore`. Those only call other methods, several at a time, and each of these calls
+    already runs in the pool.
 
-    If the caller is already in a native thread other than the hub's, a wrapped method runs directly in that thread.
+    If the caller is already in a native thread other than the gevent hub's, a wrapped method runs directly in the
+    caller's thread.
     """
 
     def decorated(engine: S) -> S:

@@ -38,8 +38,8 @@ class Report:
 class HealthChecks:
     """Runs the components' health checks and caches the results.
 
-    `checks` maps component names to checks: {"metadata": store.metadata.check, "storage": store.storage.check}. The
-    server is ready even if the components in `optional` fail.
+    The parameter `checks` maps component names to check functions, for example {"metadata": store.metadata.check}. The
+    parameter `optional` names the components that may fail without making the server unready.
     """
 
     def __init__(

@@ -144,7 +144,10 @@ def _request_text(
     level: str, request_id: str, operation: str, bucket: str, key: str, code: str, principal: str, remote: str,
     numbers: Numbers,
 ) -> str:  # fmt: skip
-    """Return the same line as `text_line`, built with a single f-string because this runs for every request."""
+    """Format a `request.finished` event as a line of text.
+
+    The output is that of the general `text_line`. This runs for every request, so it uses one f-string for speed.
+    """
     status, bytes_in, bytes_out, ms = numbers
     return (
         f"{timestamp()} {level} request.finished request_id={request_id} operation={operation}{_field('bucket', bucket)}"
@@ -158,7 +161,10 @@ def _request_json(
     level: str, request_id: str, operation: str, bucket: str, key: str, code: str, principal: str, remote: str,
     numbers: Numbers,
 ) -> str:  # fmt: skip
-    """Return the same line as `json_line`, built with a single f-string because this runs for every request."""
+    """Format a `request.finished` event as a line of JSON.
+
+    The output is that of the general `json_line`. This runs for every request, so it uses one f-string for speed.
+    """
     status, bytes_in, bytes_out, ms = numbers
     return (
         f'{{"time": "{timestamp()}", "level": "{level}", "event": "request.finished", "request_id": "{request_id}", '
@@ -216,7 +222,10 @@ def write_stderr(line: bytes) -> None:
 
 
 class EventHandler(logging.Handler):
-    """Writes standard library log records as events. A traceback becomes an escaped field like any other."""
+    """A standard library logging handler that writes each log record as a one-line event, in text or JSON.
+
+    If the record has a traceback, it is written as a field and escaped like any other value, so it stays on the line.
+    """
 
     def __init__(self, log_format: str, stream: IO[bytes] | None = None) -> None:
         super().__init__()

@@ -67,7 +67,10 @@ class _Outcome(Generic[T]):
 
 
 def _outcome_of(call: _Call[T]) -> _Outcome[T] | None:
-    """Wait for another caller's outcome and return it. Return None after WAIT_MAX_S."""
+    """Wait for a computation that another caller is running, and return its outcome.
+
+    Return None if the computation has not finished after WAIT_MAX_S seconds.
+    """
     until_s = time.monotonic() + WAIT_MAX_S
     while call.outcome is None and time.monotonic() < until_s:
         runtime.sleep(WAIT_STEP_S)
@@ -75,10 +78,10 @@ def _outcome_of(call: _Call[T]) -> _Outcome[T] | None:
 
 
 class CachedReading(Generic[T]):
-    """A thread-safe wrapper around the function `read`, which caches a result only if it was expensive to compute.
+    """A thread-safe wrapper around a function, which caches the function's result only if it was expensive to compute.
 
-    The result is cached for KEPT_FOR times the CPU time that it took. Expensive calls therefore use at most a twentieth
-    of one CPU.
+    The result stays cached for 20 times (KEPT_FOR) the CPU time that the call took. Expensive calls therefore use at
+    most a twentieth of one CPU.
     """
 
     def __init__(
@@ -87,10 +90,10 @@ class CachedReading(Generic[T]):
         clock_s: Callable[[], float] = time.monotonic,
         cost_s: Callable[[], float] = time.thread_time,
     ) -> None:
-        """Wrap the function `read`.
+        """Wrap the function `read`, whose results are to be cached.
 
-        `cost_s` is the clock that measures how expensive a call is. By default it is the calling thread's CPU time,
-        which excludes time spent waiting for other threads.
+        The parameter `cost_s` is the clock that measures how expensive a call of that function is. By default it is the
+        calling thread's CPU time, which excludes time spent waiting for other threads.
         """
         self._read = read
         self._clock_s = clock_s

@@ -152,10 +152,10 @@ def _provider(endpoint: str, sample_ratio: float) -> TracerProvider:
 
 
 def _session() -> Any:
-    """Return an HTTP session that trusts the CA from OpenTelemetry's environment variables, or None if they set none.
+    """Return an HTTP session that trusts the CA file named in OpenTelemetry's environment variables.
 
-    The exporter's default session cannot be used for this, because it lets REQUESTS_CA_BUNDLE and CURL_CA_BUNDLE
-    override that CA.
+    Return None if those variables name no CA file. The exporter's default session is unsuitable, because it lets
+    REQUESTS_CA_BUNDLE and CURL_CA_BUNDLE override that CA file.
     """
     import requests
 

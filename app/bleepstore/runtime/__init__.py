@@ -84,7 +84,7 @@ class Threads:
 
          * The caller is not in the gevent hub's thread.
          * The pool has not been used yet.
-         * The pool has a `wait_max_s`.
+         * The pool limits how long a caller may wait for a free thread (`wait_max_s`).
         """
         if _gevent is None or not _gevent.is_hub_thread() or self._pool is None or self._wait_max_s is not None:
             return None
@@ -221,10 +221,11 @@ class SerialThread(QueueThread[T, R]):
         return tickets
 
     def probe(self, item: T, wait_max_s: float) -> bool:
-        """Queue `item` and return whether it was done within `wait_max_s`.
+        """Queue `item` and return whether it was processed within `wait_max_s` seconds.
 
-        Unlike `submit`, this stops waiting after `wait_max_s` even if work on the item has started. Raises: the item's
-        error.
+        Unlike `submit`, this method stops waiting after that time even if work on the item has started.
+
+        Raises: any error that occurred while the item was processed.
         """
         ticket: Ticket[T, R] = Ticket(item, time.monotonic() + wait_max_s)
         if _gevent is not None and _gevent.is_hub_thread():

@@ -64,7 +64,9 @@ def describe(
     request: S3Request | None = None,
     protocols: Protocols = PLAIN[1],
 ) -> RequestLog | None:
-    """Return the `RequestLog` for a request to a bucket with access logging, or None if the server cannot store logs.
+    """Return a `RequestLog`, which writes the access log record for a request to a bucket that has logging enabled.
+
+    Return None if the server cannot store access logs.
 
     The parameter `request` supplies details that are not in the headers. It is None if the request was rejected before
     it was fully parsed.
@@ -169,7 +171,11 @@ def _without_secrets(raw_target: str) -> str:
 
 
 class Client(NamedTuple):
-    """The sender of a request, for the access log. The headers and the request URL show how the request was signed."""
+    """Describes the sender of a request, for the access log.
+
+    The fields `headers` and `raw_target` (the request URL) are included because the log reports how the request was
+    signed.
+    """
 
     address: str
     principal: Principal
@@ -237,9 +243,10 @@ def _log_source(request: S3Request, found: Lookup, key: str, version_id: str | N
 
 
 def _additional_record(request: S3Request, bucket: Bucket, name: str) -> Record:
-    """Return the base for an access log record that a request produces in addition to its main record.
+    """Return a new access log record for one part of a request, with only the common fields filled in.
 
-    A copy has an additional record for reading its source. DeleteObjects has one for each object key.
+    Some requests produce records in addition to their main record. A copy has an additional record for reading its
+    source, and DeleteObjects has one for each object key.
     """
     path, query = request.target.raw_path, request.target.raw_query
     client = Client(request.remote_address, request.principal, request.request_id, request.headers, f"{path}?{query}")
@@ -255,7 +262,10 @@ def _store(request: S3Request, bucket: Bucket, records: Iterable[Record]) -> Non
 
 
 def operation(outcome: HandledOutcome, raw_target: str, headers: Headers) -> str:
-    """Return the operation's name in AWS's logs, such as REST.GET.OBJECT, even for requests rejected before routing."""
+    """Return the name that AWS access logs use for the request's operation, such as REST.GET.OBJECT.
+
+    This also works for a request that was rejected before it was routed to an operation.
+    """
     method = outcome.method
     if outcome.operation in WEBSITE_OPERATIONS:
         return f"WEBSITE.{method}.OBJECT"

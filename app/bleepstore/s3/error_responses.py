@@ -46,7 +46,8 @@ _MISROUTED_ADMIN_ERRORS = (NoSuchBucket, MethodNotAllowed)
 class ErrorResponder:
     """Turns S3 errors into responses.
 
-    The optional `FailureLimit` counts failed authentication attempts, and may replace the error with SlowDown.
+    If a `FailureLimit` is given, failed authentication attempts are counted. A client address that has had too many
+    failures then gets SlowDown instead of the original error.
     """
 
     def __init__(self, store: Store, failures: FailureLimit | None) -> None:
@@ -95,9 +96,9 @@ class ErrorResponder:
 
 
 def with_admin_hint(error: S3Error, incoming: Incoming) -> S3Error:
-    """Replace `error` with advice on signing if the request was probably meant for MinIO's admin API.
+    """If the request was probably meant for MinIO's admin API, return an error that explains how to sign it.
 
-    Any other error is returned unchanged.
+    Otherwise return `error` unchanged.
     """
     if isinstance(error, _MISROUTED_ADMIN_ERRORS) and _targets_minio_admin(incoming):
         return InvalidRequest(NOT_SIGNED_FOR_MINIO_ADMIN)
@@ -123,9 +124,10 @@ def _targets_minio_admin(incoming: Incoming) -> bool:
 
 
 def record_signer(error: S3Error, outcome: Outcome) -> None:
-    """Record the access key of a request with a wrong signature, for the logs.
+    """Record the access key ID for the logs if the request was rejected because its signature is wrong.
 
-    Unknown access keys are not recorded, because users sometimes send their secret key in that field by mistake.
+    An ID that the server does not know is not recorded, because users sometimes send their secret key as the ID by
+    mistake.
     """
     if isinstance(error, SignatureDoesNotMatch) and outcome.principal.is_anonymous:
         outcome.principal = Principal("", access_key=error.fields.get("AWSAccessKeyId", ""))

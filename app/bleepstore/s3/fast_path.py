@@ -54,17 +54,18 @@ class FastPath:
         return routed.rule.operation in HOT_OPERATIONS
 
     def prove(self, routed: Routed, headers: Headers) -> Routed | None:
-        """Return a copy of `routed` that includes the parsed signature, or None if the parsed request cannot be reused.
+        """Parse a request's signature in advance, and return a copy of `routed` that includes the parsed signature.
 
-        The server can reuse the result for a byte-identical request and skip parsing. The signature is still verified
-        for every request.
+        The server can cache the result and skip parsing when a byte-identical request arrives. The signature is still
+        verified for every request. Return None if this request is unsuitable for such reuse.
         """
         return self._pipeline.prove(routed, headers)
 
     def alike(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
-        """Return a `TemplateRouter` that quickly routes later reads with nearly the same headers as this request.
+        """Return a `TemplateRouter` that uses this request as a template to route similar requests quickly.
 
-        Return None if this request is not signed in the Authorization header.
+        It applies to later read requests that have nearly the same headers. Return None if this request's signature is
+        not in the Authorization header.
         """
         return self._pipeline.alike(routed, headers)
 

@@ -23,7 +23,7 @@ PLAIN: Final = (Protocols("HTTP/1.0"), Protocols())  # without TLS; indexed by t
 
 
 def over_tls(version: str | None, cipher: tuple[str, str, int] | None) -> tuple[Protocols, Protocols]:
-    """Return the `Protocols` for HTTP/1.0 and for HTTP/1.1 on a TLS connection, in that order.
+    """Describe a TLS connection, by returning two `Protocols` values: for HTTP/1.0 requests and for HTTP/1.1 requests.
 
     The arguments are the results of `SSLSocket.version()` and `SSLSocket.cipher()`.
     """
@@ -62,7 +62,8 @@ class Outcome:
 class HandledOutcome(Outcome):
     """The outcome of a request that was not served from the response cache, with extra fields for metrics and traces.
 
-    `has_bucket` is true if the bucket was looked up and exists. `object_bytes` is the size of the object written.
+    The field `has_bucket` is true if the request's bucket was looked up and exists. If the request wrote an object, the
+    field `object_bytes` is the object's size.
     """
 
     has_bucket: bool = False
@@ -76,7 +77,10 @@ class Recorder(Protocol):
 
 
 class Counts(Protocol):
-    """Collects request metrics. `bleepstore.observe.metrics.requests.RequestCounts` documents each method."""
+    """The interface through which requests are counted and timed for the metrics.
+
+    Its methods are documented in the implementation, `bleepstore.observe.metrics.requests.RequestCounts`.
+    """
 
     values: memoryview[float]
 
@@ -158,8 +162,8 @@ class CachedResponse(NamedTuple):
     def finish(self, sent_bytes: int, *, has_waited: bool = False) -> None:
         """Record the end of the response. `sent_bytes` is the number of body bytes sent.
 
-        `has_waited` is true if the kernel did not accept the whole response at once. The recorded duration then
-        includes the wait.
+        Set `has_waited` if the socket did not accept the whole response at once, so that the server had to wait to send
+        the rest. The request's recorded duration then includes that wait.
         """
         outcome = self.outcome
         outcome.bytes_out = sent_bytes

@@ -180,9 +180,10 @@ class Pipeline:
         return Routed(target, query, rule, None if self._settings.traces else form_of(rule, query, headers))
 
     def prove(self, routed: Routed, headers: Headers) -> Routed | None:
-        """Return a copy of `routed` that includes the parsed signature, or None if the parsed request cannot be reused.
+        """Return a copy of the routed request that includes its parsed signature.
 
-        The server can reuse the result for a byte-identical request and skip parsing.
+        The HTTP server can keep the result, and skip parsing when a byte-identical request arrives. Return None if the
+        parsed request cannot be reused in this way.
         """
         if not routed.query.is_plain:
             return None
@@ -210,7 +211,7 @@ class Pipeline:
         return TemplateRouter(signed, partial(self.route, method, headers=headers), read_target)
 
     def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | None:
-        """Return the cached response to a read of a whole object or its tags, or None. This method never blocks.
+        """Return the cached response for a request that reads a whole object or its tags. This method never blocks.
 
         Only requests for which `Routed.form` is set can have a cached response. The caller is authenticated and
         authorised as in `handle`. The result is None both on a cache miss and if the request is rejected. Call `handle`
@@ -258,8 +259,8 @@ class Pipeline:
     def handle(self, incoming: Incoming, routed: Routed | None = None) -> tuple[S3Response, RequestTracker]:
         """Handle a request and return the response with its `RequestTracker`.
 
-        The server must notify the tracker when sending begins and ends. If it has already called `route` or `prove` for
-        this request, it passes the result as `routed`.
+        The HTTP server must notify the tracker when it begins and finishes sending the response. If the server has
+        already called the method `route` or `prove` for this request, it passes that method's result as `routed`.
         """
         remote_address = incoming.remote_address
         if self._proxies is not None:
@@ -421,7 +422,7 @@ class Pipeline:
     def _cache_response(
         self, request: S3Request, form: str | None, response: S3Response, outcome: HandledOutcome
     ) -> None:
-        """Cache a response's headers, so that `repeat` can serve the next such request.
+        """Cache the headers of a response to a simple read, so that the method `repeat` can serve the same read again.
 
         The headers are attached to the metadata engine's cache entry for the object. If the engine has no such entry,
         nothing is cached.

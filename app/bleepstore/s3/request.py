@@ -1,4 +1,7 @@
-"""The request and response objects of views. They are plain objects, so views also run without Flask or a server."""
+"""The request objects that views receive and the response objects that they return.
+
+These are plain Python objects, so a view can also run without Flask or a server.
+"""
 
 from __future__ import annotations
 
@@ -139,11 +142,17 @@ class Headers:
         return found
 
     def with_prefix(self, prefix: str) -> list[tuple[str, str]]:
-        """Return (name without the prefix, value) for each matching header, in order. `prefix` must be a constant."""
+        """Return the headers whose names begin with `prefix`, in order, as (name without the prefix, value) pairs.
+
+        Pass only a constant as `prefix`, because the matching names are cached for each prefix.
+        """
         return [(name[len(prefix) :], self.values[name]) for name in self.beginning_with(prefix)]
 
     def with_values(self, values: Sequence[str]) -> Headers:
-        """Return headers with the same names and new values, which must already be stripped."""
+        """Return a copy of these headers in which `values` replaces the values, one for each header in order.
+
+        The caller must already have stripped the surrounding whitespace from the new values.
+        """
         return Headers.of(self._names, values)
 
     def added(self, items: Iterable[tuple[str, str]]) -> Headers:
@@ -167,8 +176,10 @@ class Query:
 
     A parameter without "=" has the value "". If a parameter is repeated, its first value is used.
 
-    `is_plain` is true if the query is empty or has only signature parameters. A presigned URL can carry x-amz-* headers
-    as query parameters, and `in_headers` holds those as (name, value) pairs.
+    The attribute `is_plain` is true if the query is empty or has only signature parameters.
+
+    A presigned URL can carry x-amz-* headers as query parameters. The attribute `in_headers` holds these headers as
+    (name, value) pairs.
     """
 
     __slots__ = ("_values", "get", "in_headers", "is_plain")
@@ -184,7 +195,11 @@ class Query:
 
     @classmethod
     def of_signature(cls, algorithm: str, credential: str, date: str, expires: str, signed_headers: str) -> Self:
-        """Build the query of a presigned URL that has only signature parameters, skipping the constructor's checks."""
+        """Build the `Query` of a presigned URL that has only signature parameters.
+
+        This is a shortcut for a common case. The constructor would inspect each parameter to compute `is_plain` and
+        `in_headers`, whose values are known in advance here.
+        """
         query = cls.__new__(cls)
         query._values = {
             "X-Amz-Algorithm": algorithm,
@@ -207,8 +222,8 @@ class Query:
 def _headers_in(values: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     """Yield the x-amz-* headers that a presigned URL carries as query parameters, with lower-case names.
 
-    Checksum parameters are skipped. The JavaScript SDK v3 puts the CRC of an empty body in presigned URLs, which would
-    not match the uploaded data.
+    Checksum parameters are skipped, because the JavaScript SDK v3 puts the CRC of an empty body in presigned URLs. That
+    CRC would not match the data that is later uploaded to the URL.
     """
     for name, value in values.items():
         lower = name.lower()

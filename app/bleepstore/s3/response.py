@@ -108,9 +108,10 @@ def finalise(response: S3Response, method: str, request_id: str) -> None:
 
 
 def describe(response: S3Response, place: int, *, has_document: bool = False) -> Described | None:
-    """Serialise the headers of a 200 response for the response cache. With `has_document`, include its XML body.
+    """Serialise the headers of a 200 response, so that the response cache can send them again.
 
-    `place` is the index of the metric value that counts these responses.
+    If `has_document` is true, the result also includes the response's XML body. The parameter `place` is the offset of
+    the metrics counter to increment each time the cached response is sent.
 
     Return None if the response cannot be cached: the status is not 200, the length is unknown, a header has characters
     that cannot be sent, or the XML body is too long.

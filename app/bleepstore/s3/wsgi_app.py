@@ -52,7 +52,10 @@ class _LazyApp:
         return self._app or runtime.offload_scan(self._create_once)
 
     def _create_once(self) -> S3Flask:
-        """Create the application if necessary. Call this only in a thread: the lock would block the gevent hub."""
+        """Return the Flask application, and create it if this is the first call.
+
+        This method waits for a thread lock, which would block the gevent hub, so it must run in a separate thread.
+        """
         with self._lock:
             if self._app is None:
                 self._app = self._make()
@@ -62,9 +65,11 @@ class _LazyApp:
 class WsgiApp:
     """The WSGI application. It dispatches to websites, health probes, the admin API and the Flask application.
 
-    * `lifecycle`: kept here for the worker process to use (see `bleepstore.Lifecycle`).
+    The constructor's arguments include:
+
+    * `lifecycle`: an object that is only stored here, for the worker process to use (see `bleepstore.Lifecycle`).
     * `health`: the health checks, or None if probes are disabled.
-    * `elsewhere`: the service paths that another listener serves, and that the S3 port therefore does not.
+    * `elsewhere`: the service paths, such as /metrics, that another listener serves instead of the S3 port.
     """
 
     def __init__(
@@ -82,11 +87,12 @@ class WsgiApp:
     ) -> None:
         """Create the application without loading Flask.
 
-        * `count`: a callback that records metrics for requests to service paths. The pipeline counts S3 requests.
-        * `greets_browsers`: if true, a browser that opens "/" is redirected to the start page.
-        * `websites`: None if no website domain or port is configured.
-        * `make_administration`: creates the admin API on first use. It is a separate Flask application, because its
-          code takes megabytes of memory and few servers need it.
+        * `count` is a callback that records metrics for requests to service paths, such as /health. It is not called
+          for S3 requests, which the pipeline counts.
+        * `greets_browsers` is true if a browser that opens "/" should be redirected to the start page.
+        * `websites` serves buckets as static websites. It is None if no website domain or port is configured.
+        * `make_administration` is called on first use to create the admin API. That API is a separate Flask
+          application, because its code takes megabytes of memory and few servers need it.
         """
         self.lifecycle = lifecycle
         self._flask = _LazyApp(make_flask)
@@ -151,9 +157,10 @@ class WsgiApp:
         return self._greets_browsers and is_browser_at_root(environ, self._domains)
 
     def _is_hidden(self, environ: Environ) -> bool:
-        """Return whether a request for a service path arrived on the S3 port and is not addressed to a bucket.
+        """Return whether to respond with 404 to a request for a service path that another listener serves.
 
-        If another listener serves that path, the S3 port responds to such a request with 404.
+        Such a path, for example /metrics, is hidden on the S3 port. The exception is a request that addresses a bucket
+        of the same name, which is handled as an S3 request.
         """
         return not environ.get(LISTENER) and asks_service(environ, self._domains)
 

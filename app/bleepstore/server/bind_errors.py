@@ -1,4 +1,4 @@
-"""Produces a clear error message when the server cannot listen on an address.
+"""Checks at startup that the server can listen on its addresses, and produces a clear error message if it cannot.
 
 Without this check, Gunicorn would retry for five seconds and then print the address as a raw tuple.
 """

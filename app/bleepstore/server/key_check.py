@@ -1,6 +1,7 @@
 """Checks a new configuration's encryption keys against the store, before a reload applies that configuration.
 
-These are the master keys, which encrypt objects, and the identity key, which encrypts the secrets of stored users.
+Two kinds of key are checked: the master keys, which encrypt objects, and the identity key, which encrypts the secrets
+of stored users.
 """
 
 from __future__ import annotations
@@ -25,10 +26,11 @@ _ACCEPTED: Final = "accepted"
 def check_in_child(config: Config, *, has_new_keys: bool) -> None:
     """Check the configured master keys and identity key against the store. Raises: ConfigError.
 
-    The check runs in a forked process. If Gunicorn's master opened the database itself, the workers would inherit it.
+    The check runs in a forked child process. Gunicorn's master must not open the database itself, because the workers
+    would inherit the connection.
 
-    `has_new_keys` is True if the reload changes the master keys. In that case, the check fails if the metadata is
-    unreachable. Otherwise unreachable metadata is not an error.
+    `has_new_keys` is True if the reload changes the master keys. It decides what happens if the metadata is
+    unreachable: a reload with new master keys is rejected, and any other reload is accepted.
     """
     reading, writing = os.pipe()
     child = os.fork()

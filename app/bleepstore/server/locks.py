@@ -47,10 +47,10 @@ class DataLock:
     def share(self, server_id: str | None, wait_ms: int = WAIT_MS) -> None:
         """Take the lock in shared mode.
 
-        A worker passes its `server_id`. A tool that may run alongside any server passes None.
+        A worker passes the id of its server as `server_id`, which must match the id in the lock file. A tool that may
+        run alongside any server passes None to skip that comparison.
 
-        Raises: DataLocked if the directory is locked exclusively, or if the lock file names a different server than
-        `server_id`.
+        Raises: DataLocked if the directory is locked exclusively, or if the two server ids differ.
         """
         self._take(fcntl.LOCK_SH, wait_ms)
         owner = self._read()

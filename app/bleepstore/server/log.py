@@ -1,8 +1,10 @@
 """Routes Gunicorn's log messages to BleepStore's log.
 
-Gunicorn's own logger class is not used, because it imports modules for log files, syslog and logging configuration that
-need half a megabyte of memory. bleepstore.observe.logging sets the log level and the output, and its handler also
-receives the messages of the logger "gunicorn.error".
+The messages go to the Python logger "gunicorn.error". From there they reach the handler installed by the module
+`bleepstore.observe.logging`, which also sets the log level and the output.
+
+Gunicorn's own logger class is not used, to save half a megabyte of memory. That class imports modules for log files,
+syslog and logging configuration.
 """
 
 from __future__ import annotations
@@ -21,7 +23,10 @@ class GunicornLog:
         self.setup(cfg)
 
     def setup(self, cfg: Any) -> None:
-        """Store the settings, at startup and after a reload. The master's hooks configure the logging itself."""
+        """Store Gunicorn's settings. Gunicorn calls this at startup and after a reload.
+
+        Logging itself is not configured here, but by the hooks of the master process.
+        """
         self.cfg = cfg
 
     def access(self, *_: Any) -> None:

@@ -57,8 +57,8 @@ _log = getLogger("bleepstore.server")
 class MasterState:
     """State that lasts as long as the master process. It is stored on Gunicorn's arbiter, so it survives a reload.
 
-    The lifeline is a pipe that lets the workers detect the master's death. Only the master holds the write end, so the
-    pipe closes when the master exits, even if it is killed.
+    The fields `lifeline_read` and `lifeline_write` are the ends of a pipe that lets the workers detect the master's
+    death. Only the master holds the write end, so the pipe closes when the master exits, even if it is killed.
     """
 
     server_id: str
@@ -98,7 +98,11 @@ class MasterHooks:
             sys.exit(1)
 
     def when_ready(self, server: Any) -> None:
-        """Replace signal handlers, import shared modules and log the addresses, before the first fork."""
+        """Prepare the master before it forks the first worker.
+
+        This replaces some of Gunicorn's signal handlers, imports the modules that the workers will share, and logs the
+        listen addresses.
+        """
         server.setup = partial(_setup_keeping_listeners, server, server.setup)
         server.handle_usr2 = _ignoring_handler("usr2", "two masters must not share one directory")
         if self.reloading is not None:
@@ -186,10 +190,10 @@ def _share_modules(server: Any, config: Config) -> None:
 
 
 def _setup_keeping_listeners(server: Any, setup: Callable[[Any], None], app: Any) -> None:
-    """Run Gunicorn's `setup` for a reload. If the old and new listen addresses partly overlap, keep the old ones.
+    """Run Gunicorn's `setup` for a reload, but keep the old listen addresses if only some of them have changed.
 
-    When any address changes, Gunicorn binds all of them again, including those on which its workers still listen. That
-    would fail and stop the master.
+    When any address changes, Gunicorn binds all addresses again. Binding an unchanged address would fail, because the
+    workers still listen on it, and that failure would stop the master.
     """
     bound = list(server.cfg.bind)
     setup(app)

@@ -27,10 +27,10 @@ _log = getLogger("bleepstore.server")
 
 @dataclass(frozen=True, slots=True)
 class Reloading:
-    """The callbacks for a reload.
+    """The callbacks that the server uses to reload its configuration.
 
-    `reread` loads the configuration again from the same sources as at startup. `settings_of` converts a configuration
-    to Gunicorn settings.
+    The field `reread` loads the configuration again from the same sources as at startup. The field `settings_of`
+    converts a configuration to Gunicorn settings.
     """
 
     reread: Reread
@@ -39,7 +39,10 @@ class Reloading:
 
 @runtime_checkable
 class _HasSettings(Protocol):
-    """A Gunicorn application that takes its settings from an attribute instead of a file, as the one in run.py does."""
+    """A Gunicorn application that takes its settings from its `settings` attribute instead of a file.
+
+    The application in run.py is of this kind.
+    """
 
     settings: Mapping[str, Any]
 
@@ -96,10 +99,10 @@ def _with_data_of(at_startup: Config, wanted: Config) -> Config:
 
 
 def _with_former_key(in_force: Config, wanted: Config) -> Config:
-    """Return the new configuration `wanted`, adjusted for a change of the key that encrypts users' secrets.
+    """Return the new configuration (`wanted`), adjusted so that users' stored secrets can still be decrypted.
 
-    If that key differs from the one in the current configuration, `in_force`, the old key becomes
-    `former_identity_key`.
+    A reload may change the key that encrypts those secrets. In that case, the key from the current configuration
+    (`in_force`) is kept as the setting `auth.former_identity_key`.
     """
     before, after = (each.auth.identity_key or each.auth.secret_key for each in (in_force, wanted))
     if before == after:

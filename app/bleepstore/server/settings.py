@@ -24,10 +24,11 @@ def gunicorn_settings(
 ) -> dict[str, Any]:
     """Return Gunicorn's settings for this configuration. Raises: ConfigError.
 
-    The result has the settings that differ from Gunicorn's defaults, and also pins the defaults that must not change.
+    The result has the settings that differ from Gunicorn's defaults. It also repeats the defaults that the server
+    relies on, so that they cannot change.
 
-    `limits` and `shared` are derived from the configuration unless a test passes them. `reread` reloads the
-    configuration on SIGHUP. Without it, SIGHUP only replaces the workers.
+    Only tests pass the parameters `limits` and `shared`, which are otherwise derived from the configuration. The
+    callback `reread` reloads the configuration on SIGHUP. If it is None, SIGHUP only replaces the workers.
     """
     server = config.server
     limits = limits or wire_limits(config)

@@ -51,10 +51,10 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
 
     The master sets these attributes before the fork:
 
-     * `data_dir` is the data directory, or None if there is none.
-     * `lifeline` is the read end of a pipe that closes when the master dies.
-     * `shares` is the connection balancer, and `slot` is this worker's index in it.
-     * `listener_names` has the listener name of each socket.
+    * `data_dir` is the data directory, or None if there is none.
+    * `lifeline` is the read end of a pipe that closes when the master dies.
+    * `shares` is the object that balances connections across the workers, and `slot` is this worker's index in it.
+    * `listener_names` gives the name of the listener that each socket belongs to, in the order of the sockets.
     """
 
     sockets: list[Any]
@@ -255,7 +255,10 @@ def _is_outdated(lifecycle: Lifecycle) -> bool:
 
 
 def _exit(status: int) -> NoReturn:
-    """Exit without joining threads, closing files or calling exit handlers: the server is crash-only."""
+    """Exit the process without joining threads, closing files or calling exit handlers.
+
+    This is safe because the server is crash-only: it never relies on a clean shutdown.
+    """
     for stream in (sys.stdout, sys.stderr):
         try:
             stream.flush()

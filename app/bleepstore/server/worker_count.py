@@ -45,7 +45,10 @@ def usable_cpus() -> int:
 
 
 def heartbeat_dir() -> str:
-    """Return /dev/shm if it is writable, otherwise the system's directory for temporary files."""
+    """Return the directory for the workers' heartbeat files.
+
+    This is /dev/shm if it is writable, and otherwise the system's directory for temporary files.
+    """
     if MEMORY_FILES.is_dir() and os.access(MEMORY_FILES, os.W_OK | os.X_OK):
         return str(MEMORY_FILES)
     return tempfile.gettempdir()

@@ -106,7 +106,11 @@ class BlobWriter(ABC):
 
 
 class RoomWriter(BlobWriter):
-    """A writer whose backend supplies the buffers that `room` returns. `write` copies into those buffers."""
+    """A base class for blob writers that have their own write buffers.
+
+    A subclass implements `room`, which returns such a buffer, and `wrote`. This class implements `write` by copying the
+    bytes into those buffers.
+    """
 
     def write(self, chunk: bytes | memoryview) -> None:
         """Append `chunk` to the blob, by copying it into buffers from `room`. Raises: the same as `room` and `wrote`."""
@@ -149,7 +153,7 @@ class ObjectStorage(ABC):
     keeps_mark = False
 
     def stand_before(self, below: ObjectStorage) -> None:
-        """Copy the attributes of `below`, the backend that this one wraps."""
+        """Give this wrapper the same attributes as the backend that it wraps (`below`)."""
         self.name = below.name
         self.shared = below.shared
         self.garbage_grace_s = below.garbage_grace_s
@@ -289,10 +293,10 @@ class Absent(ObjectStorage):
         self.name = name_in(ref)
 
     def open(self) -> None:
-        """Nothing to open."""
+        """Do nothing, because the placeholder for an unconfigured backend has no storage location to open."""
 
     def close(self) -> None:
-        """Nothing to close."""
+        """Do nothing, because the placeholder for an unconfigured backend holds no resources."""
 
     def check(self) -> Health:
         return Health(ok=False, detail=self._not_configured().message)
@@ -304,7 +308,10 @@ class Absent(ObjectStorage):
         raise self._not_configured()
 
     def delete(self, ref: BlobRef) -> None:
-        """Do nothing. When the backend is configured again, the sweep finds the blob as an orphan."""
+        """Do nothing, because the backend that stores this blob is not configured.
+
+        The blob stays where it is. Once that backend is configured again, the sweep finds the blob as an orphan.
+        """
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
         raise self._not_configured()

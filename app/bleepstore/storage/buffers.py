@@ -44,5 +44,8 @@ class Buffers:
             self._free.append(buffer)
 
     def lose(self, buffer: memoryview) -> None:
-        """Release a buffer without reusing it, because another thread may still be writing to it."""
+        """Stop counting a buffer as in use, but do not return it to the pool.
+
+        Call this instead of `give_back` if another thread may still be writing to the buffer.
+        """
         self._lent.discard(id(buffer))

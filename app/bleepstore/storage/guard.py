@@ -34,10 +34,10 @@ class OwnershipChecks(Protocol):
 
 
 class GuardedBackend(ObjectStorage):
-    """Wraps the backend `below`, and forwards calls only while its storage location exists and belongs to this store.
+    """Wraps a backend, and forwards calls to it only while its storage location exists and belongs to this store.
 
-    The parameter `backend` is the name under which the metadata knows the backend. Blob references passed to this class
-    have no `name:` prefix.
+    The parameter `below` is the wrapped backend, and `backend` is its name in the metadata. Blob references passed to
+    this class must not include the prefix with the backend's name (`name:`).
     """
 
     def __init__(
@@ -148,14 +148,18 @@ class GuardedBackend(ObjectStorage):
             raise
 
     def _require_available(self) -> ObjectStorage:
-        """Return the wrapped backend if its storage location is available again. Otherwise raise the check's error."""
+        """Return the wrapped backend, or raise the error from the last check if its storage location is unavailable.
+
+        The location is checked again first if a check is due.
+        """
         self._check_location_if_due()
         return self._below
 
     def _check_location_if_due(self) -> None:
-        """Raise an error if the storage location is unusable. A check's result is cached for CHECK_INTERVAL_S.
+        """Raise an error if the storage location is unusable.
 
-        A transient failure, such as a service that did not respond, is not cached, so the next call checks again.
+        The result of a check is cached for CHECK_INTERVAL_S seconds. A transient failure, such as a service that did
+        not respond, is not cached, so the next call checks again.
         """
         now_s = self._monotonic()
         is_transient = self._error is not None and not isinstance(self._error, PlaceUnavailable)

@@ -35,10 +35,10 @@ class MultiBackend(ObjectStorage):
     """
 
     def __init__(self, main: ObjectStorage, named: Mapping[str, ObjectStorage]) -> None:
-        """Combine `main` with the backends in `named`, which maps each name to a backend.
+        """Combine the main backend with the named backends. The parameter `named` maps each name to its backend.
 
-        This class wraps each named backend in a NamedBackend itself. Each name must satisfy `is_name` and differ from
-        MAIN.
+        Pass the backends unwrapped, because this class wraps each one in a `NamedBackend`. Each name must be valid
+        according to `is_name`, and must not be the name that is reserved for the main backend (MAIN).
         """
         assert all(is_name(name) and name != MAIN for name in named)
         self._main = main
@@ -201,10 +201,11 @@ class NamedBackend(ObjectStorage):
     def _readable(self) -> ObjectStorage:
         """Return the wrapped backend, ready for `read` or `scan`.
 
-        A backend that sets `keeps_mark` supports both before it is opened. If `open` has not been called yet, such a
-        backend is returned without opening it. In every other case, this is the same as `_opened`.
+        Normally this opens the backend if necessary, by calling `_opened`. However, a backend that stores an ownership
+        marker (`keeps_mark`) supports `read` and `scan` without being opened. Such a backend is returned unopened if
+        `open` has not been called yet.
 
-        Raises: the same as `_opened`.
+        Raises: the same errors as `_opened`.
         """
         is_before_open = self.keeps_mark and not self._is_open and self._tried_s is None
         return self._below if is_before_open else self._opened()

@@ -80,10 +80,10 @@ def make_directories(path: str | os.PathLike[str]) -> None:
 
 
 def restrict(path: str | os.PathLike[str]) -> None:
-    """Tighten the permissions of a file or directory to at most those that this module gives a new one.
+    """Remove any permissions from an existing file or directory that this module would not grant to a new one.
 
-    Older releases created files with wider permissions. Does nothing if the path is missing, belongs to another user or
-    is on a read-only file system.
+    This is needed because older releases created files with wider permissions. Do nothing if the path is missing,
+    belongs to another user or is on a read-only file system.
     """
     with suppress(OSError):
         mode = stat.S_IMODE(os.stat(path).st_mode)

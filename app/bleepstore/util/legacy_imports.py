@@ -58,7 +58,8 @@ def install() -> None:
 def forward_missing_names(package: str) -> Callable[[str], object]:
     """Return a module-level `__getattr__` for a package that was a single module in an earlier release.
 
-    If the package lacks an attribute, the function looks it up in the module that the old code has moved to.
+    That module's code has moved elsewhere, but old programs still import its names from the package. If the package
+    lacks an attribute, the returned function therefore looks it up in the module that contains the moved code.
     """
 
     def forward(name: str) -> object:
@@ -80,7 +81,10 @@ def accept_former_name() -> None:
 
 
 def warn(stacklevel: int) -> None:
-    """Warn that the name `app` is deprecated. `stacklevel` is what the caller would pass to `warnings.warn`."""
+    """Warn that the package's former name, `app`, is deprecated.
+
+    Pass the same `stacklevel` as you would if you called `warnings.warn` directly.
+    """
     message = f"the package {FORMER_NAME} is now called {PACKAGE}; use that name"
     warnings.warn(message, DeprecationWarning, stacklevel + 1)
 

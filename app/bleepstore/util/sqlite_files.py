@@ -26,7 +26,10 @@ MISSING: Final = ""  # the identity of a file that does not exist
 
 
 def log_files(database: str) -> tuple[str, str]:
-    """Return the paths of the write-ahead log and its index. SQLite puts them next to the target of a symlink."""
+    """Return the paths of a database's write-ahead log (-wal) and of the log's index (-shm).
+
+    If the database's path is a symbolic link, SQLite keeps both files next to the link's target.
+    """
     real = os.path.realpath(database)
     return f"{real}-wal", f"{real}-shm"
 
@@ -87,14 +90,14 @@ def identity_or_missing(path: str) -> str:
 class FileWatch:
     """Detects whether the files of an open SQLite database have been deleted or replaced.
 
-    SQLite never replaces its files while a connection is open. If a path has a different inode, another program must
-    have changed it.
+    SQLite never replaces its files while a connection is open. If a path has a different inode than when it was opened,
+    another program must have replaced the file.
 
     Calling stat on every file in every check would be costly, because on newer kernels a stat of the write-ahead log
-    slows down its next sync. A check therefore normally inspects only the modification times of the directories. The
-    files themselves are compared only for TICK_MAX_S after a directory has changed.
+    slows down its next sync. A check therefore normally inspects only the modification times of the files' directories.
+    When a directory has changed, the checks during the next TICK_MAX_S seconds also inspect the files themselves.
 
-    Use the object in one thread at a time. If threads use it concurrently, one of them may detect a change late.
+    Use the object in one thread at a time. If several threads use it concurrently, a change may be detected late.
     """
 
     def __init__(
@@ -106,9 +109,11 @@ class FileWatch:
         *,
         always_compared: Sequence[str] = (),
     ) -> None:
-        """Start watching. `opened` maps each file's path to the `identity` (device and inode) that it had when opened.
+        """Start watching a database's files for deletion or replacement.
 
-        The paths in `always_compared` are compared in every check, even if no directory has changed.
+        The parameter `opened` maps each file's path to the device and inode (see `identity`) that the file had when it
+        was opened. A check normally inspects the files only if one of the `directories` has changed, but it always
+        inspects the files listed in `always_compared`.
         """
         self._log_files = log_files(database)
         self._opened = opened

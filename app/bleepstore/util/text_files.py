@@ -58,7 +58,8 @@ def read_text(path: str, max_bytes: int = TEXT_MAX_BYTES) -> str:
 def read_secret(path: str, *, keeps_blanks: bool = False) -> str:
     """Return the secret in a file or pipe, without surrounding whitespace. Raises: ValueError.
 
-    With `keeps_blanks`, only blank lines are removed, so the secret may begin or end with a space.
+    If `keeps_blanks` is true, only blank lines are removed and other whitespace is kept. Use this for a secret that may
+    begin or end with a space.
     """
     text = read_text(path, SECRET_MAX_BYTES)
     if not text.strip():
@@ -133,7 +134,11 @@ def _read(path: str, max_bytes: int) -> bytes:
 
 @cache
 def _read_once(path: str, *_identity: int) -> bytes:
-    """Read a pipe and cache its content. `_identity` distinguishes pipes that reuse a path such as /dev/fd/63."""
+    """Read a pipe and cache its content, because a pipe can be read only once.
+
+    Different pipes can have the same path, such as /dev/fd/63. The pipe's device and inode (`_identity`) are therefore
+    part of the cache key.
+    """
     return _read(path, TEXT_MAX_BYTES)
 
 

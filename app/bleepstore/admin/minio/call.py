@@ -175,7 +175,10 @@ class Fields:
         return None if self.values.get(name) is None else self.text(name)
 
     def texts(self, name: str) -> list[str]:
-        """Return a list of strings without duplicates. A single string counts as a list of one. Raises: BadRequest."""
+        """Return a field that holds a list of strings, with duplicates removed.
+
+        A field that holds a single string is treated as a list with one element. Raises: BadRequest.
+        """
         value = self.values.get(name) or []
         found = [value] if isinstance(value, str) else value
         if not isinstance(found, list) or not all(isinstance(each, str) for each in found):
@@ -191,7 +194,7 @@ class Fields:
 
 
 def read_status(text: str) -> bool:
-    """Return whether a status means enabled. Raises: BadRequest."""
+    """Return True for the status "enabled" or "on", and False for "disabled" or "off". Raises: BadRequest."""
     if text not in ("enabled", "on", "disabled", "off"):
         raise BadRequest("A status is enabled or disabled.")
     return text in ("enabled", "on")

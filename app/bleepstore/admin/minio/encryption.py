@@ -86,7 +86,11 @@ def _seal(header: bytes, text: bytes, secret_key: str) -> bytes:
 
 
 def _derive_cipher(header: bytes, secret_key: str) -> tuple[AESGCM | ChaCha20Poly1305, bytes, bytes]:
-    """Derive the key. Return the cipher, the message nonce, and the tag used in every chunk's associated data."""
+    """Derive a message's encryption key from `secret_key` and the salt in the message's `header`.
+
+    Return a cipher that uses the derived key, the message's nonce, and the authentication tag that is part of every
+    chunk's associated data. The module's docstring describes the message format.
+    """
     from argon2.low_level import Type, hash_secret_raw
 
     key = hash_secret_raw(

@@ -135,7 +135,10 @@ def list_all(call: Call) -> S3Response:
 
 
 def _keys_of(call: Call, owner: str) -> list[AccessKey]:
-    """Return a user's access keys, except the primary key, which is named after the user. Raises: NoSuchEntity."""
+    """Return a user's additional access keys. Raises: NoSuchEntity.
+
+    The user's primary access key, whose name is the same as the user's name, is left out.
+    """
     call.permissions.as_iam("ListAccessKeys", User, owner)
     return [key for key in users.keys_of(call.identities, owner) if key.name != owner]
 

@@ -16,9 +16,9 @@ from bleepstore.s3.request import S3Response
 class Operation(NamedTuple):
     """One operation of MinIO's admin API.
 
-    The caller must be allowed at least one of the policy actions in `actions`. If the required action depends on the
-    request's parameters, the view checks that action itself. `absent` is the error code to return if the request names
-    an identity that does not exist.
+    The field `actions` lists policy actions, and the caller must have permission for at least one of them. If the
+    required action depends on the request's parameters, the view checks that action itself. The field `absent` is the
+    error code to return if the request names an identity that does not exist.
     """
 
     name: str

@@ -182,9 +182,10 @@ def _change(
         _need(call, policy)
 
     def permitted(before: Sequence[str]) -> list[str]:
-        """Authorise the change and return the new list of policy names.
+        """Authorise the change, and return the names of the policies that the user or group will have afterwards.
 
-        Every policy that the request names or removes is checked, even if it is already in the requested state.
+        The caller needs permission for every policy that the request names or removes. This holds even if nothing
+        changes for that policy, for example because it is already attached.
         """
         after = dict.fromkeys(edit_names(before))
         touched = dict.fromkeys((*named, *(each for each in before if each not in after)))

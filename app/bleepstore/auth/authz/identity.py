@@ -26,10 +26,10 @@ from bleepstore.domain.types import Bucket, Version
 
 @dataclass(frozen=True, slots=True, eq=False)
 class IamIdentity:
-    """An IAM identity and its permissions. `account` is the root user of its account.
+    """An IAM identity and its permissions.
 
-    `values` holds the condition keys that the identity adds to its requests, by lower-case name. A value of None means
-    that the key is absent.
+    The field `account` is the root user of the identity's account. The field `values` holds the condition keys that the
+    identity adds to its requests, by lower-case name. A value of None means that the condition key is absent.
     """
 
     arn: str
@@ -102,9 +102,11 @@ class IamIdentity:
     def permits_with_write(
         self, principal: Principal, action: str, write: str, bucket: Bucket, key: str, context: RequestContext
     ) -> bool:
-        """Return whether this identity may set tags or an ACL (`action`) as part of a write.
+        """Return whether this identity may also set tags or an ACL while it writes an object.
 
-        This is called by `resource.permits_with_write`, which has already checked that no policy denies `action`.
+        The parameter `action` is the action that sets the tags or the ACL, and `write` is the action of the write
+        itself. This method is called by `resource.permits_with_write`, which has already checked that no policy denies
+        `action`.
         """
         if self.allows(principal, action, bucket, key, context):
             return True
@@ -166,7 +168,10 @@ class IamIdentity:
         return self.verdict(principal, action, arn, values) is Verdict.ALLOWED
 
     def verdict(self, principal: Principal, action: str, arn: str, values: Values = no_values) -> Verdict:
-        """Return the verdict on a non-S3 action. Unlike `may`, this distinguishes a denial from a missing Allow."""
+        """Return the policies' verdict on a non-S3 action, such as an IAM action.
+
+        Unlike the method `may`, which returns a boolean, this distinguishes an explicit denial from a missing Allow.
+        """
         if not self.account.is_root:
             return Verdict.DENIED  # users defined in the configuration have no access to the account's identities
 

@@ -44,17 +44,18 @@ class IdentityPolicies:
     def verdict(
         self, principal: Principal, action: str, arn: str, values: Values, late: tuple[str, ...] = ()
     ) -> Verdict:
-        """Return the verdict for one resource.
+        """Evaluate the identity's policies for an action on the resource `arn`, and return the verdict.
 
-        `late` lists the prefixes of condition keys whose values are not known yet. They are assumed to have the values
-        that are most favourable to the caller.
+        The parameter `late` lists the prefixes of the condition keys whose values are not known yet. These keys are
+        assumed to have the values that are most favourable to the caller.
         """
         return self.ruling(principal, action, values, late)(arn, None)
 
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> Decide:
-        """Return a function that gives the verdict on this action for any resource.
+        """Return a function that takes a resource's ARN and evaluates the identity's policies for `action` on it.
 
-        See `PolicyEvaluator` for the meaning of `values` and `late`.
+        The parameter `late` lists the prefixes of the condition keys whose values depend on the resource or are not
+        known yet. The function `values` returns the request's value for any other condition key. See `PolicyEvaluator`.
         """
 
         rule = _YieldingRuling if self.is_long else _ruling
@@ -107,20 +108,28 @@ class IdentityPolicies:
         return cached
 
     def might_allow(self, principal: Principal, action: str) -> bool:
-        """Return whether the action could be allowed on some resource.
+        """Return whether the identity's policies could allow the action on at least one resource.
 
-        This is a preliminary check for requests that list their object keys in the body.
+        Some requests, such as DeleteObjects, list their object keys in the body. This is a preliminary check for such a
+        request, while the object keys are still unknown.
         """
         return all(
             any(policy.might_allow(principal, action) for policy in self.each(policies)) for policies in self._sets()
         )
 
     def each(self, policies: Sequence[Policy]) -> Iterable[Policy]:
-        """Iterate over `policies`. If the identity's policies are long, let other requests run between items."""
+        """Return an iterable over `policies`.
+
+        Long policies take time to evaluate. If the identity has long policies (`is_long`), the iteration pauses between
+        policies so that other requests can run.
+        """
         return paced(policies) if self.is_long else policies
 
     def _sets(self) -> Sequence[Sequence[Policy]]:
-        """Return the sets of policies that must each allow an action: `policies`, and every entry in `limits`."""
+        """Return the sets of policies to evaluate. An action is allowed only if every set allows it.
+
+        The identity's own policies (`policies`) form one set, unless they are None. Each entry in `limits` is another.
+        """
         return self.limits if self.policies is None else (self.policies, *self.limits)
 
 
@@ -133,7 +142,11 @@ def _ruling(
 
 
 class _YieldingRuling:
-    """Evaluates several policies like the evaluator from `_ruling`, but lets other requests run between policies."""
+    """Evaluates several long policies for one caller and action, without holding up other requests.
+
+    It has the same purpose as the `PolicyEvaluator` that `_ruling` returns, but it pauses between policies so that
+    other requests can run.
+    """
 
     def __init__(
         self, policies: Sequence[Policy], principal: Principal, action: str, values: Values, late: tuple[str, ...]

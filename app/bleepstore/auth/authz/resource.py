@@ -55,9 +55,10 @@ class RequestContext(Protocol):
 
 
 class Requirement(enum.IntEnum):
-    """The ownership or ACL permission that an action requires when the bucket policy does not decide.
+    """The kinds of ownership or ACL permission that an action can require.
 
-    The bucket owner has all BUCKET_* permissions, regardless of the bucket's ACL.
+    The requirement is checked only if the bucket policy neither allows nor denies the action. The bucket owner meets
+    all BUCKET_* requirements, regardless of the bucket's ACL.
     """
 
     SIGNED_IN = enum.auto()  # any authenticated caller
@@ -186,9 +187,12 @@ def permits_on_keys(
 ) -> Callable[[str, Values], bool]:
     """Return a function that authorises one action for any object key in the bucket, as `permits` would.
 
-    The returned function takes the object key and a lookup function for condition keys. Everything that is the same for
-    all objects is evaluated only once. `late` lists the prefixes of the condition keys whose values differ between
+    Everything that is the same for all objects is evaluated only once, in advance. The parameter `late` lists the
+    prefixes of the policy condition keys that cannot be evaluated in advance, because their values differ between
     objects.
+
+    The returned function takes an object key, and a function that looks up the values of condition keys for that
+    object.
     """
     if principal.member is not None:
         return principal.member.permits_on_keys(principal, action, bucket, context, late)
@@ -317,9 +321,10 @@ def might_permit(principal: Principal, action: str, bucket: Bucket) -> bool:
 
 
 def pays(principal: Principal, bucket: Bucket, context: RequestContext | None) -> bool:
-    """Return whether the Requester Pays check passes: the feature is disabled, or the caller agrees to pay.
+    """Return whether the request passes the Requester Pays check.
 
-    The check applies only to callers who do not own the bucket.
+    It passes if the bucket does not have Requester Pays enabled, or if the caller agrees to pay. The check is needed
+    only for callers who do not own the bucket.
     """
     return REQUEST_PAYMENT_DOCUMENT not in bucket.documents or agrees_to_pay(principal, context)
 
@@ -391,8 +396,8 @@ def by_policy(
 def _is_above_policy(principal: Principal, action: str, bucket: Bucket) -> bool:
     """Return whether the bucket policy must be ignored for this caller and action.
 
-    This applies to the actions that get, put or delete the policy itself. For those, the policy is evaluated only for
-    IAM users and roles in the bucket owner's account.
+    The policy is ignored only for the actions that get, put or delete the bucket policy itself. Even for those actions,
+    it still applies if the caller is an IAM user or role in the bucket owner's account.
     """
     return action in OWNER_ONLY and (principal.is_account or principal.id != bucket.owner_id)
 
@@ -438,7 +443,11 @@ def _is_blocked(principal: Principal, bucket: Bucket, policy: Policy) -> bool:
 
 
 def values_of(bucket: Bucket | None, version: Version | None, context: RequestContext) -> Values:
-    """Return the function that looks up condition keys for a policy. It includes bucket tags if ABAC is enabled."""
+    """Return a function that looks up the values of a policy's condition keys for this request.
+
+    If the bucket has attribute-based access control (ABAC) enabled, the function also resolves the condition keys that
+    refer to the bucket's tags.
+    """
     from bleepstore.domain.policy import abac
 
     documents = {} if bucket is None else bucket.documents

@@ -138,11 +138,13 @@ class AdminClient:
 def _automatic_address(config: Config) -> str:
     """Guess the address of the administration API when none is configured.
 
-    The guess is the address that `server.admin_bind: auto` would use, because `make run` starts the server with that
-    setting. The port could belong to another program, which could capture a bearer token and reuse it. No guess is
-    therefore made if `auth.admin_token` is set.
+    The guess is the address that a server with the setting `server.admin_bind: auto` would use, because `make run`
+    starts the server with that setting.
 
-    Raises: ConfigError if a token is set, or if no process listens at the address.
+    If the guess is wrong, another program could be listening on that port, and could capture a bearer token and reuse
+    it. No guess is therefore made if `auth.admin_token` is set.
+
+    Raises: ConfigError if that token is set, or if no process listens at the guessed address.
     """
     address = fill(config, {"server.admin_bind": AUTO}).admin_address
     if address and not config.auth.admin_token:

@@ -32,7 +32,10 @@ _BUCKET_COLUMNS: Final = ("name", "owner", "objects", "size_bytes", "max_bytes",
 
 
 def add_commands(commands: argparse.ArgumentParser, add: Callable[..., argparse.ArgumentParser]) -> None:
-    """Add the subcommands of `bleepstore admin` to its parser, `commands`. `add` creates the parser of one command."""
+    """Add the subcommands of `bleepstore admin` to the argument parser `commands`.
+
+    The callback `add` creates the parser for one subcommand.
+    """
     to = commands.add_subparsers(metavar="COMMAND", required=True)
 
     def group(name: str = "", text: str = "") -> Add:

@@ -22,7 +22,10 @@ _NO_LIMIT: Final = -1  # the parsed value of "none"
 
 
 class Add(Protocol):
-    """A function that adds a command to a group. `arguments` is the positional part of the command's usage line."""
+    """The type of a function that adds a subcommand to a group of commands.
+
+    The parameter `arguments` lists the subcommand's positional arguments, as they appear in its usage line.
+    """
 
     def __call__(self, name: str, action: Action, text: str, arguments: str = "") -> argparse.ArgumentParser: ...
 
@@ -64,7 +67,7 @@ def _quota(kind: str, client: AdminClient, options: Options) -> None:
 
 
 def _size(text: str) -> int:
-    """Parse a size such as "10GiB", or "none". Raises: ArgumentTypeError."""
+    """Parse a size limit such as "10GiB", or the word "none" for no limit. Raises: ArgumentTypeError."""
     try:
         return _NO_LIMIT if text == "none" else Size(0, SIZE_MAX_BYTES).parse(text)
     except ValueError as error:
@@ -72,7 +75,7 @@ def _size(text: str) -> int:
 
 
 def _count(text: str) -> int:
-    """Parse a whole number, or "none". Raises: ArgumentTypeError."""
+    """Parse a limit given as a whole number, or the word "none" for no limit. Raises: ArgumentTypeError."""
     if text != "none" and not (text.isascii() and text.isdigit()):
         raise argparse.ArgumentTypeError(f"expected a whole number or none, not {text}")
     return _NO_LIMIT if text == "none" else int(text)

@@ -140,7 +140,8 @@ def _change_key(client: AdminClient, options: Options) -> None:
 def _key_fields(options: Options) -> dict[str, Any]:
     """Return the fields of an access key that the command-line options specify.
 
-    No value is None, except that `expires` is None for a key that never expires.
+    A field whose option was not given is left out. The field `expires` is None if the key should never expire. No other
+    field is ever None.
     """
     found: dict[str, Any] = {}
     if options.expires is not None:

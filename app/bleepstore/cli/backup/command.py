@@ -88,7 +88,7 @@ def backup(invocation: Invocation) -> int:
 def restore(invocation: Invocation) -> int:
     """Run `bleepstore restore`. Return 0 if the restored store is complete, otherwise 1.
 
-    With --verify, the exit code reports whether the backup is complete.
+    With --verify, the backup is only checked and nothing is restored. The result is then 0 if the backup is complete.
     """
     options, config = invocation.options, invocation.config
     return _run_and_report(lambda: _verify(options, config) if options.verify else _restore(options, config))

@@ -103,7 +103,10 @@ def log_action(store: Store, bucket: Bucket, operation: str, key: str, version_i
 
 
 def source_of(bucket: Bucket, text: str) -> Source:
-    """Return the `Source` that identifies a bucket in the access log spool. `text` is its logging configuration."""
+    """Return the `Source` that identifies a bucket in the spool of undelivered access log records.
+
+    The parameter `text` is the bucket's serialised logging configuration.
+    """
     return Source(bucket.name, bucket.owner_id, bucket.region, text)
 
 

@@ -107,8 +107,8 @@ class Deliverer(Background):
     def _take_lease(self, now: Moment) -> bool:
         """Try to lock the spool's `.lock` file, and return whether this process may deliver logs.
 
-        The file lock replaces the usual lease in the metadata. The kernel releases the lock when this process exits or
-        dies.
+        Other background tasks take a lease in the metadata, so that only one process runs them. This task uses the file
+        lock instead. The kernel releases the lock when this process exits or dies.
         """
         if self._lock_fd >= 0:
             return True

@@ -68,11 +68,12 @@ class CountLost(Protocol):
 class Spool:
     """Writes this process's access log records to spool files under `data_dir`.
 
-    Nothing is opened or created before the first record. The current file is sealed (closed for delivery) whenever the
-    wall clock reaches a multiple of `interval_s`, so that the files of all workers can be delivered together.
+    Nothing is opened or created before the first record. The current file is sealed whenever the wall clock reaches a
+    multiple of `interval_s` seconds. A sealed file receives no more records and is ready for delivery. All workers seal
+    their files at the same time, so that the files can be delivered together.
 
-    Set `is_alone` if `data_dir` holds nothing but the spool. A missing `data_dir` is then created. Otherwise it is not
-    created, because its absence indicates a missing disk.
+    By default, a missing `data_dir` is not created, because its absence means that a disk is missing. If `data_dir` is
+    used only for the spool, pass `is_alone=True` to have it created.
     """
 
     def __init__(
@@ -258,7 +259,7 @@ class SpoolFile(NamedTuple):
 def waiting_files(directory: str) -> list[SpoolFile]:
     """Return the spool files that are ready for delivery, oldest first.
 
-    This includes the .open files of dead workers, which are first renamed to .left.
+    If a worker died while writing a file, that file is included too. Its suffix is first changed from .open to .left.
     """
     found = []
     try:
@@ -338,9 +339,10 @@ def read(path: str) -> Iterator[SpooledRecord]:
 
 
 def keep(directory: str, records: Sequence[SpooledRecord], sealed_ms: int) -> None:
-    """Write undelivered records to a .kept file. Call this before deleting the files that they came from.
+    """Save records whose delivery failed in a new spool file (suffix .kept), so that delivery can be retried.
 
-    `sealed_ms` is the time at which the oldest of those files was sealed. Raises: OSError.
+    Call this before deleting the spool files that the records came from. `sealed_ms` is the time at which the oldest of
+    those files was sealed (closed for writing). Raises: OSError.
     """
     path = sealed_path(directory, sealed_ms, KEPT)
     unfinished = path.removesuffix(KEPT)

@@ -63,8 +63,10 @@ class Writer(Protocol):
 def write(store: Store, keys: Iterable[str], find: Find, writer: Writer) -> Chunks:
     """Return an archive of the objects with these keys, in the given order.
 
-    The first objects are looked up and read before this returns, so their errors can still be sent as an error
-    response. A later error truncates the body. Raises: any error from `find` or from reading an object.
+    The first few objects are looked up and read before this function returns, so an error in one of them can still be
+    sent as an error response. An error in a later object truncates the response body instead.
+
+    Raises: any error from the callback `find` or from reading an object.
     """
     archive = _Archive(store, find, writer)
     pieces = archive.pieces(keys)
@@ -113,7 +115,8 @@ class _Archive:
     def incomplete(self, error: S3Error) -> bytes:
         """Return a deliberately truncated archive entry that marks a failed archive as incomplete.
 
-        The entry is a file with the name INCOMPLETE, and its text describes `error`.
+        The entry is a file whose name is the constant INCOMPLETE, and whose text describes the error. Its header
+        declares more bytes than follow.
         """
         text = f"{error.code}: {error.message} {error.fields.get('Key', '')}".rstrip() + "\n"
         member = ArchiveMember(INCOMPLETE, _INCOMPLETE_BYTES, self._store.now_ms() // 1_000)
@@ -146,7 +149,11 @@ class _Archive:
             yield self._read(found) if found.version.content.is_inline else next(read)
 
     def _read(self, found: Found) -> Read:
-        """Read a small object. Errors are returned, not raised, because `gather` would abandon the other reads."""
+        """Read a small object for the archive.
+
+        An error is returned instead of raised. Several objects are read concurrently with `runtime.gather`, which would
+        abandon the other reads if one raised an exception.
+        """
         if _is_large(found):
             return found, None
         try:

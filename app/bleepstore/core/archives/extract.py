@@ -59,9 +59,9 @@ class Archive:
     def __init__(self, store: Store, like: NewObject, payload: Payload, require_client: Callable[[], None]) -> None:
         """Receive and verify the archive, and store it temporarily.
 
-        The parameter `like` describes an object whose backend and encryption are used for the temporary copy. During a
-        long extraction, `require_client` is called regularly. It raises an S3 error to abort the extraction if the
-        client has disconnected.
+        The temporary copy gets the backend and the encryption that the object described by the parameter `like` would
+        get. During a long extraction, the callback `require_client` is called regularly. If the client has
+        disconnected, that callback raises an S3 error to abort the extraction.
 
         Raises: any error of `ingest.receive_body`.
         """
@@ -134,8 +134,8 @@ class Archive:
     def _jobs(self, files: Files, to_object: EntryMapper, condition: Condition | None) -> Iterator[list[Job]]:
         """Create a job to store each file, and yield the jobs in batches. The jobs of one batch can run concurrently.
 
-        A new batch starts whenever two jobs would write the same object key, or one job would write a key that another
-        job copies for a hard link.
+        Jobs that conflict go into separate batches. Two jobs conflict if they write the same object key. They also
+        conflict if one writes an object that the other copies, because a hard link is extracted by copying its target.
         """
         jobs: dict[str, Job] = {}
         copied: set[str] = set()
@@ -290,7 +290,10 @@ class _FilePayload:
 
 
 def _attempt(key: str, write: Write) -> S3Error | None:
-    """Store one object. Errors are returned instead of raised, because `gather` would abandon the other writes."""
+    """Store one object, and return the S3 error if that fails.
+
+    The error is returned instead of raised, because an exception would make `runtime.gather` abandon the other writes.
+    """
     try:
         write()
     except S3Error as error:

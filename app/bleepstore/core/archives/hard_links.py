@@ -70,7 +70,10 @@ class HardLinks:
                 seen.add(_id(file.name))
 
     def key_of(self, link: TarEntry) -> str | None:
-        """Return the object key of a hard link's target, or None if the entry is not a link or the target was skipped."""
+        """Return the object key under which a hard link's target is stored.
+
+        Return None if the entry is not a hard link, or if its target was skipped during extraction.
+        """
         target = self._target(link)
         return None if target is None else target.key
 
@@ -79,9 +82,12 @@ class HardLinks:
         return partial(self._copy, link, self._target(link), new, condition)
 
     def recording(self, file: TarEntry, key: str, write: Write) -> Write:
-        """Return the function that stores `file`, wrapped if necessary to record which version it stores.
+        """Return the function to call to store `file`, given the function that normally stores it (`write`).
 
-        The parameter `write` is wrapped only if hard links point to `file`, because the links must copy that version.
+        Hard links to `file` must copy exactly the version that `write` stores. If the archive has such links, the
+        result is therefore a wrapper that calls `write` and records that version. Otherwise the result is `write`
+        itself.
+
         Call this method for the entries in archive order.
         """
         if not self._targets or file.is_folder or _id(file.name) not in self._targets:

@@ -52,9 +52,10 @@ _UNSUPPORTED: Final = (
 
 
 class TarEntry(NamedTuple):
-    """One entry of a tar archive. `is_regular` is false for links, devices and sparse files. A directory has no data.
+    """One entry of a tar archive.
 
-    For a hard link, `same_as` is the name of the earlier entry that holds the data.
+    The field `is_regular` is false for links, devices and sparse files. A directory entry has no data. For a hard link,
+    the field `same_as` is the name of the earlier entry that holds the data.
     """
 
     name: str
@@ -248,7 +249,7 @@ class _Raw(io.RawIOBase):
 
 
 class _Span(_Raw):
-    """Reads an archive from a range of an open file, and closes the file when it is closed."""
+    """A stream that reads an archive from a byte range of an open file. Closing the stream closes the file."""
 
     def __init__(self, span: FileSpan) -> None:
         self._span = span

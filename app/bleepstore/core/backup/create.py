@@ -100,10 +100,12 @@ class Backup:
     # -- objects -------------------------------------------------------------------------------------------------
 
     def _save_objects(self, copy: MetadataCopy) -> dict[str, str] | None:
-        """Copy the blobs that the repository lacks.
+        """Copy the blobs that the backup repository does not have yet.
 
-        Returns a message for each blob that could not be copied, by blob name. Returns None if blobs are missing and
-        the GC pin has lapsed, in which case the backup must start again with a fresh copy of the metadata.
+        Return a dictionary that maps the name of each blob that could not be copied to an error message.
+
+        If blobs are missing from the store and the GC pin has lapsed, the sweep may have deleted them. In that case
+        return None: the backup must start again with a fresh copy of the metadata.
         """
         self._begin("copying objects")
         self.report.blobs_total, self.report.total_bytes = copy.total()

@@ -94,7 +94,7 @@ class Manifest:
 
 
 def new_id(now_ms: int, others: Iterable[str], suffix: str) -> str:
-    """Return a snapshot id that sorts after all `others`, even if the clock is behind."""
+    """Return a new snapshot id that sorts after all existing ids (`others`), even if the system clock is behind."""
     latest_s = max(
         (int(datetime.strptime(each[:18], _ID_TIME).replace(tzinfo=UTC).timestamp()) for each in others), default=0
     )
@@ -111,9 +111,10 @@ def name_of_object(ref: BlobRef) -> str:
 
 
 def in_order(backends: Iterable[str]) -> list[tuple[str, str | None]]:
-    """Return a (directory, backend name) pair for each backend, sorted by its directory in the repository.
+    """Return a (directory, backend name) pair for the main backend and each of `backends`, sorted by directory.
 
-    The backend name is in the form that `MetadataCopy.blobs` expects, which is None for the main backend.
+    The directory is where the backup repository keeps that backend's blobs. The name of the main backend is given as
+    None, because `MetadataCopy.blobs` expects that.
     """
     names: list[tuple[str, str | None]] = [(MAIN, None), *((name, name) for name in backends)]
     return sorted(((f"objects/{name}/", backend) for name, backend in names), key=lambda each: each[0])

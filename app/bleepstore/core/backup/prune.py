@@ -23,7 +23,10 @@ from bleepstore.core.backup.workers import Workers
 
 @dataclass(slots=True)
 class Pruned:
-    """The result of pruning. If `must_wait`, nothing was removed because another command is using the repository."""
+    """The result of pruning: the numbers of snapshots, files and bytes that were removed.
+
+    If the field `must_wait` is true, nothing was removed because another command is using the backup repository.
+    """
 
     snapshots: int = 0
     files: int = 0
@@ -41,8 +44,10 @@ def prune(
 ) -> Pruned:
     """Keep the newest `keep` intact snapshots, and remove all older snapshots.
 
-    A snapshot is intact if it did not skip any damaged objects. If `has_objects` is True, only full snapshots are
-    counted and removed. If it is False, only metadata-only snapshots are.
+    A snapshot is intact if its backup did not have to skip any damaged objects.
+
+    The parameter `has_objects` selects the kind of snapshot that is counted and removed: full snapshots if it is True,
+    and metadata-only snapshots if it is False. Complete snapshots of the other kind are kept.
 
     Raises: BackupError.
     """

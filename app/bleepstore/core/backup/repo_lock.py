@@ -1,14 +1,14 @@
 """Repository locks, which let several backups share a repository without one deleting files that another needs.
 
-Each run of a backup command writes a lock file under running/ and renews it. The lock files of killed runs are ignored
-after STALE_S. There are two rules:
+Each run of a backup command writes a lock file under running/ and keeps renewing it. A lock file that has not been
+renewed within the time given in STALE_S is assumed to belong to a killed run, and is ignored. There are two rules:
 
 * A run that wants to delete files writes a second file (`.deletes`) and then checks for other runs. If it finds any, it
   does not delete.
-* A run that starts writes its lock file and then checks for other runs' `.deletes` files. If it finds any, it waits
-  until the deletion has finished.
+* A starting run writes its lock file and then checks for other runs' `.deletes` files. If it finds any, it waits until
+  the deletion has finished.
 
-Both runs write before they check, so if they overlap, at least one of them sees the other.
+Each run writes its own file before it checks for others. If two runs overlap, at least one therefore sees the other.
 """
 
 from __future__ import annotations
@@ -54,14 +54,17 @@ class RepositoryLock:
 
     @property
     def suffix(self) -> str:
-        """The last digits of this run's name, which become the end of its snapshot id.
+        """The last digits of this backup run's name. They are also used as the last digits of the snapshot's id.
 
-        `enter` ensures that no other active run in the repository has the same suffix.
+        The method `enter` ensures that no other active run in the repository has the same suffix.
         """
         return self._run[-SUFFIX_DIGITS:]
 
     def enter(self, waiting: Callable[[], object]) -> None:
-        """Write the lock file, and wait until no other run is deleting. `waiting` is called about once a second."""
+        """Write this run's lock file, and wait until no other backup run is deleting files from the repository.
+
+        During the wait, the callback `waiting` is called about once a second.
+        """
         self._put()
         while self._others(self.suffix):
             self.leave()
@@ -90,7 +93,10 @@ class RepositoryLock:
             self._put()
 
     def may_delete(self) -> bool:
-        """Announce that this run wants to delete files, and return True if no other run is using the repository."""
+        """Return whether this backup run may delete files, which it may only if no other run is using the repository.
+
+        This first writes a `.deletes` lock file, which makes any run that starts later wait for the deletion.
+        """
         self._names.append(f"running/{self._run}{DELETES}")
         self._put()
         return not self._others("")
@@ -106,10 +112,12 @@ class RepositoryLock:
         self._renewed = now
 
     def _others(self, ending: str) -> list[str]:
-        """Return the other live runs' lock files, limited to file names that end with `ending`.
+        """Return the names of the lock files that other live backup runs hold.
 
-        Stale lock files of dead runs are deleted. Their age is measured with the repository's clock, not this
-        machine's.
+        Only names ending in `ending` are included.
+
+        As a side effect, delete the stale lock files of dead runs. A file's age is measured with the repository's
+        clock, not with this machine's clock.
         """
         entries = [entry for entry in self._repository.list("running/") if _FILE.fullmatch(entry.name)]
         now_ms = max((entry.modified_ms for entry in entries if entry.name in self._names), default=0)

@@ -12,7 +12,10 @@ class BackupError(Exception):
 
 
 class RepositoryError(BackupError):
-    """The repository could not store or return a file. If `may_pass`, the error is transient and a retry may help."""
+    """Raised when the backup repository cannot store or return a file.
+
+    If the attribute `may_pass` is true, the error is transient and a retry may help.
+    """
 
     def __init__(self, message: str, *, may_pass: bool = False) -> None:
         super().__init__(message)

@@ -65,7 +65,11 @@ class SnapshotReader:
         self._raise_if_damaged("This backup is damaged")
 
     def restore_objects(self, storage: ObjectStorage, *, resumes: bool, skips_damaged: bool) -> None:
-        """Restore the blobs to their backends. If `resumes`, intact blobs that are already there are kept.
+        """Copy the snapshot's blobs from the repository to their storage backends.
+
+        Pass `resumes=True` to continue an interrupted restore. A blob that is already intact in its backend is then not
+        copied again. With `skips_damaged=True`, damaged blobs are listed in `report` but do not fail the restore,
+        unless there are more than PROBLEMS_MAX of them.
 
         Raises: BackupError, S3Error.
         """
@@ -80,7 +84,11 @@ class SnapshotReader:
             self._raise_if_damaged("Nothing can be served yet: this backup is damaged")
 
     def restore_metadata(self, metadata: MetadataStore, edit_notes: EditNotes) -> None:
-        """Restore the metadata, passing its system properties through `edit_notes`. Raises: BackupError, S3Error."""
+        """Restore the snapshot's metadata into the metadata store `metadata`.
+
+        The callback `edit_notes` receives the snapshot's system properties, and returns the properties that the
+        restored store should have. Raises: BackupError, S3Error.
+        """
         self.report.begin("restoring the metadata")
         metadata.restore(self._chunks(), edit_notes)
 
@@ -96,7 +104,7 @@ class SnapshotReader:
             yield chunk
 
     def _each(self, step: str, work: Callable[[RequiredBlob], int]) -> None:
-        """Call `work` for every blob, several at a time."""
+        """Call `work` for each of the snapshot's blobs, several at a time, and record the results in `report`."""
         report = self.report
         report.begin(step)
 
@@ -132,7 +140,9 @@ class SnapshotReader:
 class Restore:
     """Restores a store from a snapshot.
 
-    `metadata` and `storage` must not be open. `marker_path` is the path for the `RestoreMarker`, next to the metadata.
+    The metadata store and the object storage that are passed to the constructor must not be open yet. `marker_path` is
+    a path next to the metadata. The restore keeps a file there while it runs (`RestoreMarker`), so that it can be
+    resumed after an interruption.
     """
 
     def __init__(
@@ -198,10 +208,11 @@ class Restore:
 
 
 def notes_for_full_restore(notes: Mapping[str, str]) -> dict[str, str]:
-    """Return the system properties to keep in a full restore.
+    """Return the system properties to keep when both the metadata and the blobs are restored.
 
-    The ownership records are dropped. When the server next starts, it recognises each storage location as its own by
-    the blobs in it.
+    The result omits the ownership records, which link the backed-up store to its storage locations. The restored store
+    does not need them: when its server starts, it finds blobs in each location that its metadata refers to, and so
+    recognises the location as its own.
     """
     return {
         name: text
@@ -211,12 +222,14 @@ def notes_for_full_restore(notes: Mapping[str, str]) -> dict[str, str]:
 
 
 def notes_for_metadata_restore(notes: Mapping[str, str]) -> dict[str, str]:
-    """Return the system properties to keep in a metadata-only restore.
+    """Return the system properties to keep when only the metadata is restored.
 
-    The storage may hold blobs that are newer than the restored metadata, and the sweep must not delete them as orphans.
-    This function therefore clears the session ids in the ownership records. When the server next starts, it finds that
-    an unknown session last used each storage location. It then suspends deletes until the operator decides, however
-    recent the backup is.
+    The storage may hold blobs that were written after the backup. The restored metadata does not refer to them, so the
+    sweep would delete them as orphans.
+
+    To prevent that, this function clears the session ids (the ids of server runs) in the ownership records. At its next
+    start, the server therefore does not recognise the session that last used each storage location. It suspends deletes
+    there until the operator decides how to proceed. This happens even if the backup is very recent.
     """
     kept = {name: text for name, text in notes.items() if name != PINS and not name.startswith(ORPHANS)}
     return kept | {name: _without_session(text) for name, text in kept.items() if name.startswith(OWNERSHIP_RECORDS)}

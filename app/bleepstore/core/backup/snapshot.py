@@ -1,4 +1,7 @@
-"""Writes a snapshot whose blobs are already in the repository: metadata chunks, lists and finally the manifest."""
+"""Writes a backup snapshot to the repository, after the snapshot's blobs have been copied there.
+
+It stores the metadata chunks first, then the lists of the chunks and of the blobs, and finally the manifest.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +53,11 @@ def required_blob(blob: CopiedBlob) -> RequiredBlob:
 
 
 class SnapshotWriter:
-    """Writes snapshots to a repository. `scratch` is a temporary directory. `tick` is called at least once a second."""
+    """Writes snapshots to a backup repository.
+
+    The parameter `scratch` is a directory for temporary files. While a snapshot is being written, the callback `tick`
+    is called at least once a second.
+    """
 
     def __init__(self, repository: Repository, scratch: str, report: BackupReport, tick: Callable[[], object]) -> None:
         self._repository = repository
@@ -143,7 +150,10 @@ class _BlobList:
             pass
 
     def write(self, copy: MetadataCopy, without: Collection[str]) -> Iterator[RequiredBlob]:
-        """Write an entry for each blob that the metadata copy refers to, and yield each entry after writing it."""
+        """Write a line to the list file for each blob that the metadata snapshot (`copy`) refers to.
+
+        Each blob is yielded after its line has been written. Blobs whose names are in `without` are skipped.
+        """
         with gzip.open(self.path, "wb", compresslevel=1) as file:
             for _, backend in backup_format.in_order(copy.backends()):
                 before = self.blobs

@@ -19,7 +19,8 @@ T = TypeVar("T")
 class BackupReport:
     """The progress of a backup, verification or restore.
 
-    `blobs` out of `blobs_total` have been processed, and `copied` of those were copied.
+    The field `blobs` counts the blobs processed so far, and `blobs_total` is the number to process. The field `copied`
+    counts the processed blobs that had to be copied.
     """
 
     step: str = "starting"

@@ -14,7 +14,11 @@ from bleepstore.domain.types import Versioning
 
 
 class DefaultBucket(Protocol):
-    """A bucket to create at startup. `access` names a canned anonymous policy (see `policy.canned`), or is empty."""
+    """A bucket to create at startup.
+
+    The property `access` is the name of a predefined bucket policy that grants anonymous access (see `policy.canned`).
+    If it is empty, the bucket gets no policy.
+    """
 
     @property
     def name(self) -> str: ...

@@ -89,10 +89,11 @@ def put_legal_hold(store: Store, version: Version, *, is_on: bool) -> None:
 
 
 def locked_error(now_ms: int, date_ms: int) -> ObjectLocked:
-    """Return the ObjectLocked error for a client.
+    """Build the ObjectLocked error to send to a client.
 
     Retention is checked against the store's date (`date_ms`), which can lag behind the server's clock (`now_ms`). A
-    retention can then look expired to the client and still be enforced, so the message reports the lag.
+    retention period can then look expired to the client and still be enforced. If the lag is significant, the error
+    message therefore reports it.
     """
     lag_s = (now_ms - date_ms) // 1_000
     if not date_ms or lag_s < LAG_REPORTED_MIN_S:

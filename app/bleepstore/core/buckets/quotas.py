@@ -38,9 +38,11 @@ def set_user_quota(store: Store, user: str, max_bytes: int | None, max_objects: 
 def require_room(store: Store, bucket: str, key: str, user_id: str | None, size_bytes: int) -> None:
     """Raise QuotaExceeded if an object of this size would exceed the bucket's or the user's quota.
 
-    This is an early check that avoids receiving a body in vain. The quotas are actually enforced by the metadata commit
-    (I7). `user_id` is the user whose quota the object counts towards, or None for root, who has no quota. Also raises
-    NoSuchBucket.
+    This is only an early check, which avoids receiving a body that would be rejected. The metadata commit enforces the
+    quotas (I7). The parameter `user_id` is the user whose quota the object counts towards, or None for root, who has no
+    quota.
+
+    Raises: QuotaExceeded, NoSuchBucket.
     """
     metadata = store.metadata
     found = metadata.bucket(bucket)

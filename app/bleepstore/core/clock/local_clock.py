@@ -7,10 +7,13 @@ from collections.abc import Callable
 
 
 class LocalClock:
-    """One process's estimate of the store's clock, extrapolated from the last reading with the monotonic clock.
+    """One process's estimate of the store's clock: the last reading, plus the monotonic time that has passed since.
 
-    If the wall clock is wrong, a period such as a retention period may start late or end late, but never early. If
-    `is_trusted` is True, the operator vouches for the wall clock, and it is used as the store's date.
+    The estimate errs on the safe side. If the wall clock is wrong, a period such as an object's retention period may
+    start or end late, but never early.
+
+    The parameter `is_trusted` means that the operator vouches for the wall clock. The wall clock is then used directly
+    as the store's date.
     """
 
     def __init__(
@@ -24,14 +27,19 @@ class LocalClock:
         self._date_ms: int | None = None
 
     def set(self, monotonic_ms: int, date_ms: int, floor_ms: int) -> None:
-        """Update the estimate from a reading of the store's clock, taken at the monotonic time `monotonic_ms`.
+        """Update this process's estimate of the store's clock from a new reading of that clock.
 
-        `date_ms` is the store's date at that time, and `floor_ms` is the earliest timestamp that a new row may get.
+        The parameter `monotonic_ms` is the monotonic time at which the reading was taken. At that time, the store's
+        date was `date_ms`, and the earliest timestamp allowed for a new metadata row was `floor_ms`.
         """
         self._date_ms, self._floor_ms = date_ms - monotonic_ms, floor_ms - monotonic_ms
 
     def stamp_ms(self) -> int:
-        """Return the timestamp for a new row: the wall-clock time, or the earliest allowed time if that is later."""
+        """Return the timestamp for a new metadata row.
+
+        This is normally the wall-clock time. If the wall clock is too far behind the store's clock, the result is
+        instead the earliest timestamp that the store's clock allows.
+        """
         wall_ms, floor_ms = self.wall_ms(), self.monotonic() * 1_000 + self._floor_ms
         return wall_ms if wall_ms >= floor_ms else int(floor_ms)
 

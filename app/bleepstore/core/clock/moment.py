@@ -20,10 +20,11 @@ JUMP_MIN_MS: Final = 1_000  # a larger drift between the wall clock and steady t
 
 
 class Span(NamedTuple):
-    """Records what the wall clock showed during one period of steady time.
+    """Records what the wall clock showed during one period of steady time (monotonic time, which never jumps).
 
-    The period lasts from `start_ms` until the next span starts. No timestamp written during the period is earlier than
-    `wall_ms`. If `is_steady` is True, the wall clock showed exactly `wall_ms` at the start and did not jump.
+    The period begins at the steady time `start_ms`, and lasts until the next span starts. No timestamp written during
+    the period is earlier than the wall-clock time `wall_ms`. If `is_steady` is True, the wall clock showed exactly
+    `wall_ms` at the start of the period and did not jump during it.
     """
 
     start_ms: int
@@ -34,9 +35,12 @@ class Span(NamedTuple):
 class Moment(NamedTuple):
     """A point in time on the store's clock, with the history of the wall clock (`spans`) up to that point.
 
-    * `wall_ms` is the earliest timestamp that any machine can write now.
-    * `date_ms` is the store's date, a lower bound for the true time.
-    * `is_ahead` is True if this machine's wall clock is far ahead of another machine's.
+    The other fields are:
+
+     * `steady_ms`: the steady time, which is counted with monotonic clocks and never goes back.
+     * `wall_ms`: a lower bound for the timestamps that the store's machines write at this moment.
+     * `date_ms`: the store's estimate of the current date and time, which is never later than the true time.
+     * `is_ahead`: True if this machine's wall clock is far ahead of another machine's.
     """
 
     steady_ms: int
@@ -63,15 +67,19 @@ class Moment(NamedTuple):
         return min((last_ms, *earlier_ms))
 
     def was_ahead(self) -> bool:
-        """Return whether the wall clock was once ahead of its current time, so that rows may have future timestamps."""
+        """Return whether the wall clock has been set back from a time that it has not yet reached again.
+
+        If so, rows that were written before the clock was set back may have timestamps that are still in the future.
+        """
         reached_ms = (span.wall_ms + end_ms - span.start_ms for span, end_ms in self._ended() if span.is_steady)
         return max(reached_ms, default=0) > self.wall_ms + JUMP_MIN_MS
 
     def is_past(self, stamp_ms: int, age_s: float) -> bool:
-        """Return whether a row with the future timestamp `stamp_ms` is really at least `age_s` old.
+        """Return whether a row is at least `age_s` seconds old, although its timestamp (`stamp_ms`) is in the future.
 
-        A row gets a future timestamp if the wall clock is ahead when it is written and is set back later. The result is
-        False if `stamp_ms` is not in the future.
+        A row has such a timestamp if the wall clock was ahead when the row was written, and was set back later. The
+        row's real age is then derived from the history of the wall clock. The result is always False if `stamp_ms` is
+        not in the future.
         """
         latest_ms = None
         for span, end_ms in self._ended():
@@ -86,7 +94,10 @@ class Moment(NamedTuple):
         return is_to_come and latest_ms is not None and latest_ms <= self.steady_ms - age_s * 1_000
 
     def _ended(self) -> Iterator[tuple[Span, int]]:
-        """Return each span paired with the steady time at which it ends."""
+        """Return a (span, end time in steady time) pair for each span.
+
+        A span ends when the next span starts. The last span ends at this moment.
+        """
         return zip(self.spans, [*(span.start_ms for span in self.spans[1:]), self.steady_ms], strict=True)
 
 

@@ -4,13 +4,14 @@ Any wall clock can be wrong or jump, for example because of a dead battery, the 
 mistake. Elapsed time is therefore measured with each machine's monotonic clock, which is compared only with its own
 earlier readings. The store's clock has two values:
 
-* Steady time measures grace periods and leases. It advances while some process reads the clock regularly. A gap between
-  readings counts as UNWATCHED_MAX_MS at most, and a reboot of the only machine does not count at all.
-* The date ends object locks and drives lifecycle rules. It advances with steady time, and is corrected towards the wall
-  clocks only as far as is safe. The correction is slow on a single machine. It is immediate if two machines agree, or
-  if the operator accepts a machine's clock.
+* *Steady time* measures grace periods and leases. It advances while some process reads the clock regularly. After a
+  long gap between two readings, it advances by at most UNWATCHED_MAX_MS milliseconds. If the store has only one
+  machine, steady time does not advance across a reboot.
+* The *date* determines when object locks end and when lifecycle rules apply. It advances with steady time, and is
+  corrected towards the wall clocks only as far as is safe. The correction is slow on a single machine. It is immediate
+  if two machines agree, or if the operator accepts a machine's clock.
 
-docs/clocks.md states the guarantee and its limits.
+docs/clocks.md states what the clock guarantees, and the limits of that guarantee.
 """
 
 from __future__ import annotations
@@ -45,7 +46,8 @@ _log = logging.getLogger("bleepstore.clock")
 class Reading(NamedTuple):
     """One machine's monotonic and wall-clock times, read together.
 
-    Two monotonic times can be compared only if their readings have the same `boot`.
+    The field `boot` identifies the monotonic clock that was read. The monotonic times of two readings can be compared
+    only if that field is the same in both.
     """
 
     boot: str
@@ -69,7 +71,10 @@ class Machine(NamedTuple):
 
 
 class State(NamedTuple):
-    """The clock's state, as stored in the metadata. `machines` is ordered by last reading, most recent last."""
+    """The state of the store's clock, as saved in the metadata.
+
+    The field `machines` is ordered by when each machine last read the clock, with the most recent reader last.
+    """
 
     steady_ms: int
     date_ms: int
@@ -83,7 +88,11 @@ class State(NamedTuple):
 
     @property
     def wall_ms(self) -> int:
-        """A lower bound for any timestamp that a machine writes now, allowing for the lag between machines."""
+        """A lower bound for any timestamp that any machine writes at this moment.
+
+        This is the earliest time on any machine's wall clock. With several machines, LAG_MAX_MS is subtracted, because
+        their steady times can differ by that much.
+        """
         return self.earliest_ms - (LAG_MAX_MS if len(self.machines) > 1 else 0)
 
     def moment(self) -> Moment:
@@ -93,9 +102,11 @@ class State(NamedTuple):
 
 
 class StoreClock:
-    """Reads and updates the store's clock, from any process. `boot` identifies the machine's current boot.
+    """Reads and updates the store's clock. Any process may use this class.
 
-    Every reading also updates the process's `LocalClock`. All methods can raise the errors of `MetadataStore.note`.
+    The parameter `boot` identifies the machine's current boot (see `boot_id`). Every reading also updates the process's
+    `LocalClock`. All methods can raise the errors of `MetadataStore.note`, because the clock is stored as a system
+    property.
     """
 
     def __init__(self, store: Store, *, boot: str | None = None) -> None:
@@ -105,7 +116,10 @@ class StoreClock:
         self._text: str | None = None  # the state, for engines without system properties
 
     def read(self) -> Moment:
-        """Return the current moment, and save the clock's state if other processes need the update."""
+        """Return the current time on the store's clock.
+
+        The clock's updated state is also saved in the metadata, but only if other processes need the update.
+        """
         for _ in range(TRIES_MAX):
             text, previous, state = self._load()
             if text is not None and previous is not None and not _must_be_saved(previous, state):
@@ -145,7 +159,11 @@ class StoreClock:
         raise SlowDown("Other processes keep saving the store's clock.")
 
     def _load(self) -> tuple[str | None, State | None, State]:
-        """Return the clock's saved state as raw text, the same state parsed, and that state advanced to now."""
+        """Load the clock's saved state.
+
+        Return three values: the saved text, the state parsed from that text, and that state advanced to the present
+        time.
+        """
         metadata = self._metadata
         text = metadata.note(NOTE) if metadata.keeps_notes else self._text
         previous = loaded(text)
@@ -166,7 +184,10 @@ class StoreClock:
 
 
 def advanced(state: State | None, now: Reading) -> State:
-    """Return the clock's state advanced to the reading `now`. `state` is None if the clock was never read before."""
+    """Return the state of the store's clock, advanced to the time of a new reading of this machine's clocks (`now`).
+
+    The parameter `state` is the previous state, or None if the store's clock has never been read.
+    """
     if state is None:
         return State(now.wall_ms, now.wall_ms, (Machine(now, now.wall_ms),), (Span(now.wall_ms, now.wall_ms, True),))
     mine = next((each for each in state.machines if each.reading.boot == now.boot), None)
@@ -189,10 +210,11 @@ def advanced(state: State | None, now: Reading) -> State:
 
 
 def _corrected(state: State, witnesses: Sequence[Machine], watched_ms: int) -> int:
-    """Return the store's date, corrected towards the machines' wall clocks.
+    """Return the date of the store's clock, corrected towards the wall clocks of the machines that use the store.
 
-    The correction is limited, so that a single wrong clock cannot make the date jump. `witnesses` are the other
-    machines that have saved the clock since this machine's previous reading.
+    The correction is limited, so that a single wrong wall clock cannot make the date jump. The parameter `witnesses`
+    lists the other machines that have saved the clock's state since this machine last read the clock. If there are any,
+    the date is moved into the range of their wall clocks and this machine's.
     """
     now = state.machines[-1].reading
     if witnesses:  # at least one clock is right, so the true date is within their range
@@ -206,9 +228,10 @@ def _corrected(state: State, witnesses: Sequence[Machine], watched_ms: int) -> i
 
 
 def _with_spans(previous: State, now: State, elapsed_ms: int) -> State:
-    """Return the state `now`, with new spans added if the wall clock has jumped since the state `previous`.
+    """Return the clock state `now`, with a record of any wall-clock jump that has happened since the state `previous`.
 
-    With several machines, the wall clock that shows the earliest time is the one that counts.
+    A jump is recorded by adding spans, which store what the wall clock showed during each period of steady time. If
+    several machines use the store, jumps are detected on the wall clock that shows the earliest time.
     """
     last = previous.spans[-1]
     if abs(now.wall_ms - (last.wall_ms + now.steady_ms - last.start_ms)) <= JUMP_MIN_MS:
@@ -219,7 +242,11 @@ def _with_spans(previous: State, now: State, elapsed_ms: int) -> State:
 
 
 def _bounded(spans: tuple[Span, ...]) -> tuple[Span, ...]:
-    """Merge the oldest spans if there are too many. A merged span keeps the lower of the two wall-clock times."""
+    """Limit the history of the wall clock (`spans`) to SPANS_MAX entries, by merging the oldest spans.
+
+    A span's wall-clock time is a lower bound for the timestamps written during that span, so a merged span keeps the
+    lower of the two times.
+    """
     while len(spans) > SPANS_MAX:
         first, second, *rest = spans
         spans = (Span(first.start_ms, min(first.wall_ms, second.wall_ms), False), *rest)
@@ -233,7 +260,10 @@ def _must_be_saved(previous: State, now: State) -> bool:
 
 
 def _warn(previous: State | None, now: State) -> None:
-    """Log a warning if a wall clock is far from the store's date: after a jump, and then once an hour."""
+    """Log a warning if any machine's wall clock is far from the store's date.
+
+    The warning is logged when a wall clock has jumped or a machine has joined, and is then repeated once an hour.
+    """
     differences_ms = [each.wall_at(now.steady_ms) - now.date_ms for each in now.machines]
     if previous is None or max(map(abs, differences_ms)) <= DIFFERENCE_MAX_MS:
         return
@@ -252,7 +282,11 @@ def dumped(state: State) -> str:
 
 
 def loaded(text: str | None) -> State | None:
-    """Parse the saved state. Return None if it is missing or unreadable, which restarts the clock."""
+    """Parse the clock's saved state.
+
+    Return None if the state is missing or unreadable. The store's clock then starts again from this machine's wall
+    clock.
+    """
     try:
         steady_ms, date_ms, machines, spans = json.loads(text or "null")
         known = tuple(Machine(Reading(*reading), at_ms) for reading, at_ms in machines)
@@ -276,8 +310,9 @@ def _loaded_former(text: str | None) -> State | None:
 def boot_id() -> str:
     """Return an id for this process's monotonic clock. Processes that share that clock get the same id.
 
-    The part before the slash identifies the kernel, and all containers on one kernel share a wall clock. If the
-    kernel's boot id cannot be read, the result is a random id.
+    The id is the kernel's boot id, followed by a slash and the process's time namespace if the kernel supports time
+    namespaces. Containers on one kernel may have separate monotonic clocks, but they share a wall clock, so the part
+    before the slash identifies the wall clock. If the kernel's boot id cannot be read, the result is a random id.
     """
     try:
         with open("/proc/sys/kernel/random/boot_id") as file:

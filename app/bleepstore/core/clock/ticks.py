@@ -3,13 +3,15 @@
 The counter is stored in the metadata and only ever increases, so a lower value reveals a rollback. It is used with
 engines that do not implement `MetadataStore.progress`.
 
-    property "ticks"    {session: its highest count}, for the last SESSIONS_MAX sessions, in ascending order of count
+Each session (one run of a server) has its own count. The system property "ticks" maps each of the last SESSIONS_MAX
+sessions to its highest count, in ascending order of count.
 
-The stored count is compared with two copies of an earlier count. One copy is in each ownership marker, which outlives
-the server, and the other is in each process's memory.
+To detect a rollback, the stored count is compared with an earlier count that was kept outside the metadata. Each
+process keeps such a count in memory. Each ownership marker also contains a count, which outlives the server.
 
-Each session (one run of a server) has its own count. A server that starts on restored metadata increments only its new
-session's count, so it cannot hide the rollback by catching up with the count in a marker.
+With a single count for all sessions, a server that started on restored metadata could catch up with the count in a
+marker, and so hide the rollback. Separate counts prevent this, because the server increments only the count of its new
+session.
 """
 
 from __future__ import annotations
@@ -26,11 +28,13 @@ SESSIONS_MAX: Final = 16
 
 
 class Ticks:
-    """Reads and increments the progress counter for one process. Thread-safe.
+    """Reads and increments the progress counter, a number in the metadata that reveals rollbacks. Thread-safe.
 
-    `went_back` becomes True when a read finds a lower count than this process saw earlier, which means that the
-    metadata was rolled back. `is_needed` is False if the engine implements `MetadataStore.progress` or keeps its data
-    only in memory.
+    The attribute `went_back` becomes True when a read finds a lower count than this process saw earlier, which means
+    that the metadata was rolled back.
+
+    The attribute `is_needed` is False if the engine needs no such counter, because it reports its own progress
+    (`MetadataStore.progress`) or keeps its data only in memory.
     """
 
     def __init__(self, metadata: MetadataStore) -> None:
@@ -87,10 +91,11 @@ class Ticks:
 
 
 def _lacks(counts: dict[str, int], session: str, count: int) -> bool:
-    """Return whether the count of `session` in `counts` is below `count`.
+    """Return whether the stored progress counters (`counts`) show that `session` has not reached the value `count`.
 
-    `counts` holds at most SESSIONS_MAX sessions. If it is full and lacks the session, the session may have been dropped
-    to make room. The lowest remaining count is then used, because any dropped session's count was lower still.
+    At most SESSIONS_MAX sessions are stored, and those with the lowest counts are dropped to make room. If `counts` is
+    full and does not contain the session, the session may have been dropped. Its count was then below all the remaining
+    counts, so the lowest of those is used in its place.
     """
     dropped_below = min(counts.values()) if len(counts) >= SESSIONS_MAX else 0
     return counts.get(session, dropped_below) < count

@@ -209,7 +209,10 @@ class _Writer(BlobWriter):
         self._filled = rest
 
     def _flush_and_release(self, count: int) -> None:
-        """Encrypt and write the first `count` bytes of the buffer, save the remainder, and release the buffer."""
+        """Encrypt and write the first `count` bytes of the buffer, and return the buffer to its pool.
+
+        Any remaining bytes are first copied to `_rest`, so that they can be written later.
+        """
         buffer = self._buffer
         if buffer is None:
             return
@@ -243,9 +246,10 @@ def opened(
 
 
 class _DecryptingReader:
-    """An iterator that decrypts `sealed_length` encrypted bytes, starting at frame `number`.
+    """An iterator that decrypts a range of an encrypted blob.
 
-    It drops the first `skip` bytes of plaintext and yields the next `length` bytes.
+    The argument `body` supplies `sealed_length` bytes of ciphertext, beginning with the frame whose index is `number`.
+    The iterator drops the first `skip` bytes of the plaintext and yields the next `length` bytes.
     """
 
     def __init__(self, body: Body, sealed_length: int, cipher: Cipher, number: int, skip: int, length: int) -> None:

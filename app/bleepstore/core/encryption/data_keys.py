@@ -48,14 +48,16 @@ class _CachedKey(NamedTuple):
 
 
 class Keys:
-    """Wraps and unwraps data keys with the store's master keys, which come from up to three providers.
+    """Wraps and unwraps data keys with the store's master keys.
 
-    * `ring` wraps data keys for SSE-S3, and `kms` wraps them for SSE-KMS. If only one of the two is configured, it
-      serves both kinds.
-    * `former_kms` only unwraps the data keys that it wrapped under an earlier configuration.
+    The constructor takes up to three providers of master keys:
 
-    A stored data key is always unwrapped by the provider that wrapped it. If `by_default` is set, objects are encrypted
-    even when neither the request nor the bucket asks for encryption.
+     * `ring` wraps the data keys for SSE-S3.
+     * `kms` wraps the data keys for SSE-KMS. If only one of `ring` and `kms` is configured, it serves both kinds.
+     * `former_kms` is a service from an earlier configuration. It wraps no new data keys, and only unwraps old ones.
+
+    A stored data key is always unwrapped by the provider that wrapped it. If `by_default` is true, objects are
+    encrypted even when neither the request nor the bucket asks for encryption.
     """
 
     def __init__(

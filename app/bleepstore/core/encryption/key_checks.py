@@ -48,12 +48,13 @@ class WrongMasterKey(S3Error):
 def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, records: bool = True) -> None:
     """Check that each master key in `ring` is the key that the store has used under that name.
 
-    A key is suspect if it fails to unwrap its check value, or the data key of an object encrypted under its name. The
-    stored objects are then searched, and the key is rejected only if it decrypts none of them. The search covers all
+    The store keeps a check value for each key name: a random data key, wrapped with that master key. A master key is
+    suspect if it cannot unwrap its check value, or cannot unwrap the data key of an object encrypted under its name. A
+    suspect key is rejected only if it decrypts none of the stored objects. The search for such an object covers all
     versions, or only the first SAMPLE_ROWS rows if `may_read_all` is false.
 
-    If `records` is set, check values are stored for accepted keys that have no matching one. Raises: WrongMasterKey,
-    and any error of the metadata engine.
+    If the parameter `records` is true, a new check value is stored for each accepted key whose check value is missing
+    or does not match. Raises: WrongMasterKey, and any error of the metadata engine.
     """
     for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
         text = metadata.note(NOTE)
@@ -92,8 +93,10 @@ def _check_against_objects(
 ) -> None:
     """Test the master keys in `names` against the stored objects that were encrypted under those names.
 
-    `contradicted` holds the names of the keys that did not match their check values. A key that fails to decrypt an
-    object is added to it. Raises: WrongMasterKey if a key in `contradicted` decrypts no object at all.
+    The set `contradicted` holds the names of the suspect keys. Initially, these are the keys that did not match their
+    stored check values. This function adds any key that fails to decrypt an object.
+
+    Raises: WrongMasterKey if a suspect key decrypts no object at all.
     """
     proven: set[str] = set()
     lacking: set[str] = set()
@@ -121,7 +124,10 @@ def _check_against_objects(
 
 
 def _encryptions(metadata: MetadataStore) -> Iterator[Encryption | None]:
-    """Yield the encryption details of the oldest open uploads, then of all versions. None means unencrypted."""
+    """Yield the encryption details of stored objects, or None for each unencrypted object.
+
+    The oldest unfinished multipart uploads come first, followed by all versions.
+    """
     yield from (upload.encryption for upload in metadata.stale_uploads(_ANY_TIME_MS, PAGE))
     after = 0
     while versions := metadata.scan_versions(after, PAGE):
@@ -130,7 +136,10 @@ def _encryptions(metadata: MetadataStore) -> Iterator[Encryption | None]:
 
 
 def _warn(text: str) -> None:
-    """Write a warning to stderr, because the master keys are checked before logging is configured, as recovery is."""
+    """Write a warning directly to stderr.
+
+    The logger cannot be used, because the master key check, like start-up recovery, runs before logging is configured.
+    """
     sys.stderr.write(f"bleepstore: {text}\n")
 
 

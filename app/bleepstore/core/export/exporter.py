@@ -117,7 +117,8 @@ class Exporter:
     def _bucket(self, bucket: Bucket) -> Iterator[str]:
         """Yield the lines for a bucket, its versions, its uploads and finally its settings.
 
-        An import applies the lines in order, and the settings could forbid it to write the versions if they came first.
+        The settings come last because an import applies the lines in order. If the settings were applied first, they
+        could prevent the import from writing the versions.
         """
         yield _text(
             {

@@ -88,11 +88,15 @@ _FLAT: Final[dict[str, Any]] = {
 class CheckedFile:
     """An export file that is complete and has only valid lines. It can be read repeatedly, by one reader at a time.
 
-    * `buckets` maps each bucket to the number of its first line.
-    * `writers` has the users whose quotas are charged for the file's versions.
-    * `shared` has extra parts, by upload id and part number. After appends, several versions use different parts of one
-      upload, and the importer needs all those parts when it imports the first version. That version's own parts,
-      together with `shared`, cover it and all later versions. `shared` is held in memory.
+    Validating the file also fills these attributes:
+
+     * `buckets` maps each bucket name to the number of the line that defines the bucket.
+     * `writers` is the set of users whose quotas are charged for the file's versions.
+     * `shared` holds, in memory, parts of uploads that several versions share, by upload id and part number.
+
+    Versions share an upload after appends to an object, and each version then uses a different set of its parts. The
+    importer needs the parts of all these versions as soon as it imports the first one. It gets them by combining the
+    first version's own parts with those in `shared`.
     """
 
     def __init__(self, path: str, file: IO[bytes]) -> None:

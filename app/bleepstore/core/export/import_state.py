@@ -21,12 +21,12 @@ UNFINISHED: Final = (
 
 
 class ImportProgress(NamedTuple):
-    """The progress of an import. The field names are the stored format.
+    """The progress of an import. It is stored by field name, so the fields must not be renamed.
 
     * `line` is the number of lines that have been imported.
     * `digest` is the digest of those lines, or empty if no import is in progress.
     * `bucket` is the bucket being filled.
-    * `kept` names the file's buckets that were skipped because the store already had them.
+    * `kept` lists the buckets in the export file that were skipped because the store already had them.
     """
 
     digest: str

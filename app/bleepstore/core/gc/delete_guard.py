@@ -1,7 +1,7 @@
 """The checks that the sweep must pass before it deletes blobs.
 
-Nothing is deleted while an import is unfinished. Otherwise the store's `DeleteGate` decides for each backend. Orphans
-are deleted only if the metadata is also undamaged.
+While an import is unfinished, nothing is deleted. At other times, the store's `DeleteGate` decides for each backend
+whether deletes are allowed. Deleting orphans has one further condition: the metadata must be undamaged.
 """
 
 from __future__ import annotations
@@ -48,10 +48,10 @@ class DeleteGuard:
         self._logged_s: dict[str, float] = {}
 
     def rejection(self, name: str) -> str | None:
-        """Return why blobs on this backend must not be condemned or deleted now, or None if they may be.
+        """Return the reason why the sweep must not condemn or delete blobs on this backend now, or None if it may.
 
-        If the backend is not in the configuration, the result is None, because the sweep cannot reach its blobs anyway.
-        Exceptions from the `DeleteGate` propagate.
+        For a backend that is not in the configuration, the result is None. There is nothing to guard, because the sweep
+        cannot reach that backend's blobs. Exceptions from the `DeleteGate` propagate.
         """
         backend = self._backends.get(name)
         if backend is None:
@@ -68,7 +68,10 @@ class DeleteGuard:
         return reason
 
     def blocked(self) -> set[str]:
-        """Return the names of the backends on which deletes are blocked now, or for which the check fails."""
+        """Return the names of the backends on which the sweep must not delete blobs now.
+
+        If checking a backend raises an error, that backend is included too.
+        """
         names = set()
         for name in self._backends:
             try:
@@ -99,9 +102,9 @@ class DeleteGuard:
     def log(self, now_s: float) -> None:
         """Log the reasons why deletes are blocked.
 
-        A reason is first logged after it has persisted for LOG_AFTER_S, then hourly, and once more when it ends. The
-        initial delay avoids false warnings at startup, when the sweep can run before a remote storage location is
-        verified.
+        A reason is first logged once it has lasted LOG_AFTER_S seconds, and then every hour. A further message is
+        logged when deletes are allowed again. The initial delay avoids false warnings at startup, when the sweep can
+        run before a remote storage location is verified.
         """
         for name, reason in self.reasons.items():
             logged_s = self._logged_s.get(name)
@@ -115,7 +118,7 @@ class DeleteGuard:
             _log.info("sweep.allowed", extra={"backend": name})
 
     def error(self) -> ServiceUnavailable | None:
-        """Return one error that lists all reasons, or None if no deletes are blocked."""
+        """Return an error whose message lists every reason why deletes are blocked, or None if they are not blocked."""
         if not self.reasons:
             return None
         reasons = [

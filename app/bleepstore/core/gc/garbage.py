@@ -99,10 +99,11 @@ class GarbageCollector:
         return all(self._guard.rejection(name) is not None for name in self._refused)
 
     def _collect_some(self, rows: Sequence[Garbage], now: Moment) -> None:
-        """Delete about one batch of garbage from `rows`.
+        """Delete the blobs of the garbage rows in `rows`, and stop after roughly one batch of work.
 
-        The first error is raised immediately, unless it comes from just one of several backends. `run` raises such an
-        error later.
+        An error is normally raised immediately. If the store has several backends and a backend fails, the error is
+        saved instead, so that deleting can continue on the other backends. The method `run` raises the saved error
+        later.
         """
         self._allowed.clear()
         deadline_s = self._monotonic() + BATCH_MAX_S
@@ -155,14 +156,20 @@ class GarbageCollector:
         return len(blobs)
 
     def _recheck(self, row: Garbage) -> None:
-        """Check that a garbage row's blobs are really unused. The engine keeps any blob that a live row still needs."""
+        """Ask the metadata engine to double-check that no object needs a garbage row's blobs before they are deleted.
+
+        If a blob is still needed, the engine keeps it, and this method logs an error.
+        """
         if self._store.metadata.spare(row):
             self._report.garbage_spared += 1
             advice = "Blobs recorded as garbage were kept because an object still needs them. Run `bleepstore fsck`"
             _log.error("sweep.garbage_spared", extra={"kind": row.kind.value, "ref": row.ref, "advice": advice})
 
     def _must_wait(self, row: Garbage) -> bool:
-        """Return whether a garbage row must be deferred, because it may have blobs on a backend that blocks deletes."""
+        """Return whether a garbage row must be left for later, because a backend cannot delete blobs at the moment.
+
+        This applies if any of the row's blobs may be stored on such a backend.
+        """
         if row.kind is GarbageKind.BLOB:
             return self._is_blocked(name_in(BlobRef(row.ref)))
         closed = {name for name in self._names if self._is_blocked(name)}
@@ -172,7 +179,10 @@ class GarbageCollector:
         return closed == self._names or row.kind is GarbageKind.BUCKET or has_parts_on(self._store, row.ref, closed)
 
     def _is_blocked(self, name: str) -> bool:
-        """Return whether nothing can be deleted on a backend now, because it has failed or its deletes are blocked."""
+        """Return whether the sweep must skip the backend `name` for now.
+
+        A backend is skipped if it has failed, or if the sweep's safety checks (`_guard`) do not allow deletes on it.
+        """
         if name in self._unavailable or name in self._refused:
             return True
         if time.monotonic() > self._allowed.get(name, 0.0):
@@ -202,10 +212,12 @@ class GarbageCollector:
 
 
 def rows_older_than(read: Callable[[int, int], Sequence[Row]], now: Moment, age_s: float, limit: int) -> Sequence[Row]:
-    """Return up to `limit` rows that are at least `age_s` old, oldest first.
+    """Return up to `limit` rows that are at least `age_s` seconds old, oldest first.
 
-    The rows are fetched by calling `read(before_ms, limit)`. A row that was written while the wall clock was ahead can
-    be old enough although its timestamp is in the future. Such rows are returned only when no other old rows are left.
+    The rows are fetched by calling `read(before_ms, limit)`.
+
+    If the wall clock was once set too far ahead, rows from that time may still have timestamps in the future, even
+    though `age_s` seconds have really passed. Such rows are returned only when no other old rows are left.
     """
     rows = read(now.before(age_s), limit)
     if rows or not now.was_ahead():

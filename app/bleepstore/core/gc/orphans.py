@@ -116,7 +116,10 @@ class OrphanScanner:
             raise
 
     def _conclude(self, now: Moment) -> bool:
-        """Update the quarantine after a complete scan. Return whether there are orphans to delete."""
+        """Finish a complete scan by recording its results in the quarantine, where orphans wait before deletion.
+
+        Return whether any orphans have waited long enough and should be deleted now.
+        """
         census = self._census
         self.reset()
         if census is None:
@@ -152,7 +155,10 @@ class OrphanScanner:
 
 
 def other_names(store: Store, name: str) -> list[str]:
-    """Return the names that the backend `name` might have had before a rename: all other known backend names."""
+    """Return all known backend names except `name`.
+
+    If the backend `name` was renamed, it may have had one of these names before.
+    """
     known = {MAIN, *store.storage.members(), *store.metadata.backends()}
     return sorted(known - {name})
 

@@ -35,7 +35,10 @@ def is_pinned(metadata: MetadataStore, now_ms: int) -> bool:
 
 
 def set_pin(metadata: MetadataStore, backup: str, now_ms: int) -> bool:
-    """Set or renew a backup's GC pin, to expire PIN_TTL_MS from now. Return whether it already had a valid pin."""
+    """Set or renew a backup's GC pin, so that it expires PIN_TTL_MS milliseconds from now.
+
+    Return whether the backup already had a valid pin before this call.
+    """
     return _change(metadata, backup, now_ms, now_ms + PIN_TTL_MS)
 
 
@@ -96,7 +99,10 @@ class GcPin:
             self._extend()
 
     def has_lasted(self) -> bool:
-        """Return whether the pin has been valid without a gap since `begin`, so that no garbage was deleted."""
+        """Return whether the GC pin has stayed valid ever since `begin` was called.
+
+        If it has, the sweep cannot have deleted any garbage in that time.
+        """
         return self._until_s is not None and self._extend()
 
     def end(self) -> None:

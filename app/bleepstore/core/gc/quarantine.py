@@ -84,7 +84,7 @@ class Census:
         self._others: list[BlobRef] = []
 
     def add(self, blobs: int, orphans: Sequence[BlobRef]) -> None:
-        """Add one batch of the scan: the number of blobs in it, and the orphans among them."""
+        """Record one batch of a backend's scan. `blobs` is the number of blobs in the batch, including its `orphans`."""
         self._blobs += blobs
         self._orphans += len(orphans)
         for blob in orphans:
@@ -124,13 +124,14 @@ class Census:
 
 
 def suspension_threshold(blobs: int) -> int:
-    """Return the most new orphans that one scan may find without suspending orphan deletion.
+    """Return the largest number of new orphans that one scan may find without suspending orphan deletion.
 
-    `blobs` is the number of blobs on the backend, orphans included. Killed writes can explain this many orphans, but
-    more suggest that metadata was lost.
+    A write that is killed can leave an orphan, so a few orphans are normal. A number above the threshold suggests that
+    metadata was lost instead.
 
-    The threshold is 1% of the blobs, but at least KILLED_OF_ONE_CLIENT and at most KILLED_MAX. It is also capped at
-    half of the blobs, so that a small store cannot lose most of them unnoticed. One orphan is always tolerated.
+    The parameter `blobs` is the number of blobs on the backend, orphans included. The threshold is 1% of that number,
+    but at least KILLED_OF_ONE_CLIENT and at most KILLED_MAX. It is also capped at half of the blobs, so that a small
+    store cannot lose most of them unnoticed. One orphan is always tolerated.
     """
     return min(max(blobs // 100, KILLED_OF_ONE_CLIENT), KILLED_MAX, max(blobs // 2, 1))
 
@@ -150,9 +151,9 @@ def suspensions(store: Store) -> dict[str, Quarantine]:
 
 
 def confirm(store: Store) -> int:
-    """Resume orphan deletion wherever it is suspended, and return the number of orphans on those backends.
+    """Resume orphan deletion on every backend where it is suspended, and return the number of orphans on them.
 
-    Each orphan is still kept until its quarantine ends.
+    This does not shorten the quarantine: each orphan is still kept until its own quarantine period ends.
     """
     return sum(
         change(store.metadata, name, lambda old: old._replace(is_suspended=False)).orphans

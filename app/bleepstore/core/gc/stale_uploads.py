@@ -17,7 +17,8 @@ from bleepstore.domain.names import new_op_id
 class Expiry:
     """Aborts stale multipart uploads and removes old records of condemned blobs, in batches.
 
-    `report` counts both. Not thread-safe or greenlet-safe.
+    It adds the numbers of aborted uploads and removed records to the sweep's report (`report`). Use it from one thread
+    or greenlet at a time.
     """
 
     def __init__(
@@ -64,10 +65,10 @@ class Expiry:
         return False
 
     def expire_condemned(self, now: Moment) -> bool:
-        """Remove old records of condemned blobs. Return whether more may remain.
+        """Remove one batch of old records of condemned blobs. Return whether more may remain.
 
-        Such a record stops a request from publishing the blob. It is removed when it is so old that the request cannot
-        still be running.
+        Before the sweep deletes a blob, it records the blob as condemned, so that a request that is still running
+        cannot publish it. The record is removed once it is so old that no such request can still be running.
         """
         before_ms = now.steady_ms - self._store.limits.condemned_keep_s * 1_000
         expired = self._store.metadata.expire_condemned(before_ms, BATCH_ROWS_MAX)

@@ -29,7 +29,10 @@ GUARD_CHECK_EVERY_S = 20.0
 
 
 class Sweeper(Background):
-    """Runs the steps of the sweep. `holder` identifies this process in the lease. Not thread-safe or greenlet-safe."""
+    """Runs the steps of the sweep (garbage collection). An instance is not thread-safe or greenlet-safe.
+
+    The parameter `holder` is the name under which this process takes the sweep's lease.
+    """
 
     def __init__(
         self,
@@ -118,7 +121,10 @@ class Sweeper(Background):
         return False
 
     def _scan_orphans(self, scanner: OrphanScanner, now: Moment) -> bool:
-        """Run one batch of the orphan scan. Orphans are left by writers that died before publishing, or lost a race."""
+        """Run one batch of the scan for orphans, which are blobs that the metadata has no record of.
+
+        A writer leaves an orphan if it dies before publishing its blob, or if it loses a race with another request.
+        """
         record_backend_names(self._store)
         if not self._guard.is_metadata_intact:
             with self.renewing():  # checking the metadata can take minutes

@@ -63,10 +63,13 @@ _log = logging.getLogger("bleepstore.identities")
 
 
 class Identities:
-    """The directory of users, groups, roles and policies, with a per-process cache of credentials.
+    """Looks up users, groups, roles and policies, and keeps a per-process cache of credentials.
 
-    `root` is the account's root user. `fixed` maps the name of each user in the configuration to the user's credential.
-    `configured` maps access keys to credentials, for those users and for root.
+    The constructor's parameter `root` is the account's root user. Two other parameters describe the users that are
+    defined in the server's configuration:
+
+    * `fixed` maps the name of each such user to the user's credential.
+    * `configured` maps the access keys of those users, and of the root user, to their credentials.
     """
 
     def __init__(
@@ -163,9 +166,10 @@ class Identities:
         return self._configured.get(access_key) or self.credential(access_key, now_s)
 
     def origin_of(self, name: str) -> Origin | None:
-        """Return an `Origin` that identifies this user and carries no restrictions.
+        """Return the `Origin` for credentials that are created on behalf of the user `name`.
 
-        Return None if the user does not exist or is disabled.
+        An `Origin` records whom credentials came from and which restrictions they inherit. This one names the user and
+        has no restrictions. Return None if the user does not exist or is disabled.
         """
         user = self.root_user() if name == ROOT else self.user(name)
         if user is None or not user.is_enabled:
@@ -198,10 +202,10 @@ class Identities:
     def _add_to_cache(
         self, access_key: str, token: str, found: tuple[Credential, float] | None, generation: int
     ) -> None:
-        """Cache the result of a credential lookup, unless it may be stale.
+        """Cache the result of a credential lookup, unless an identity may have changed during the lookup.
 
-        `generation` is the value of the identities' change counter when the lookup began. The result is not cached if a
-        change was in progress at that time, or if the counter has advanced since.
+        Changes to identities advance a counter, and the parameter `generation` is that counter's value when the lookup
+        began. The result is not cached if a change was in progress at that time, or if the counter has advanced since.
         """
         if generation & 1 or generation != self._generation:
             return
@@ -345,9 +349,11 @@ class Identities:
         return Principal(self.root.id, name, access_key, member=member)
 
     def _limits(self, limits: PolicyLimits) -> list[list[Policy]]:
-        """Load the policies that restrict a session or an access key. Return one list for each restriction.
+        """Load the policies that restrict a session or an access key.
 
-        A managed policy that has been deleted is left out, so it allows nothing.
+        Several restrictions can apply at once, and each consists of a set of policies. The result has one list of
+        policies for each restriction. A managed policy that has been deleted is left out of its list, so it allows
+        nothing.
         """
         return [
             [
@@ -409,7 +415,7 @@ class Identities:
         return self.find(ManagedPolicy, name) or BUILT_IN.get(name)
 
     def built_in_policies(self, after: str = "") -> Iterator[ManagedPolicy]:
-        """Yield the built-in policies in name order, except those that a stored policy overrides."""
+        """Yield the built-in policies in name order, omitting any for which a stored policy has the same name."""
         return (BUILT_IN[name] for name in sorted(BUILT_IN) if name > after and self.find(ManagedPolicy, name) is None)
 
     def root_user(self) -> User:
@@ -444,7 +450,7 @@ class Identities:
 
 
 def tag_values(tags: Tags) -> dict[str, tuple[str, ...]]:
-    """Return the condition keys aws:PrincipalTag/… of an identity with these tags."""
+    """Convert an identity's tags to the policy condition keys aws:PrincipalTag/… and their values."""
     return {f"{_TAG}{name.lower()}": (value,) for name, value in tags}
 
 

@@ -24,7 +24,10 @@ _log = logging.getLogger("bleepstore.identities")
 
 
 def limited(key: AccessKey, by: Actor) -> AccessKey:
-    """Return the access key with the caller's restricting policies and expiry added. Raises: LimitExceeded."""
+    """Return a copy of the access key that inherits the restricting policies and the expiry of the caller (`by`).
+
+    Raises: LimitExceeded if the key would have more than LIMITS_MAX policies.
+    """
     limits = tuple(dict.fromkeys((*_limits_of(by), *key.limits)))
     if len(limits) > LIMITS_MAX:
         raise LimitExceeded(
@@ -61,10 +64,10 @@ def changed(before: AccessKey, after: AccessKey, by: Actor) -> AccessKey:
 
 
 def switched(identities: Identities, user: User, by: Actor, *, is_enabled: bool) -> User:
-    """Return the user record enabled or disabled, after checking that the caller `by` may make that change.
+    """Return a copy of the user record that is enabled or disabled, according to `is_enabled`.
 
-    Enabling a user reactivates the user's access keys. Raises: AccessDenied if one of those keys is less restricted
-    than the caller's credentials.
+    Enabling a user reactivates the user's access keys, which could give the caller (`by`) more privileges. This
+    function therefore raises AccessDenied if one of those keys is less restricted than the caller's credentials.
     """
     for name in user.keys if is_enabled and not user.is_enabled else ():
         key = identities.find(AccessKey, name)

@@ -161,7 +161,10 @@ def _read_json(url: str, configured: OpenId | None, until_s: float) -> dict[str,
 
 
 def _headers(url: str, configured: OpenId | None) -> dict[str, str]:
-    """Return the request headers. The token file is read each time, because Kubernetes rotates the token."""
+    """Return the HTTP headers for a request to an identity provider, including a bearer token if one is needed.
+
+    The token is read from its file on every call, because Kubernetes rotates it.
+    """
     headers = {"User-Agent": USER_AGENT}
     if configured is None or not configured.token_file:
         return headers

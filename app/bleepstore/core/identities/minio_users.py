@@ -1,4 +1,7 @@
-"""MinIO-style users, whose name is also their access key, and bulk changes to policies and group members."""
+"""Manages users in the way that MinIO does, where a user's name is also their access key id.
+
+This module also changes several of an identity's policies, or several of a group's members, in one call.
+"""
 
 from __future__ import annotations
 
@@ -129,7 +132,11 @@ def _in_batches(
     members: Sequence[str],
     edit: Callable[..., None],
 ) -> None:
-    """Check that all the users in `members` exist, then apply `edit` to them in batches, with one commit per batch."""
+    """Change the members of the group `name` in batches, with one commit per batch.
+
+    First check that all the users in `members` exist. Then call the function `edit`, which makes the change, for each
+    batch of users.
+    """
     for member in paced(members):
         if member not in identities.fixed:
             identities.need(User, member)

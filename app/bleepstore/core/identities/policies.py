@@ -42,7 +42,8 @@ def create_policy(
 ) -> ManagedPolicy:
     """Create a managed policy.
 
-    Raises: EntityAlreadyExists (also for the name of a built-in policy), ValidationError, MalformedPolicyDocument.
+    Raises: EntityAlreadyExists (a stored or built-in policy has the same name, or another policy has the same ARN),
+    ValidationError, MalformedPolicyDocument.
     """
     version = PolicyVersion(1, now_ms, checked(text, max_chars))
     policy = ManagedPolicy(

@@ -32,7 +32,11 @@ def create_role(
     tags: Tags = (),
     boundary: str = "",
 ) -> Role:
-    """Create a role. Raises: EntityAlreadyExists, ValidationError, MalformedPolicyDocument, NoSuchEntity (boundary)."""
+    """Create a role.
+
+    Raises: EntityAlreadyExists, ValidationError, MalformedPolicyDocument, and NoSuchEntity if the policy that is given
+    as the permissions boundary does not exist.
+    """
     _check_session(session_max_s)
     role = Role(
         name=name, id=new_id(Kind.ROLE), path=path, created_ms=now_ms, tags=tags, trust=_trust(identities, trust),

@@ -66,9 +66,13 @@ class _Entry(NamedTuple):
 class IdentityKey:
     """Encrypts and decrypts secrets with the store's identity key.
 
-    The identity key is stored encrypted with the passphrase `configured`. If it turns out to be encrypted with an
-    earlier passphrase, it is re-encrypted with `configured`. The earlier passphrases that are tried are `former` and
-    those in `literal`, which are the configuration file's values before ${NAME} expansion.
+    The identity key is itself stored encrypted with the current passphrase (the parameter `configured`). If that
+    passphrase does not decrypt the key, these earlier passphrases are tried:
+
+     * `former`: the passphrase that was configured previously.
+     * `literal`: the configuration file's values as they are written, before ${NAME} expansion.
+
+    If one of them works, the key is encrypted again with the current passphrase.
     """
 
     def __init__(self, metadata: MetadataStore, configured: str, former: str = "", literal: Sequence[str] = ()) -> None:
@@ -105,8 +109,9 @@ class IdentityKey:
     def check(self) -> None:
         """Check at server startup that the stored identity key, if there is one, can be decrypted.
 
-        If it cannot be decrypted but no access keys are stored, it is replaced with a new identity key. If access keys
-        are stored, IdentityKeyUnknown is raised instead.
+        If it cannot be decrypted, the outcome depends on whether the store has access keys, whose secrets need the
+        identity key. If there are access keys, raise IdentityKeyUnknown. If there are none, replace the identity key
+        with a new one.
         """
         for _ in attempts_at("the identity key"):
             if self._metadata.note(NOTE) is None:
@@ -178,9 +183,10 @@ class IdentityKey:
                     self._note = new if is_changed else text
 
     def _opened(self, entry: _Entry) -> tuple[_Entry, bytes | None]:
-        """Decrypt a stored identity key. Return its entry and the key, which is None if no passphrase works.
+        """Decrypt a stored identity key, and return (entry to store, decrypted key).
 
-        If only an earlier passphrase decrypts the key, the returned entry is re-encrypted with the current passphrase.
+        The decrypted key is None if no passphrase works. The entry is normally returned unchanged. If only an earlier
+        passphrase decrypts the key, a new entry is returned, in which the key is encrypted with the current passphrase.
         """
         key = self._known.get(entry.id) or _unwrapped(entry, self._configured)
         if key is not None:

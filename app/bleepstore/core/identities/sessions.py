@@ -33,11 +33,13 @@ _TIES: Final = "Ties"
 
 
 class Ties(NamedTuple):
-    """Links a session to the user, role and access key that it was created from. Tokens from release 0.2 have no ties.
+    """Identifies the user, role and access key from which a session (a set of temporary credentials) was created.
 
-    `role_id` is the unique id of the session's role. `inherited` is a count: the first `inherited` entries of
-    `Session.limits` also apply to any session that is created from this one. The other fields have the same meaning as
-    in `Origin`.
+    The field `role_id` is the unique id of the session's role. The field `inherited` says how many entries at the start
+    of `Session.limits` are passed on to any session that is created from this one. The other fields have the same
+    meaning as the fields of `Origin`.
+
+    Session tokens that release 0.2 issued do not contain this record.
     """
 
     user: str
@@ -51,17 +53,21 @@ class Ties(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Session:
-    """The contents of a session token. The fields that are set determine who the caller is:
+    """The contents of a session token, which describes a set of temporary credentials.
 
+    The kind of caller depends on which of the fields `user`, `role`, `name` and `policies` are set:
+
+        Fields set         The caller is
         user               that user
         user and name      a federated user, who has a subset of that user's permissions
-        role and name      a caller who assumed the role under this session name
+        role and name      someone who assumed the role under this session name
         name and policies  a user of the configured identity provider, with these managed policies
 
-    `limits` restrict the caller's permissions. Each limit is a set of policy documents or managed policy names. The
-    first limit may instead refer to an access key (see `packed`).
-    `values` are condition keys in lower case. `transitive` lists the tags that carry over to a role assumed with these
-    credentials.
+    The field `limits` restricts the caller's permissions. Each of its entries is a set of policy documents or managed
+    policy names. The first entry may instead be a reference to an access key (see `packed`).
+
+    The field `values` maps policy condition keys, in lower case, to their values. The field `transitive` lists the
+    session tags that are passed on if these credentials are used to assume a role.
     """
 
     until_s: int
@@ -128,10 +134,10 @@ def packed(key: AccessKey) -> PolicyLimits:
 
 
 def unpacked(limits: PolicyLimits, find_key: Callable[[str], AccessKey | None]) -> PolicyLimits | None:
-    """Return the restricting policies of a session token, reversing `packed`.
+    """Return the policies that restrict a session, given the `limits` stored in its token. This reverses `packed`.
 
-    If `limits` starts with a reference to an access key, the reference is replaced with that key's current policies.
-    Return None if the key has been deleted.
+    Instead of an access key's long policies, a token may contain a reference to that access key as its first entry.
+    This function replaces the reference with the key's current policies. It returns None if the key has been deleted.
     """
     first = limits[0][0] if limits and limits[0] else ""
     if not first.startswith(_REFERENCE):

@@ -37,7 +37,10 @@ R = TypeVar("R", bound=IdentityRecord)
 
 
 class IdentityTransaction:
-    """The records that one change reads and writes. The commit succeeds only if the records read are unchanged."""
+    """Tracks the IAM records that one change reads and writes.
+
+    The change is committed only if no other change has modified those records since they were read.
+    """
 
     def __init__(self, identities: Identities) -> None:
         self.identities = identities
@@ -54,7 +57,11 @@ class IdentityTransaction:
         return found
 
     def need(self, of: type[R], name: str) -> R:
-        """Return a record for modification. Raises: NoSuchEntity, UnmodifiableEntity (a configured user)."""
+        """Return a record that the caller intends to change.
+
+        Raises: NoSuchEntity if there is no such record. UnmodifiableEntity if the name is that of the root user or of
+        another user defined in the server's configuration.
+        """
         # The root user has a stored record too, but it holds only additional access keys.
         if of is User and (name == ROOT or name in self.identities.fixed):
             raise UnmodifiableEntity(

@@ -103,8 +103,10 @@ def update_user(identities: Identities, by: Actor, name: str, *, new_name: str =
 def enable_user(identities: Identities, by: Actor, name: str, *, is_enabled: bool) -> None:
     """Enable or disable a user.
 
-    Raises: NoSuchEntity, UnmodifiableEntity, AccessDenied (one of the user's keys is less restricted than the caller's
-    credentials).
+    Enabling a user reactivates their access keys. It is therefore denied if one of those keys is less restricted than
+    the caller's own credentials.
+
+    Raises: NoSuchEntity, UnmodifiableEntity, AccessDenied.
     """
 
     def edit(txn: IdentityTransaction) -> None:
@@ -147,9 +149,10 @@ def create_key(
     policy: str = "",
     expires_ms: int | None = None,
 ) -> tuple[AccessKey, str]:
-    """Create an access key for a user or for ROOT, and return it with its secret.
+    """Create an access key for a user or for the root user (ROOT), and return it with its secret.
 
-    The id and secret are generated unless given. The key inherits the restrictions of the caller's credentials.
+    The id and secret are generated unless given. If the caller's own credentials are restricted by policies or have an
+    expiry, the new key inherits those restrictions.
     Raises: NoSuchEntity, UnmodifiableEntity, EntityAlreadyExists, LimitExceeded, ValidationError,
     MalformedPolicyDocument.
     """
@@ -189,10 +192,13 @@ def update_key(
     expires_ms: int | None = None,
     never_expires: bool = False,
 ) -> None:
-    """Update the given fields of an access key. A new `policy` also replaces the restrictions that the key inherited.
+    """Update the given fields of an access key.
 
-    A change that could grant access is rejected if the key is less restricted than the caller's credentials. If the
-    change is allowed, the key inherits the caller's restrictions.
+    If the caller's own credentials are restricted by policies or have an expiry, they must not be used to gain more
+    access. A change that could grant access is therefore rejected if the key is less restricted than those credentials.
+    If such a change is allowed, the key inherits the caller's restrictions.
+
+    Passing `policy` replaces both the key's own policy and the policies that it inherited earlier.
 
     Raises: NoSuchEntity, AccessDenied, LimitExceeded, ValidationError, MalformedPolicyDocument.
     """

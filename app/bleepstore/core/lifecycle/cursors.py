@@ -1,10 +1,11 @@
 """The scans that lifecycle rules need, and the cursors that record how far each scan has got.
 
-A scan reads a bucket's versions from oldest to newest. It stops at the first versions that are too young for the rule,
-and resumes there next time. Its cost therefore depends only on how many versions have become old enough since.
+A scan reads a bucket's versions from oldest to newest. It stops when it reaches versions that are too young for the
+rule, and resumes there on its next run. The cost of a run therefore depends only on how many versions have become old
+enough since the previous run.
 
-Each distinct age in the rules, such as 30 days or 90 days, has its own scan. Rules without a waiting period, such as
-those that remove a delete marker with no versions left, share one scan of all new versions.
+Each distinct age in the rules, such as 30 days or 90 days, has its own scan. Some rules have no waiting period, for
+example a rule that removes a delete marker with no versions left. These rules share one scan of all new versions.
 """
 
 from __future__ import annotations
@@ -84,9 +85,10 @@ class ScanCursors:
         return self._cursors[name]
 
     def drop_others(self) -> None:
-        """Drop the cursors of buckets that no longer have lifecycle rules.
+        """Drop the scan cursors of buckets that no longer have lifecycle rules.
 
-        Call this after visiting all buckets. It keeps only the buckets that were passed to `of`.
+        Call this only after the method `of` has been called for every bucket that has rules. The cursors of all other
+        buckets are dropped.
         """
         self._cursors = {name: cursors for name, cursors in self._cursors.items() if name in self._used}
 

@@ -52,7 +52,7 @@ def delete_configuration(store: Store, bucket: Bucket) -> None:
 
 
 def expiration(store: Store, bucket: Bucket, key: str, size_bytes: int, tags: Tags, modified_ms: int) -> Verdict | None:
-    """Return the time at which the lifecycle rules will expire an object's current version, or None if never."""
+    """Return when and by which lifecycle rule an object's current version will expire, or None if it never will."""
     if DOCUMENT not in bucket.documents:
         return None
     rules = configuration(bucket)
@@ -60,7 +60,7 @@ def expiration(store: Store, bucket: Bucket, key: str, size_bytes: int, tags: Ta
 
 
 def upload_expiration(store: Store, bucket: Bucket, upload: Upload) -> Verdict | None:
-    """Return the time at which the lifecycle rules will abort an unfinished upload, or None if never."""
+    """Return when and by which lifecycle rule an unfinished upload will be aborted, or None if it never will be."""
     if DOCUMENT not in bucket.documents:
         return None
     return lifecycle.upload_abort(configuration(bucket), upload, store.limits.lifecycle_day_s * 1_000)
@@ -69,8 +69,8 @@ def upload_expiration(store: Store, bucket: Bucket, upload: Upload) -> Verdict |
 class Evaluation(NamedTuple):
     """The result of evaluating the lifecycle rules for one version.
 
-    `verdicts` are the actions that the rules prescribe. `newest` is the sequence number of the newest version with the
-    same key.
+    The field `verdicts` lists the actions that the rules prescribe for the version. The field `newest` is the sequence
+    number of the newest version of the same object key.
     """
 
     version: Version

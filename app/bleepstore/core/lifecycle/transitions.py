@@ -44,10 +44,10 @@ def move(store: Store, version: Version, storage_class: str) -> None:
 
 
 def follow_restore(store: Store, version: Version, date_ms: int) -> None:
-    """Move a version's blobs as a RestoreObject request requires.
+    """Move a version's blobs to carry out a temporary restore (RestoreObject), or to end an expired restore.
 
-    If the restore is pending, the blobs move to the bucket's backend. If it has expired, they move back to the backend
-    of the version's storage class.
+    If the restore is pending, the blobs move to the bucket's backend. If the restore has expired, they move back to the
+    backend of the version's storage class.
 
     Raises: the same errors as `move`.
     """
@@ -84,11 +84,11 @@ def restore(store: Store, version: Version, days: int) -> bool:
 
 
 def _move(store: Store, version: Version, target: ObjectStorage, attributes: Attributes) -> None:
-    """Move a version's blobs to `target`, and then set its attributes.
+    """Move a version's blobs to the backend `target`, and then store `attributes` as the version's attributes.
 
-    The version may have changed since the rules were evaluated, so it is read again before the first blob is replaced.
-    A change at that point raises VersionChanged. The check is not repeated for the remaining blobs, so that the object
-    is not left split across two backends.
+    The version may have changed since the lifecycle rules were evaluated. It is therefore read again just before its
+    first blob is replaced by a copy, and VersionChanged is raised if it differs. This check is not repeated for the
+    remaining blobs, because stopping halfway would leave the object split across two backends.
     """
     has_begun = False
     for row in Rows(store.metadata, version.bucket).of(version):

@@ -92,10 +92,10 @@ class DueDeletion(NamedTuple):
 
 
 class DueMove(NamedTuple):
-    """A version whose blobs may have to move to another backend.
+    """A version whose blobs may have to move to another backend, because of a transition or a RestoreObject request.
 
-    For a transition, `storage_class` is the target class. It is None if the version has a RestoreObject request, which
-    may be pending or may have expired.
+    For a transition, the field `storage_class` is the target class. For a restore, it is None, and the blobs move only
+    if the restore is still pending or has expired.
     """
 
     version: Version
@@ -113,7 +113,8 @@ class MovesPostponed(Exception):
 class LifecycleRunner(Background):
     """Applies the lifecycle rules in the background. Each round visits every bucket that has rules.
 
-    `holder` identifies this process in the lease. Not thread-safe or greenlet-safe.
+    A lease ensures that only one process does this at a time. The parameter `holder` is the name under which this
+    process takes the lease. An instance is not thread-safe or greenlet-safe.
     """
 
     def __init__(
@@ -163,7 +164,7 @@ class LifecycleRunner(Background):
         self._batches = None
 
     def _round(self) -> Iterator[None]:
-        """Apply the rules to every bucket once. This generator runs one batch per iteration."""
+        """Apply the rules to every bucket once. The generator yields after each batch, so that the caller can pause."""
         cursors, saved_s = ScanCursors(self._store.metadata), self._monotonic()
         for name in self._names():
             for _ in self._bucket(name, cursors):
@@ -280,7 +281,10 @@ class _BucketWork:
         self._seen.clear()
 
     def scan(self, scan: Scan, cursor: int) -> Iterator[int]:
-        """Evaluate the versions after `cursor` that are old enough. Yield the new cursor after each batch."""
+        """Apply the rules to the versions that were written after `cursor` and have reached the age that `scan` needs.
+
+        After each batch, yield the cursor from which the scan can resume.
+        """
         at, first_waiting = cursor, None
         while True:
             page = self._metadata.written_after(self._bucket, at, VERSIONS_PAGE)
@@ -329,7 +333,11 @@ class _BucketWork:
     # -- applying actions ------------------------------------------------------------------------------------------
 
     def _due(self, version: Version) -> Iterator[DueDeletion | DueMove]:
-        """Return the actions that are due for all versions of `version`'s key, unless they were already evaluated."""
+        """Return the actions that are due for any version of the object key that `version` belongs to.
+
+        A scan can reach the same key once for each of its versions. If `version` has already been evaluated together
+        with the key's other versions, return nothing.
+        """
         if self._bucket.versioning is Versioning.UNVERSIONED:
             return self._chosen(evaluate(self._rules, [version], self._day_ms))
         is_evaluated = version.sequence <= self._seen.get(version.key, 0)
@@ -399,8 +407,8 @@ class _BucketWork:
     def _removal(self, deletion: DueDeletion, generation: int) -> Removal:
         """Build the `Removal` for a due deletion, with the conditions that the commit must check.
 
-        `generation` is the bucket's generation counter, read at a time when the bucket still had the rules being
-        applied.
+        The parameter `generation` is the bucket's generation counter. It must have been read while the bucket still had
+        the rules that made the deletion due, so that the commit fails if the rules have changed since.
         """
         verdict, version, newest = deletion
         newer_min = 1 + verdict.newer_noncurrent if verdict.action is Action.DELETE_VERSION else 0

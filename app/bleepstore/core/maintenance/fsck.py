@@ -72,7 +72,11 @@ class FsckReport:
 
     @property
     def exit_code(self) -> int:
-        """Return 2 if there are errors, 1 if there are orphans older than the grace period, otherwise 0."""
+        """Return fsck's exit status.
+
+        The status is 2 if errors were found. Otherwise it is 1 if there are orphans older than the grace period, and 0
+        if there are none.
+        """
         if self.errors:
             return 2
         return 1 if self.orphans else 0
@@ -114,7 +118,7 @@ def fsck(
 
 
 class _Run:
-    """The passes of one fsck run. Each pass is a generator that yields after every batch."""
+    """One run of fsck. Each of its checking passes is a generator method, which yields control after every batch."""
 
     def __init__(self, store: Store, report: FsckReport, verify_bytes: bool) -> None:
         self._store = store
@@ -196,9 +200,10 @@ class _Run:
                 yield number, rows.get(number)
 
     def _is_unchanged(self, row: Version) -> bool:
-        """Return whether the version `row` still exists with the same content.
+        """Return whether the version in `row` still exists with the same content.
 
-        If a client has deleted or replaced the version during the check, its blob may be missing without any damage.
+        fsck calls this before it reports a problem. If a client has deleted or replaced the version since fsck read the
+        row, a missing blob is to be expected and is not a sign of damage.
         """
         try:
             now = self._store.metadata.look_up(row.bucket, row.key, row.version_id).version
@@ -285,8 +290,8 @@ class _Run:
     def _next_blobs(self, name: str, scan: Iterator[BlobInfo]) -> Sequence[BlobInfo]:
         """Return the next batch of blobs from a backend's scan.
 
-        If a named backend is unavailable, this records a finding and returns no blobs. An error from the main backend
-        is raised.
+        If the scan of the main backend fails, raise the error. If the scan of any other backend fails, record the
+        failure as a finding and return no blobs.
         """
         try:
             return runtime.offload_scan(_take, scan)

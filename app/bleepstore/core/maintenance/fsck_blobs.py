@@ -1,4 +1,7 @@
-"""Verifies one blob against its row's size and digests. Runs in a thread. Problems are returned, not raised."""
+"""Verifies one blob against the size and digests that the metadata records for it.
+
+This code runs in a thread. Its functions return the problems that they find instead of raising exceptions.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,10 @@ _MD5 = re.compile(r"[0-9a-f]{32}", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class ExpectedContent:
-    """The size and digests that a row records for a blob or inline data. `etag` is compared only if it is an MD5."""
+    """The size and digests that a blob or an inline object should have, according to the metadata.
+
+    The `etag` field is compared with the data only if the ETag is an MD5 digest.
+    """
 
     size_bytes: int
     etag: str
@@ -26,9 +32,10 @@ class ExpectedContent:
 
 
 def expected_content(size_bytes: int, etag: str, checksum: Checksum | None, seal: Seal | None) -> ExpectedContent:
-    """Return the size and digests that a row's stored bytes should have.
+    """Return the size and digests that the stored bytes of a version or part should have.
 
-    For encrypted data, they describe the ciphertext, so it can be verified without the encryption key.
+    If the data is encrypted, the result describes the ciphertext, so the data can be verified without the encryption
+    key.
     """
     if seal is None:
         return ExpectedContent(size_bytes, etag, checksum)
@@ -59,7 +66,7 @@ def examine(
 
 
 def compare(data: bytes, expected: ExpectedContent) -> list[Problem]:
-    """Verify inline data, and return its problems."""
+    """Compare the bytes of an inline object with the expected size and digests, and return the mismatches."""
     return differences(_digest(data, expected), expected)
 
 
@@ -103,8 +110,8 @@ def _is_comparable(checksum: Checksum) -> bool:
 def _length(storage: ObjectStorage, ref: BlobRef, body: Body, expected: ExpectedContent) -> list[Problem]:
     """Check a blob's length without reading its data.
 
-    If the backend returns the blob as an iterator, the length is unknown, so this checks only that the blob is not too
-    short.
+    If the backend returns the blob as an iterator, its exact length cannot be known without reading it. In that case,
+    check only that the blob is not shorter than expected.
     """
     if isinstance(body, bytes | FileSpan):
         size_bytes = len(body) if isinstance(body, bytes) else body.length

@@ -78,7 +78,10 @@ def adopt_orphans(store: Store, owner_id: str, progress: Progress | None = None)
 
 
 def _orphans(store: Store, name: str, storage: ObjectStorage) -> Iterator[Sequence[BlobInfo]]:
-    """Yield the orphans in batches, skipping blobs that the metadata knows under another backend name."""
+    """Yield, in batches, the blobs of the backend `name` that have no record in the metadata.
+
+    The metadata may refer to the same blob under another backend name. Such a blob is not an orphan, and is skipped.
+    """
     scan = storage.scan(store.now_ms())
     while batch := runtime.offload_scan(_take, scan):
         free = store.metadata.unreferenced([blob.ref for blob in batch])

@@ -60,10 +60,11 @@ class MoveReport:
 
 
 class Outcome(NamedTuple):
-    """The outcome of moving one row's blob to the target backend.
+    """The outcome of moving one row's blob to the target backend. The fields are:
 
-    `copy` is the blob on the target. `is_fresh` is True if the copy was made for this row, and False if an earlier copy
-    was reused. `is_taken` is True if the row now refers to the copy.
+    * `copy`: the copy of the blob on the target backend.
+    * `is_fresh`: True if the copy was made for this row, and False if a copy made for an earlier row was reused.
+    * `is_taken`: True if the row has been updated to refer to the copy.
     """
 
     row: Row
@@ -77,9 +78,9 @@ Progress = Callable[[MoveReport], object]
 
 
 class Mover:
-    """Moves one bucket to `backend`, which must be a configured backend's name.
+    """Moves the blobs of one bucket to another backend. The parameter `backend` is the name of a configured backend.
 
-    Use it once and from one thread; it starts its own worker threads.
+    Use each instance for only one move, and from only one thread. The instance starts its own worker threads.
     """
 
     def __init__(
@@ -127,9 +128,9 @@ class Mover:
     # -- in the calling thread -------------------------------------------------------------------------------------
 
     def _drain(self, pool: ThreadPoolExecutor, rows: Iterator[Row]) -> None:
-        """Move the rows' blobs, several at a time.
+        """Move the blobs of all the given rows to the target backend, several at a time.
 
-        If two rows share a blob, the second row waits until the blob has been copied for the first.
+        If two rows share a blob, the second row is not processed until the blob has been copied for the first row.
         """
         busy: dict[BlobRef, Future[Outcome]] = {}
         try:

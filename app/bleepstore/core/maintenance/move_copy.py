@@ -1,4 +1,4 @@
-"""Copies one blob to another backend, and verifies it against its row while copying. Runs in a thread."""
+"""Copies a blob to another backend, and verifies its bytes against the metadata while copying. Runs in a thread."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ SURE_S = 6 * 3_600.0  # much shorter than the time for which condemned blobs sta
 
 
 class WrongBytes(Exception):
-    """A blob does not match its row. Not raised when a backend is merely unavailable or busy."""
+    """A blob is missing, is unreadable, or does not match the metadata row that describes it.
+
+    This error is not raised when a backend is merely unavailable or busy.
+    """
 
     def __init__(self, problems: Sequence[Problem]) -> None:
         super().__init__(problems)

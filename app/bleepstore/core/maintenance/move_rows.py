@@ -21,7 +21,10 @@ V = TypeVar("V")
 
 class Exchange(Protocol):
     def __call__(self, new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
-        """Point the row at a copy of its blob (see `MetadataStore.move_blob`). Return whether that succeeded."""
+        """Update a metadata row to refer to `new`, a copy of its blob. Return whether that succeeded.
+
+        See `MetadataStore.move_blob` for the rules.
+        """
 
 
 class Row(NamedTuple):
@@ -35,10 +38,10 @@ class Row(NamedTuple):
 
 
 class Rows:
-    """Iterates once over those rows of a bucket that refer to blobs.
+    """Finds the metadata rows of a bucket (versions and upload parts) that refer to blobs, for moving the bucket.
 
-    A part that several objects share is returned only once. `own_classes` names the storage classes that have their own
-    backend. Objects in those classes are skipped, because they do not move with their bucket.
+    A part that several objects share is returned only once. The parameter `own_classes` names the storage classes that
+    have their own backend. Objects in those classes are skipped, because they do not move with their bucket.
     """
 
     def __init__(self, metadata: MetadataStore, bucket: str, own_classes: Collection[str] = ()) -> None:
@@ -53,7 +56,10 @@ class Rows:
                 yield from self.of(version)
 
     def of(self, version: Version) -> Iterator[Row]:
-        """Yield a `Row` for a version's blob, or one for each of its parts. An inline version has none."""
+        """Yield one `Row` for each blob of a version.
+
+        A version has either a single blob or one blob for each part. A version that is stored inline has no blobs.
+        """
         if version.content.blob is not None:
             yield self._row_of(version, version.content.blob)
         elif version.content.manifest is not None:

@@ -54,7 +54,10 @@ def get(store: Store, version: Version, name: str, data_key: bytes | None) -> tu
 
 
 def page(store: Store, version: Version, prefix: str, after: str, limit: int) -> tuple[Sequence[Annotation], bool]:
-    """Return up to `limit` annotations whose names sort after `after`, and whether more follow."""
+    """List the annotations of a version whose names start with `prefix` and sort after the name `after`.
+
+    Return up to `limit` annotations, and whether more follow.
+    """
     found = store.metadata.annotations(version, prefix, after, min(limit, COUNT_MAX) + 1)
     return found[:limit], len(found) > limit
 

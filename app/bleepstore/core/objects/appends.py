@@ -55,9 +55,10 @@ PARTS_PAGE = 1_000
 
 
 class Base(NamedTuple):
-    """The internal upload that an append adds a part to, and the parts that the object already has.
+    """The starting point of an append: the internal multipart upload that receives the new part.
 
-    `is_new` is true if the upload was created for this append, so that no version refers to it yet.
+    The field `runs` lists the parts that the object already has. The field `is_new` is true if the upload was created
+    for this append, in which case no version refers to it yet.
     """
 
     upload_id: str
@@ -179,7 +180,8 @@ def _next(
 def _free_number(store: Store, base: Base) -> int:
     """Return the next unused part number of the upload. Raises: TooManyParts.
 
-    Other versions share the upload and may have added parts, so the number need not follow this version's last part.
+    Other versions of the object share the upload and may have added their own parts. There may therefore be a gap
+    between this version's last part number and the result.
     """
     number = base.runs[-1].first_number + base.runs[-1].count if base.runs else 1
     while number <= PART_NUMBER_MAX and (

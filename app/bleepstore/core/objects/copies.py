@@ -85,7 +85,11 @@ def copy_object(
 
 
 def _must_be_md5(encryption: Encryption | None, source: Version) -> bool:
-    """Return whether the copy's ETag must be an MD5, but the source has a random ETag because of its encryption."""
+    """Return whether the copy cannot reuse the source's ETag, and needs a newly computed MD5 instead.
+
+    This happens when the source's type of encryption gave it a random ETag, while the copy is unencrypted or uses
+    SSE-S3 and must therefore have the MD5 of its bytes as its ETag.
+    """
     return source.content.manifest is None and is_md5(encryption) and not is_md5(source.encryption)
 
 
@@ -194,10 +198,12 @@ class SourcePayload:
 
 
 def apply_copy_directives(new: NewObject, source: Version, *, attributes: bool, tags: bool) -> NewObject:
-    """Return `new` with the source's attributes if `attributes` is set, and with the source's tags if `tags` is set.
+    """Apply CopyObject's metadata and tagging directives to `new`, the description of the copy, and return the result.
 
-    The two flags correspond to the COPY value of CopyObject's metadata and tagging directives. The S3 Bucket Key header
-    is never taken from the source, because it describes the copy's own encryption.
+    If the flag `attributes` is true, the copy takes the source's attributes. If the flag `tags` is true, it takes the
+    source's tags. A flag is true when the corresponding directive has the value COPY.
+
+    The S3 Bucket Key header is never taken from the source, because it describes the copy's own encryption.
     """
     if attributes:
         own = new.attributes

@@ -120,7 +120,10 @@ def _receive_small(payload: Payload, digests: Digests, chunks: list[bytes], limi
 
 
 class _BlobReceiver:
-    """Receives one large body into a blob. The hub waits for the client, and a thread decodes, hashes and writes."""
+    """Receives one large request body and stores it as a blob.
+
+    The gevent hub waits for data from the client, and a thread decodes, hashes and writes that data.
+    """
 
     def __init__(
         self,

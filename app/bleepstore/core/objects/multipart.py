@@ -149,10 +149,11 @@ def require_open(upload: Upload) -> Upload:
 def upload_part(
     store: Store, upload: Upload, number: int, payload: Payload, data_key: bytes | None = None
 ) -> tuple[Part, Checksum | None]:
-    """Receive and store one part. Return its row and the checksum that the client declared.
+    """Receive and store one part. Return the part's metadata record and the checksum that the client declared.
 
-    An encrypted upload needs its `data_key`.
-    Raises: NoSuchUpload, InvalidRequest (the checksum algorithm differs from the upload's), and any error of
+    If the upload is encrypted, the caller must pass its `data_key`.
+
+    Raises: NoSuchUpload, InvalidRequest (the part's checksum algorithm differs from the upload's), and any error of
     `ingest.receive_body`.
     """
     declared = payload.expected.checksum_algorithm
@@ -258,7 +259,10 @@ def _repeated_result(upload: Upload, listed: Sequence[ListedPart]) -> Stored:
 
 
 def _listed_rows(store: Store, upload: Upload, listed: Sequence[ListedPart]) -> list[Part]:
-    """Return the stored rows of the parts that the client listed, after checking each part's ETag, checksum and size.
+    """Return the stored records of the parts that the client listed in CompleteMultipartUpload.
+
+    Each part must have the ETag and checksum that the client gave for it. Every part but the last must also have the
+    minimum part size.
 
     Raises: InvalidPart, EntityTooSmall, InvalidRequest.
     """
@@ -359,7 +363,11 @@ def _object_checksum(upload: Upload, parts: Sequence[Part], claimed: ExpectedObj
 
 
 def _undeclared_type(algorithm: str) -> str:
-    """Return the checksum type for an upload that specified no algorithm: FULL_OBJECT if the algorithm allows it."""
+    """Return the checksum type to use if the client chose no checksum algorithm when it created the upload.
+
+    `algorithm` is the algorithm that the parts used. The type is FULL_OBJECT if that algorithm supports it, and
+    otherwise the first type that it supports.
+    """
     types = digests.allowed_types(algorithm)
     return digests.FULL_OBJECT if digests.FULL_OBJECT in types else types[0]
 

@@ -54,7 +54,10 @@ def chunks(body: Body) -> Chunks:
 
 
 class OpenBody(NamedTuple):
-    """An open body and the thread pool that reads it. If `is_slow` is set, one chunk is prefetched."""
+    """A response body that is ready to be read, together with the thread pool in which its blocking reads run.
+
+    If the field `is_slow` is true, the reader fetches the next chunk in the background while the current one is sent.
+    """
 
     body: Body
     threads: runtime.Threads = runtime.DISK
@@ -62,7 +65,10 @@ class OpenBody(NamedTuple):
 
 
 class Chunks:
-    """Chains several bodies into one iterator. Blocking reads run in threads (I8)."""
+    """An iterator over the chunks of several bodies, one body after another.
+
+    Reads that may block run in a thread pool, so that they do not stall the gevent hub (invariant I8).
+    """
 
     def __init__(self, first: OpenBody, rest: Iterator[OpenBody]) -> None:
         self._body, self._threads, self._is_slow = first

@@ -49,7 +49,10 @@ Progress = Callable[[RenameReport], object]
 
 
 class PrefixRenamer:
-    """One run of a prefix rename. `source` and `target` are key prefixes in the same bucket and must not overlap."""
+    """Moves all objects from one key prefix (`source`) to another (`target`) within a bucket.
+
+    An instance performs one run. The two prefixes must not overlap.
+    """
 
     def __init__(
         self, store: Store, bucket: str, source: str, target: str, owner_id: str, *, overwrites: bool = False
@@ -138,9 +141,9 @@ class PrefixRenamer:
         raise SlowDown("Other clients keep changing the same objects.")
 
     def _reloaded(self, pair: Pair) -> Pair | None:
-        """Return the pair with the object that is currently at its old key, after a concurrent change.
+        """Read an object again after a concurrent change, and return an updated (object, new key) pair for the retry.
 
-        Return None if that object has been deleted, or if the new key is taken and may not be overwritten.
+        Return None if the object has been deleted, or if the new key is taken and may not be overwritten.
         """
         version = self._current(pair.version.key)
         if version is None:

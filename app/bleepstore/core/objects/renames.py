@@ -49,7 +49,8 @@ def rename_objects(
 ) -> None:
     """Rename several objects in one commit. Each pair holds an object and its new key.
 
-    The metadata engine accepts at most `renames_max` pairs. `condition` is checked against the object at each new key.
+    The number of pairs must not exceed the metadata engine's limit, `renames_max`. The precondition (`condition`) is
+    checked against the object that is currently at each new key.
     Raises: any error of `Renaming.rename`.
     """
     _schedule_restore_rechecks(store, bucket, pairs)
@@ -75,9 +76,10 @@ def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str) 
 
 
 def _schedule_restore_rechecks(store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]]) -> None:
-    """Schedule lifecycle rechecks for the temporarily restored objects that are about to be renamed.
+    """Schedule lifecycle rechecks under the new keys of temporarily restored objects that are about to be renamed.
 
-    The rechecks that are already scheduled refer to the old keys, so they would miss the objects after the rename.
+    RestoreObject schedules rechecks so that the lifecycle worker performs the restore and later ends it. Those rechecks
+    refer to the old keys, so they would miss the objects after the rename.
     """
     reminders = [
         Reminder(due_ms, key)

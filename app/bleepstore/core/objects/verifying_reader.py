@@ -77,7 +77,10 @@ class VerifyingReader:
 
 
 def _comparable(etag: str, checksum: Checksum | None) -> Checksum | None:
-    """Return the digest to verify against: the full-object checksum, or the ETag if it is an MD5, or None."""
+    """Return the digest against which a blob's bytes can be verified, or None if there is none.
+
+    The full-object checksum is preferred. Without one, the ETag is used if it is an MD5 digest.
+    """
     if checksum is not None and checksum.type == digests.FULL_OBJECT and digests.is_supported(checksum.algorithm):
         return checksum
     return Checksum("MD5", base64.b64encode(bytes.fromhex(etag)).decode()) if _MD5.fullmatch(etag) else None

@@ -27,12 +27,20 @@ from bleepstore.domain.types import (
 
 
 def list_current(store: Store, query: ListQuery, *, whole: bool = False) -> Page[Listed]:
-    """Return a page of current objects, as full `Version` rows if `whole` is set. Raises: NoSuchBucket."""
+    """Return a page of current objects. Raises: NoSuchBucket.
+
+    If the flag `whole` is true, the entries are full `Version` rows. Otherwise they may have only the fields that a
+    listing needs.
+    """
     return store.metadata.list_current(query) if whole else store.metadata.list_current(query, brief=True)
 
 
 def list_versions(store: Store, query: VersionQuery, *, whole: bool = False) -> Page[ListedVersion]:
-    """Return a page of versions, as full `Version` rows if `whole` is set. Raises: NoSuchBucket."""
+    """Return a page of object versions. Raises: NoSuchBucket.
+
+    If the flag `whole` is true, the entries are full `Version` rows. Otherwise they may have only the fields that a
+    listing needs.
+    """
     return store.metadata.list_versions(query) if whole else store.metadata.list_versions(query, brief=True)
 
 
@@ -81,8 +89,9 @@ def put_acl(store: Store, bucket: Bucket, version: Version, new: Acl) -> None:
 def _change(store: Store, version: Version, change: VersionChange) -> None:
     """Apply `change` to exactly the version that the caller was authorised for.
 
-    If another request has replaced or deleted that version, the call succeeds and changes nothing, as if the update had
-    come first. A replacement is never updated, because it may have a different owner.
+    Another request may have replaced or deleted that version in the meantime. The call then succeeds and changes
+    nothing, as if this change had been applied just before the other request. The change is never applied to the
+    replacement, because the replacement may have a different owner.
     """
     change = replace(change, sequence=version.sequence)
     with suppress(NoSuchVersion):

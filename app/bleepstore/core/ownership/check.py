@@ -61,10 +61,11 @@ class StorageLocation(NamedTuple):
 
 
 class Claim(NamedTuple):
-    """A decision that this store may use a storage location, with `location_id` as the location's id.
+    """The result of an ownership check that allows this store to use a storage location.
 
-    If the location already belongs to this store and has only lost its ownership marker, `location_id` is its existing
-    id. `suspension` is the reason why deletes must be suspended in the location, or "" if they are allowed.
+    The field `location_id` is the id to record for the location. A location that already belongs to this store, and has
+    only lost its ownership marker, keeps its existing id. The field `suspension` is the reason why deletes must be
+    suspended in the location, or "" if deletes are allowed.
     """
 
     location_id: str
@@ -78,7 +79,11 @@ class OwnershipCheck:
     """
 
     def __init__(self, metadata: MetadataStore, store: str, adopt: str, known_as: Callable[[str], str | None]) -> None:
-        """Create the check. `known_as` returns the backend name for a location id, or None if the id is unknown."""
+        """Prepare the ownership check for the store whose id is `store`.
+
+        The callback `known_as` takes the id of a storage location. It returns the name of the backend that is on record
+        for that location, or None if there is no such record.
+        """
         self._metadata = metadata
         self._store = store
         self._adopt = adopt
@@ -182,10 +187,11 @@ class OwnershipCheck:
             )
 
     def _may_lack_blobs(self, location: StorageLocation, marker: OwnershipMarker) -> bool:
-        """Return whether the location may hold blobs that the metadata does not know.
+        """Return whether the storage location may hold blobs that the metadata does not refer to.
 
-        This is possible if the metadata's progress counter is lower than the value in the ownership marker, for example
-        after an import.
+        That is possible if the metadata is older than the location's contents, for example after an import. To detect
+        this, the method compares two progress counters: the metadata is older if its counter is lower than the counter
+        that is saved in the location's ownership marker.
         """
         if not Ticks(self._metadata).is_behind(marker):
             return False
@@ -206,9 +212,10 @@ class OwnershipCheck:
         return self._adopted(location, token_of(marker.place, marker.store), marker.place, _last_seen(marker))
 
     def _adopted(self, location: StorageLocation, token: str, location_id: str, last_seen: str) -> Claim:
-        """Claim a location with unknown blobs, if the operator has passed `token` to `--storage.adopt`.
+        """Claim a storage location that holds blobs unknown to the metadata, if the operator has approved that.
 
-        Raises: PlaceForeign if the operator has not.
+        The operator approves by starting the server with `--storage.adopt` set to the value of `token`. Raises:
+        PlaceForeign if that approval is missing.
         """
         if self._adopt != token:
             raise foreign_error(location, token, last_seen)
@@ -229,10 +236,10 @@ class OwnershipCheck:
         return not found or not self._metadata.unreferenced(found)
 
     def _has_any_known_blob(self, location: StorageLocation) -> bool:
-        """Return whether a non-empty location has any blob that the metadata knows.
+        """Return whether the metadata refers to at least one blob in a non-empty storage location.
 
-        This looks for a sample of the metadata's blobs in the location, and then for a sample of the location's blobs
-        in the metadata.
+        The check uses two samples. First it takes some blob references from the metadata, and looks for those blobs in
+        the location. If it finds none, it lists some blobs in the location, and looks them up in the metadata.
         """
         if any(blob_exists(location.storage, blob) for blob in self._expected_blobs(location)):
             return True

@@ -30,18 +30,21 @@ class UnreadableMark(ValueError):
 
 
 class OwnershipMarker(NamedTuple):
-    """The ownership marker in a storage location. The field names are the stored format.
+    """The ownership marker in a storage location. The fields are stored by name, so they must not be renamed.
 
-    * `place`, `store`, `session`: the ids of the location, its owner and the session that wrote the marker.
+    * `place`: the id of the storage location.
+    * `store`: the id of the store that owns the location.
+    * `session`: the id of the session (one run of a server) that wrote the marker.
     * `beats`: how many consecutive heartbeats have found this session's own marker, up to HEARTBEATS_MIN.
-    * `metadata`, `seen`: where the store's metadata is and when the marker was written, for operators.
+    * `metadata`: where the store keeps its metadata, as information for operators.
+    * `seen`: when the marker was written, as information for operators.
     * `home`: identifies the server's lock file (see `ServerRun`).
-    * `is_volatile`: the metadata is kept in memory.
-    * `is_disputed`: two servers have found each other's markers.
-    * `is_unsettled`: deletes are suspended until the operator decides.
+    * `is_volatile`: the store's metadata is kept in memory.
+    * `is_disputed`: two servers have found each other's markers in this location.
+    * `is_unsettled`: deletes are suspended until the operator resumes them.
     * `progress`: the value of `MetadataStore.progress` when the marker was written.
-    * `ticks`: the session's value of the progress counter (core/clock/ticks.py). It has its own field, because earlier
-      releases would compare a value in `progress` with `MetadataStore.progress`.
+    * `ticks`: the session's value of a second progress counter, which core/clock/ticks.py maintains. This value cannot
+      be stored in the `progress` field, because earlier releases would compare it with `MetadataStore.progress`.
     """
 
     place: str
@@ -60,10 +63,11 @@ class OwnershipMarker(NamedTuple):
 
 
 class ServerRun(NamedTuple):
-    """The record of the most recent server start: the id of its session, and when it began.
+    """The record of the most recent server start: the id of its session, and when the session began.
 
-    `home` identifies the server's lock file, and is valid until the machine reboots. Only one server at a time can lock
-    that file. If a new server has the same `home` as an earlier server, the earlier server must therefore be dead.
+    The `home` field identifies the server's lock file, and remains valid until the machine reboots. Only one server at
+    a time can lock that file. If a new server has the same `home` as an earlier server, the earlier server must
+    therefore be dead.
     """
 
     session: str
@@ -72,13 +76,14 @@ class ServerRun(NamedTuple):
 
 
 class OwnershipRecord(NamedTuple):
-    """The metadata's record of a storage location. The field names are the stored format.
+    """The metadata's record of a storage location. The fields are stored by name, so they must not be renamed.
 
     * `place`: the location's id.
-    * `session`, `previous`: the session that took the location over, and the session before it.
-    * `location`: the location as it was configured at that time.
-    * `unsettled`: the reason why deletes are suspended there, or "".
-    * `token`: the value of `--storage.adopt` with which the operator can resume deletes.
+    * `session`: the session (one run of a server) that last took ownership of the location.
+    * `previous`: the session that owned the location before `session` did.
+    * `location`: the location as it was configured when `session` took ownership.
+    * `unsettled`: the reason why deletes are suspended in the location, or "" if they are not.
+    * `token`: the value that the operator must pass to `--storage.adopt` to resume deletes.
     """
 
     place: str

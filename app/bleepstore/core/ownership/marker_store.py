@@ -1,4 +1,7 @@
-"""Reads and writes the ownership documents of marker.py, in the metadata and in the storage locations."""
+"""Reads and writes the documents that record which store owns a storage location. marker.py defines them.
+
+Ownership markers are stored in the storage locations. The other documents are stored in the metadata.
+"""
 
 from __future__ import annotations
 
@@ -122,7 +125,11 @@ class MarkerStore:
 
 
 def home_in(data_dir: str | None) -> str:
-    """Return the value for `ServerRun.home`, which identifies the lock file in `data_dir`. Return "" if unknown."""
+    """Return a string that identifies the lock file in `data_dir` until the machine reboots, or "" if that fails.
+
+    The string is stored as `ServerRun.home`. Only one server at a time can lock the file, so a new server that finds
+    its own string there knows that the earlier server is dead.
+    """
     if data_dir is None:
         return ""
     try:

@@ -51,13 +51,14 @@ _log = getLogger("bleepstore.places")
 
 
 class OwnershipMonitor:
-    """Verifies and monitors the storage locations for one process. Implements `DeleteGate`.
+    """Verifies and monitors the ownership of the storage locations for one process. Implements `DeleteGate`.
 
-    The metadata must be open before any method except `add` and `forbid_takeover` is called. `home` and `seen_as` are
-    passed to `MarkerStore`. `adopt` is the operator's adoption token, or "".
+    The metadata must be open before any method except `add` and `forbid_takeover` is called. The parameters `home` and
+    `seen_as` are passed to `MarkerStore`, which describes them. The parameter `adopt` is the adoption token that the
+    operator supplied with `--storage.adopt`, or "".
 
-    `is_outdated` becomes True if the metadata is rolled back while this process runs. The process should then be
-    replaced, because its caches and connections reflect the metadata before the rollback.
+    The attribute `is_outdated` becomes True if the metadata is rolled back while this process runs. The process should
+    then be replaced, because its caches and connections reflect the metadata before the rollback.
     """
 
     def __init__(
@@ -88,8 +89,8 @@ class OwnershipMonitor:
     def add(self, name: str, storage: ObjectStorage, location: str) -> None:
         """Register a backend whose storage location is to be monitored.
 
-        `storage` must expect blob references without the `name:` prefix. `location` is the description that operators
-        see.
+        The backend (`storage`) must accept blob references without the `name:` prefix that named backends use. The
+        parameter `location` describes the storage location in messages for operators.
         """
         self._locations[name] = StorageLocation(name, storage, location)
 
@@ -126,10 +127,12 @@ class OwnershipMonitor:
             return self._start()
 
     def _is_another_disk(self, location: StorageLocation, record: OwnershipRecord) -> bool:
-        """Return whether a local storage location is not the one in the ownership record.
+        """Return whether a local storage location differs from the one that the metadata's ownership record identifies.
 
-        The result is False if the operator has accepted the change with the adoption token. It is also False if a named
-        backend's location is missing, because the server can start without that backend.
+        There are two exceptions, in which the result is False:
+
+        * The operator has accepted the different location by supplying the adoption token (`--storage.adopt`).
+        * The location belongs to a named backend and is missing. The server can start without such a backend.
         """
         if location.storage.threads is not runtime.DISK or self._adopt == token_of(record.place, record.session):
             return False
@@ -172,7 +175,10 @@ class OwnershipMonitor:
         return errors
 
     def take_over(self, name: str) -> None:
-        """Verify a location and take it over for this session. Raises: the same errors as `recognise`."""
+        """Check that a storage location belongs to this store, and write the current session into its marker.
+
+        Raises: the same errors as `recognise`.
+        """
         self.recognise(name)
         location = self._locations[name]
         record, marker = self._markers.record(name), self._markers.read_marker(location)
@@ -263,7 +269,11 @@ class OwnershipMonitor:
         return _used_by_another(marker)
 
     def resume_deletes(self, name: str) -> None:
-        """Resume deletes on a backend. The operator has decided that blobs unknown to this metadata may be deleted."""
+        """Resume the suspended deletes on a backend.
+
+        Call this once the operator has decided that the backend's blobs may be deleted if the metadata has no record of
+        them.
+        """
         location, record = self._locations.get(name), self._markers.record(name)
         if location is not None and record is not None and record.unsettled:
             self._write(
@@ -271,15 +281,20 @@ class OwnershipMonitor:
             )
 
     def since_ms(self) -> int:
-        """Return the time of the most recent server start. A blob from before then has no writer that is still alive."""
+        """Return the time of the most recent server start.
+
+        Any process that began to write a blob before that time is no longer running.
+        """
         return self._markers.run().since_ms
 
     # -- in the background ---------------------------------------------------------------------------------------
 
     def watch_forever(self, holder: str) -> None:
-        """Call `heartbeat` regularly while this process holds the lease.
+        """Run the ownership checks in an endless loop.
 
-        With a remote metadata engine, also call `tick` regularly, with or without the lease.
+        The loop calls `heartbeat` only while this process holds the monitoring lease, so that only one worker runs
+        heartbeats. If the metadata engine is remote, every process also calls `tick` regularly to detect a rollback of
+        the metadata.
         """
         if self._metadata.is_remote:
             runtime.spawn(self._tick_forever)
@@ -304,9 +319,10 @@ class OwnershipMonitor:
             self._sleep(TICK_S)
 
     def tick(self) -> None:
-        """Advance the progress counter, and check it for a rollback of the metadata.
+        """Advance the metadata's progress counter, and use it to detect a rollback of the metadata.
 
-        If the counter has decreased, suspend deletes in all storage locations and set `is_outdated`.
+        If the counter is lower than a value that this process saw earlier, the metadata was rolled back. In that case,
+        suspend deletes in all storage locations and set the attribute `is_outdated`.
         """
         self._ticks.advance(self._markers.run().session)
         if not self._ticks.went_back or self.is_outdated:
@@ -322,17 +338,20 @@ class OwnershipMonitor:
         self.is_outdated = True
 
     def _begin_again(self) -> None:
-        """Begin a new session after a rollback of the metadata, and run a heartbeat at once.
+        """Begin a new session after the metadata was rolled back, and run a heartbeat at once.
 
-        No existing database dump contains the new session. If the operator restores a dump again, that second rollback
-        is therefore detected too.
+        The new session makes a further rollback detectable. None of the existing database dumps contains this session,
+        so if the operator restores one of them, the session will be missing from the metadata.
         """
         self._markers.begin()
         self._due_s.clear()
         self.heartbeat()
 
     def heartbeat(self) -> None:
-        """For each location whose heartbeat is due, compare its marker with its record and renew the marker."""
+        """Check and renew the ownership marker of each storage location whose heartbeat is due.
+
+        The check compares the marker in the location with the ownership record in the metadata.
+        """
         for location in self._locations.values():
             now_s, is_local = self._monotonic(), location.storage.threads is runtime.DISK
             if now_s < self._due_s.get(location.name, now_s):
@@ -448,9 +467,10 @@ def advice_for(record: OwnershipRecord) -> str:
 
 
 def _is_dead(before: OwnershipMarker, run: ServerRun) -> bool:
-    """Return whether the server that wrote the marker `before` is certainly dead.
+    """Return whether the server that wrote an earlier ownership marker (`before`) has certainly stopped.
 
-    That is certain if the current server (`run`) holds the lock file that the earlier server held.
+    That is certain if the current server (`run`) holds the same lock file that the earlier server held, because two
+    servers cannot hold it at once.
     """
     return bool(run.home) and before.home == run.home
 

@@ -28,9 +28,10 @@ _UNPRINTABLE = re.compile("[^ !#-~]")
 
 
 class KeyFormat(enum.StrEnum):
-    """The naming scheme for log objects.
+    """The naming scheme for the objects in which access logs are delivered.
 
-    EVENT_TIME and DELIVERY_TIME both select S3's PartitionedPrefix format. They differ in which date the key contains.
+    EVENT_TIME and DELIVERY_TIME both select S3's PartitionedPrefix format, which puts a date in the object key. With
+    EVENT_TIME it is the date of the logged requests, and with DELIVERY_TIME the date on which the log is delivered.
     """
 
     SIMPLE = "SimplePrefix"
@@ -67,7 +68,7 @@ def load(text: str) -> Configuration:
 
 
 class Source(NamedTuple):
-    """The bucket whose requests are logged. `configuration` is its stored logging configuration."""
+    """The bucket whose requests are logged. The field `configuration` holds its logging configuration as JSON."""
 
     bucket: str
     owner_id: str
@@ -90,9 +91,10 @@ def object_key(source: Source, configuration: Configuration, event_ms: int, deli
 
 
 def event_day(configuration: Configuration, event_ms: int) -> int:
-    """Return the value by which records are grouped into log objects.
+    """Return a number that groups access log records: only records with the same number may share a log object.
 
-    If log objects are named by event time, this is the day of the event. Otherwise it is 0 for all records.
+    If log objects are named by event time, each object may cover only one day, so the number is the day of the event.
+    With the other naming schemes, any records may share an object, so the number is always 0.
     """
     return event_ms // _DAY_MS if configuration.key_format is KeyFormat.EVENT_TIME else 0
 
@@ -102,9 +104,10 @@ def _stamp(moment_ms: int) -> str:
 
 
 class Record(NamedTuple):
-    """An access log record, with its fields in log order. A field is None if it is unknown or does not apply.
+    """One record of an access log. The fields are in the order in which they appear on a log line.
 
-    `key` is not yet URL-encoded. `request_uri`, `referer` and `user_agent` are written in quotes, unless they are None.
+    A field is None if it is unknown or does not apply. The fields hold raw values, which the method `line` formats: it
+    URL-encodes `key`, and puts quotes around `request_uri`, `referer` and `user_agent` unless they are None.
     """
 
     bucket_owner: str

@@ -66,10 +66,10 @@ class Filter:
 
 @dataclass(frozen=True, slots=True)
 class Transition:
-    """An action that moves an object to another storage class, after `days` or on a date.
+    """A lifecycle action that moves an object to another storage class, after a number of days or on a date.
 
-    For a noncurrent version, `days` counts from the creation of the next newer version. If `newer_noncurrent` is N, the
-    N most recent noncurrent versions are not moved.
+    For a noncurrent version, the days are counted from the creation of the next newer version. If the field
+    `newer_noncurrent` is N, the N most recent noncurrent versions are not moved.
     """
 
     storage_class: str
@@ -82,10 +82,11 @@ class Transition:
 class Rule:
     """One lifecycle rule. If the rule does not use an action, that action's fields are None or empty.
 
-    `has_old_form` is true if the client wrote the prefix directly in the rule instead of in a Filter element.
+    The field `has_old_form` is true if the client wrote the key prefix directly in the rule instead of in a Filter
+    element.
 
-    `newer_noncurrent` is the number of noncurrent versions to keep. As a MinIO extension, it may be set without
-    `noncurrent_days`. Any versions beyond that number then expire immediately.
+    The field `newer_noncurrent` is the number of noncurrent versions to keep. As a MinIO extension, it may be set
+    without `noncurrent_days`. Any versions beyond that number then expire immediately.
     """
 
     id: str
@@ -104,7 +105,11 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """A bucket's lifecycle rules. `small_objects` is the policy for moving small objects: ALL_CLASSES or BY_CLASS."""
+    """A bucket's lifecycle rules.
+
+    The field `small_objects` controls the transition of objects smaller than 128 KiB by rules that have no size filter.
+    With ALL_CLASSES, such objects are never moved. With BY_CLASS, they can be moved only to an archive storage class.
+    """
 
     rules: tuple[Rule, ...]
     small_objects: str = ALL_CLASSES
@@ -115,10 +120,11 @@ class Configuration:
 
 
 class VersionPosition(NamedTuple):
-    """A version's position in the history of its key.
+    """A version's position in the history of its object key. The fields are:
 
-    `superseded_ms` is when the next newer version was created, or None for the current version. `newer_noncurrent` is
-    the number of newer noncurrent versions. `is_alone` is true if the key has no other version.
+    * `superseded_ms`: when the next newer version was created, or None for the current version.
+    * `newer_noncurrent`: the number of noncurrent versions that are newer than this version.
+    * `is_alone`: true if the key has no other version.
     """
 
     superseded_ms: int | None = None
@@ -129,7 +135,8 @@ class VersionPosition(NamedTuple):
 class Verdict(NamedTuple):
     """An action that a lifecycle rule takes on a version or an upload, and the time when the action becomes due.
 
-    If `newer_noncurrent` is N, the action applies only while at least N noncurrent versions are newer than this one.
+    If the field `newer_noncurrent` is N, the action applies to a version only while at least N noncurrent versions are
+    newer than that version.
     """
 
     due_ms: int
@@ -143,14 +150,17 @@ class Verdict(NamedTuple):
 
 
 def due_after(since_ms: int, days: int, day_ms: int = DAY_MS) -> int:
-    """Return the first midnight that is at least `days` after `since_ms`."""
+    """Add `days` days to the time `since_ms`, and return the result rounded up to midnight UTC."""
     return -(-(since_ms + days * day_ms) // day_ms) * day_ms
 
 
 def verdicts(
     configuration: Configuration, version: Version, standing: VersionPosition, day_ms: int = DAY_MS
 ) -> list[Verdict]:
-    """Return all actions that the enabled rules take on a version, whether or not they are due yet, in rule order."""
+    """Return every action that the enabled lifecycle rules prescribe for a version, in the order of the rules.
+
+    The result includes actions that are not due yet.
+    """
     found: list[Verdict] = []
     for rule in configuration.enabled:
         if version.is_delete_marker:

@@ -34,9 +34,9 @@ class Redirect(NamedTuple):
 
 
 class Rule(NamedTuple):
-    """A routing rule that redirects keys starting with `key_prefix`.
+    """A website routing rule, which redirects requests for object keys that start with `key_prefix`.
 
-    If `error_status` is set, the rule applies only when reading the key fails with that status.
+    If the field `error_status` is set, the rule applies only when reading the object fails with that HTTP status.
     """
 
     redirect: Redirect
@@ -47,7 +47,8 @@ class Rule(NamedTuple):
 class Configuration(NamedTuple):
     """A bucket's website configuration.
 
-    A site either redirects all requests to the target in `everything`, or serves objects and has an `index_suffix`.
+    There are two kinds of site. One redirects all requests, and the field `everything` holds the redirect's target. The
+    other serves objects, and the field `index_suffix` holds the name of its index document.
     """
 
     index_suffix: str = ""

@@ -1,8 +1,11 @@
 """The condition keys that a bucket policy may use.
 
-PRESENT lists the keys that a request to this server can have. `s3/access/policy_context.py` supplies their values.
-ABSENT lists keys that are valid in a policy, but that no request to this server has. AWS documents which requests have
-each key under the heading "Availability".
+The keys fall into two groups:
+
+* PRESENT: keys that can have a value in a request to this server. `s3/access/policy_context.py` supplies the values.
+* ABSENT: keys that are valid in a policy, but that never have a value in a request to this server.
+
+For each key, AWS documents under the heading "Availability" which requests include it.
 
 Source: "AWS global condition context keys", AWS IAM user guide; "Actions, resources, and condition keys for Amazon S3",
 service authorisation reference.

@@ -92,7 +92,10 @@ class Condition:
         )
 
     def asks(self, names: tuple[str, ...]) -> bool:
-        """Return whether the condition uses a condition key that starts with one of the lower-case prefixes `names`."""
+        """Return whether the condition uses a condition key whose name starts with any of the prefixes in `names`.
+
+        The prefixes must be in lower case. Both the condition's own key and the policy variables in its values count.
+        """
         return self.key.startswith(names) or any(pattern.asks(names) for pattern in self._variable_patterns)
 
     def holds(self, values: Values) -> bool:
@@ -114,7 +117,8 @@ class Condition:
 def _is_fixed(key: str, pattern: Pattern) -> bool:
     """Return whether a condition value is specific enough to keep a statement from counting as public.
 
-    The rules come from the AWS document that is cited at `NARROWING`.
+    For example, a value with a policy variable is not. The rules come from "Blocking public access to your Amazon S3
+    storage", AWS S3 user guide.
     """
     text = pattern.text
     if pattern.has_variables:
@@ -136,10 +140,10 @@ def read_condition(
     is_accepted: bool = False,
     takes_any_key: bool = False,
 ) -> Condition:
-    """Compile one condition. Raises: Malformed.
+    """Compile one policy condition. Raises: Malformed.
 
-    Set `is_accepted` for a policy that is already stored, to skip the validation of its values. Set `takes_any_key` to
-    permit the condition keys of other AWS services.
+    Pass `is_accepted=True` for a policy that is already stored, to skip the validation of the condition's values. Pass
+    `takes_any_key=True` to permit the condition keys of other AWS services.
     """
     quantifier, plain, if_exists = _read_operator(operator)
     check = None if is_accepted else _CHECKS.get(_NEGATED.get(plain, plain))
@@ -219,10 +223,11 @@ def _in_any_spelling(make: MakeTest, wanted: Patterns, values: Values) -> Test:
 
 
 def _spelled_like(text: str, key_id: str) -> str:
-    """Add or remove the prefixes of a master key id, so that it is spelled in the same way as the policy value `text`.
+    """Rewrite a master key id in the notation that the policy value `text` uses, so that the two can be compared.
 
-    Matching against every possible spelling would make wildcards too broad. For example, "a*" would match every key,
-    because every key can be spelled arn:aws:kms:NAME.
+    The same master key can be written with or without prefixes such as "arn:aws:kms:". This function adds or removes
+    those prefixes. Matching the policy value against every notation instead would make wildcards too broad. For
+    example, "a*" would match every master key, because each can be written as arn:aws:kms:NAME.
     """
     name = key_name(key_id)
     if not name or ":" in name:  # the default key, or an AWS ARN

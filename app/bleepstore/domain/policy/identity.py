@@ -53,13 +53,18 @@ class _IdentityReader(Reader):
         return Pattern(text, with_variables=self._has_variables)
 
     def _check_actions(self, actions: list[Pattern], resources: list[Pattern], bucket: str) -> None:
-        """Skip the check that actions fit their resources, because the server cannot tell for other AWS services."""
+        """Accept any combination of actions and resources.
+
+        In a bucket policy, each action must apply to the statement's resources. An identity policy may name actions of
+        other AWS services, for which this server cannot check that.
+        """
 
 
 class _TrustReader(_IdentityReader):
     """Compiles a role's trust policy.
 
-    To check that a principal exists, it calls `checks.is_user` with a user name, "role/NAME" or "provider/NAME".
+    Each principal that the policy names must exist. The callback `checks.is_user` checks this for all kinds of
+    principal: its argument is a user name, "role/NAME" or "provider/NAME".
     """
 
     fields = frozenset({"Sid", "Effect", "Principal", "Action", "NotAction", "Condition"})
@@ -106,7 +111,8 @@ def check(text: str, max_chars: int = IDENTITY_POLICY_MAX_CHARS) -> str:
 def check_trust(text: str, is_known: Callable[[str], bool]) -> str:
     """Validate a new trust policy and return the text to store. Raises: Malformed.
 
-    `is_known` returns whether a principal exists. It receives a user's name or id, "role/NAME" or "provider/NAME".
+    The callback `is_known` must return whether a principal that the policy names exists. Its argument is a user's name
+    or id, "role/NAME" or "provider/NAME".
     """
     text = _trimmed(text, IDENTITY_POLICY_MAX_CHARS)
     _TrustReader(Checks("", is_known, lambda: None)).read(text)

@@ -50,8 +50,8 @@ class Principals:
     def cover(self, principal: Principal, *, with_account: bool = False) -> bool:
         """Return whether these principals include the caller.
 
-        A statement can name a whole account. If `with_account` is true, this includes all users of the account.
-        Otherwise it includes only the root user, and the other users need permission from their own policies.
+        A statement can name a whole account as its principal. If `with_account` is true, the account stands for all its
+        users. Otherwise it stands only for the root user, and the other users need permission from their own policies.
         """
         if self.everybody:
             return True
@@ -98,7 +98,11 @@ class PatternSet:
         return any(pattern.asks(names) for pattern in self._variable_patterns)
 
     def asked_by(self, values: Values) -> Callable[[str], bool]:
-        """Return a function that tests whether the set contains a string, with policy variables taken from `values`."""
+        """Return a function that tests whether this set contains a given string, for one request.
+
+        Unlike `holds`, the returned function also matches patterns that contain policy variables, such as
+        ${aws:username}. It gets the request's value for each variable from `values`.
+        """
         if not self._variable_patterns:
             return self.holds
         substituted: AnyOf | None = None
@@ -161,10 +165,10 @@ class PolicyEvaluator:
     __slots__ = ("_statements",)
 
     def __init__(self, statements: Sequence[Statement], values: Values, late: tuple[str, ...] = ()) -> None:
-        """Bind the statements to one request.
+        """Prepare the statements for evaluation with the condition values of one request.
 
-        `late` lists the prefixes of the condition keys whose values depend on the resource or are not known yet. The
-        function `values` returns the request's value for any other condition key.
+        Some condition keys have values that depend on the resource or are not known yet. The parameter `late` lists the
+        prefixes of those keys. The callback `values` returns the request's value for any other condition key.
         """
         self._statements = [
             _LateBoundStatement(statement, values, late)
@@ -176,9 +180,9 @@ class PolicyEvaluator:
     def verdict(self, resource: str, late_values: Values | None = None) -> Verdict:
         """Return the verdict for `resource`, which is "bucket" or "bucket/key".
 
-        The function `late_values` must return the value of any condition key, including the late keys that were not
-        known when the evaluator was created. If it is omitted, the late keys are assumed to have the values that are
-        most favourable to the caller.
+        Some condition keys may be "late": their values were not known when the evaluator was created. The callback
+        `late_values` must return the value of any condition key, late or not. If it is omitted, the late keys are
+        assumed to have the values that are most favourable to the caller.
         """
         verdict = Verdict.SILENT
         for statement in self._statements:
@@ -192,7 +196,10 @@ class PolicyEvaluator:
 
 
 class _BoundStatement:
-    """A statement that matches a request's caller and action, bound to the request's condition values."""
+    """A policy statement that applies to a request's caller and action, ready to be tested against resources.
+
+    It holds the request's values for condition keys, and evaluates the statement's conditions at most once.
+    """
 
     __slots__ = ("_conditions", "_holds", "_resources", "_values", "denies")
 
@@ -212,7 +219,11 @@ class _BoundStatement:
 
 
 class _LateBoundStatement(_BoundStatement):
-    """A bound statement that uses "late" condition keys, whose values depend on the resource or are not known yet."""
+    """A policy statement, prepared for one request, that uses "late" condition keys.
+
+    The value of a late key depends on the resource or is not known yet. The parts of the statement that use such keys
+    are therefore evaluated again for each resource.
+    """
 
     __slots__ = ("_late_conditions", "_late_resources")
 
@@ -259,17 +270,18 @@ class Policy:
     def verdict(
         self, principal: Principal, action: str, resource: str, values: Values, late: tuple[str, ...] = ()
     ) -> Verdict:
-        """Return the verdict for one resource.
+        """Return this policy's verdict on one action on one resource.
 
-        `late` lists the prefixes of condition keys whose values are not known yet. They are assumed to have the values
-        that are most favourable to the caller.
+        The values of some condition keys may not be known yet. The parameter `late` lists the prefixes of those keys.
+        They are assumed to have the values that are most favourable to the caller.
         """
         return self.ruling(principal, action, values, late).verdict(resource)
 
     def might_allow(self, principal: Principal, action: str) -> bool:
         """Return whether any statement could allow the action on some object.
 
-        This is a preliminary check for requests that list their object keys in the body.
+        Some requests, such as DeleteObjects, list their object keys in the body. This check lets the server reject such
+        a request before it reads the body.
         """
         return any(
             not statement.denies and statement.is_about(principal, action.lower()) for statement in self.statements

@@ -12,7 +12,11 @@ _FIXED_BITS_MIN = {4: 8, 6: 32}  # by IP version; AWS considers a network with a
 
 
 class Network(NamedTuple):
-    """An IP network: the addresses of one IP `version` for which `address >> host_bits == start`."""
+    """An IPv4 or IPv6 network, in a form that is quick to match against.
+
+    The field `version` is 4 or 6, and `start` is the network prefix as an integer, with the host bits shifted out. An
+    address is therefore in the network if `address >> host_bits == start`.
+    """
 
     version: int
     host_bits: int
@@ -50,7 +54,10 @@ class Networks:
 
 
 def read_network(text: str) -> Network | None:
-    """Parse an address or a CIDR range, or return None if it is invalid. Host bits may be set, as at AWS."""
+    """Parse an IP address or a CIDR range. Return None if it is invalid.
+
+    As at AWS, a range may have non-zero host bits, such as "10.1.2.3/8". Those bits are ignored.
+    """
     written, slash, length = text.partition("/")
     try:
         if slash and not (length.isascii() and length.isdigit() and len(length) <= _LENGTH_DIGITS_MAX):

@@ -111,7 +111,10 @@ def check_syntax(text: str) -> None:
 
 
 def with_aws_id(text: str) -> str:
-    """Rename the field "ID", as MinIO spells it, to "Id", so that earlier releases can load the policy too."""
+    """Return a policy's text with MinIO's field name "ID" changed to AWS's spelling, "Id".
+
+    This lets earlier releases of BleepStore load the stored policy too.
+    """
     return _MINIOS_ID.sub(r'\1"Id"', text)
 
 
@@ -132,7 +135,11 @@ def _check_fields(entry: object, known: set[str] | frozenset[str]) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Checks:
-    """The bucket and the callbacks that are needed to validate a new policy."""
+    """The inputs that are needed to validate a new bucket policy.
+
+    The field `bucket` is the name of the policy's bucket. The callback `is_user` returns whether a principal exists,
+    and the callback `pause` lets other requests run while a large policy is validated.
+    """
 
     bucket: str
     is_user: Callable[[str], bool]
@@ -140,7 +147,11 @@ class Checks:
 
 
 class Reader:
-    """Compiles a policy. If `checks` is None, the policy is already stored and is not validated again."""
+    """Compiles a policy from its JSON text.
+
+    For a new policy, pass the inputs for validation as `checks`. For a policy that is already stored, pass None, so
+    that it is not validated again.
+    """
 
     fields = _FIELDS  # the fields that a statement may have
     takes_any_key = False  # whether conditions may use the keys of other services
@@ -240,7 +251,11 @@ class Reader:
         return pattern
 
     def _check_actions(self, actions: list[Pattern], resources: list[Pattern], bucket: str) -> None:
-        """Reject an action that applies to none of the statement's resources, such as GetObject on a bucket."""
+        """Reject a statement if one of its actions cannot apply to any of its resources.
+
+        For example, GetObject applies to objects, so it is rejected if the statement's only resource is the bucket
+        itself.
+        """
         on_bucket = any(pattern.has_variables or pattern.matches(bucket, no_values) for pattern in resources)
         on_objects = any(
             pattern.has_variables or "/" in pattern.text or pattern.text.endswith("*") for pattern in resources

@@ -32,7 +32,10 @@ class Variable(NamedTuple):
 
 
 class Pattern:
-    """A parsed policy pattern. Unless `has_variables` is true, it can be matched without a request."""
+    """A parsed policy pattern, which may contain wildcards and policy variables.
+
+    If it has no variables (`has_variables` is false), matching it does not need any values from a request.
+    """
 
     __slots__ = ("_pieces", "has_variables", "text")
 
@@ -62,7 +65,10 @@ class Pattern:
         return Glob(found) if len(found) == len(pieces) else None
 
     def asks(self, names: tuple[str, ...]) -> bool:
-        """Return whether the pattern uses a policy variable that starts with one of the lower-case prefixes `names`."""
+        """Return whether the pattern has a policy variable whose name starts with any of the prefixes in `names`.
+
+        The prefixes must be in lower case.
+        """
         return self.has_variables and any(
             isinstance(piece, Variable) and piece.name.lower().startswith(names) for piece in self._pieces
         )
@@ -72,7 +78,10 @@ class Pattern:
         return glob is not None and glob.matches(text)
 
     def expanded(self, values: Values) -> str | None:
-        """Return the text with variables substituted and wildcards unchanged, or None if a variable has no value."""
+        """Return the pattern's text with its policy variables replaced by their values. Wildcards are left unchanged.
+
+        Return None if a variable has no value.
+        """
         if not self.has_variables:
             return self.text
         parts = [piece if isinstance(piece, str) else _value(piece, values) for piece in self._pieces]

@@ -77,7 +77,10 @@ class UploadQuery:
 
 
 class Listed(Protocol):
-    """An entry in an object listing: either a `Version`, or an engine's own row type with only these fields."""
+    """The properties that every entry of an object listing has.
+
+    A `Version` satisfies this protocol. An engine may instead return its own row type that has only these properties.
+    """
 
     @property
     def key(self) -> str: ...

@@ -171,9 +171,9 @@ class Lookup:
 
     `version` is None if the object key or version id does not exist.
 
-    `described` caches the serialised response headers for reads of this version or its tags, for as long as this lookup
-    lives. It has one entry for each response variant, such as GET or HEAD (see `Routed.form` in
-    `s3/routing/routed.py`).
+    The field `described` is a cache of serialised response headers, which lasts as long as this `Lookup`. It serves
+    requests that read this version or its tags. It has one entry for each kind of request, such as GET or HEAD (see
+    `Routed.form` in `s3/routing/routed.py`).
     """
 
     bucket: Bucket
@@ -182,11 +182,13 @@ class Lookup:
 
 
 class Described(NamedTuple):
-    """The cached, serialised headers of a response to a read of a whole version or of its tags.
+    """Response headers that are cached in serialised form, ready to be sent again.
 
-    The request id differs in every response, so the headers are stored in two pieces. `before` is sent before the
-    request id. `behind` is sent after it, and includes the empty line that ends the headers. `document` is the XML body
-    of a response that returns tags instead of the version's content.
+    They belong to a response that returns either a whole object version or that version's tags. For tags, the field
+    `document` also holds the XML body.
+
+    The request id differs in every response, so the headers are stored in two pieces. The field `before` is sent before
+    the request id. The field `behind` is sent after it, and includes the empty line that ends the headers.
     """
 
     before: bytes
@@ -204,17 +206,18 @@ class Published(NamedTuple):
 
 
 class Premise(NamedTuple):
-    """The state on which a lifecycle rule based its decision to remove a version.
+    """The facts on which a lifecycle rule based its decision to remove a version.
 
-    That state can change before the removal commits, so the engine removes the version only if all of this is still
-    true:
+    These facts can change before the removal commits. The engine therefore compares this class's fields with the
+    metadata, and removes the version only if all of the following is still true:
 
-    * The bucket has this `generation`, so its lifecycle rules have not changed.
-    * The version has this `sequence` and these `tags`. A version id would not identify it, because "null" is reused.
-    * If `newer_min` is 0, the version is the newest of its key.
-    * If `newer_min` is not 0, the key has at least that many newer versions. The version `Removal.newest` also still
-      exists, which proves that the version to be removed has not become current in the meantime.
-    * If `is_alone` is true, the key has no older version.
+     * The bucket's generation equals `generation`, so its lifecycle rules have not changed.
+     * The version's sequence number and tags equal `sequence` and `tags`. The sequence number is used because a
+       version id is not unique: the id "null" is reused.
+     * If `newer_min` is 0, the version is the newest of its key.
+     * If `newer_min` is not 0, the key has at least that many newer versions. In addition, the version whose sequence
+       number is `Removal.newest` still exists, which proves that the version to be removed has not become current.
+     * If `is_alone` is true, the key has no older version.
     """
 
     generation: int
@@ -227,14 +230,16 @@ class Premise(NamedTuple):
 class Removal(NamedTuple):
     """The arguments of DeleteObject, which deletes the version `version_id` or, if that is None, the current object.
 
-    `newest` guards against concurrent changes. A caller that has already read the key can set it to the sequence number
-    of the newest version that it saw, which may be a delete marker. The engine then checks the following:
+    The optional field `newest` guards against concurrent changes. A caller that has already read the key can set it to
+    the sequence number of the newest version that it saw, which may be a delete marker. The engine then checks the
+    following:
 
-    * To delete the current object, that version must still be the newest.
-    * To delete a specific version, that version or a later one must exist. This protects a noncurrent version that has
-      become current because the newer versions were removed.
+     * When deleting the current object: the version that the caller saw must still be the newest.
+     * When deleting a specific version: the version that the caller saw, or a later one, must exist. Otherwise the
+       newer versions have been removed, and the noncurrent version that the caller chose may have become current.
 
-    The removal raises PreconditionFailed if this check fails or if `premise` is no longer true.
+    The removal raises PreconditionFailed if this check fails, or if the facts in the field `premise` are no longer
+    true.
     """
 
     bucket: str
@@ -250,7 +255,7 @@ class Removal(NamedTuple):
 
     @property
     def locks_at_ms(self) -> int:
-        """The time against which the version's object lock is checked."""
+        """The time that counts as "now" when the engine checks whether Object Lock still protects the version."""
         return self.created_ms if self.date_ms is None else self.date_ms
 
 
@@ -269,8 +274,8 @@ class Condition:
     They apply to the current object or, if a specific version is being deleted, to that version. If the current version
     is a delete marker, the object counts as absent.
 
-    `if_match` holds unquoted ETags, or ("*",). `if_none_match` holds only ETags, and `if_none_match_any` represents its
-    wildcard. Dates are in whole seconds.
+    The field `if_match` holds unquoted ETags, or ("*",) for `If-Match: *`. The field `if_none_match` holds only ETags,
+    because `If-None-Match: *` sets `if_none_match_any` instead. Dates are in whole seconds.
     """
 
     if_none_match_any: bool = False
@@ -316,10 +321,12 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class VersionChange:
-    """An update to a version's metadata that leaves ETag and Last-Modified unchanged. Fields that are None are kept.
+    """An update to a version's metadata, such as its tags or ACL. The ETag and Last-Modified do not change.
 
-    `sequence` is the sequence number that the version had when the request was authorised. If the version has been
-    overwritten since, the update is not applied.
+    If a field is None, the version keeps its existing value for that field.
+
+    The field `sequence` is a precondition rather than a new value. It is the sequence number that the version had when
+    the request was authorised. If the version has been overwritten since, the update is not applied.
     """
 
     tags: Tags | None = None

@@ -17,10 +17,12 @@ class Versioning(enum.StrEnum):
 class Bucket:
     """A bucket and its configuration.
 
-    An `id` is never reused, so the metadata of a deleted bucket cannot appear in a new bucket of the same name.
+    A bucket's `id` is never reused, so the metadata of a deleted bucket cannot appear in a new bucket of the same name.
 
-    `documents` maps each kind of bucket configuration ("acl", "ownership_controls", "tagging", "policy", …) to the
-    string passed to `put_document`. `generation` increases with every change to the bucket or its configuration.
+    The field `documents` holds the bucket's configuration documents, as the strings that were passed to `put_document`.
+    Its keys are the kinds of configuration ("acl", "ownership_controls", "tagging", "policy", …).
+
+    The field `generation` increases with every change to the bucket or its configuration.
     """
 
     id: int
@@ -60,9 +62,10 @@ class Garbage:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """An entry in the change log, which describes one committed metadata write.
+    """An entry in the change log. Each entry describes one committed metadata write.
 
-    An engine writes entries only if the log has a consumer, or if it uses their `op_id` to recognise retried writes.
+    An engine keeps this log in only two cases: if something consumes the log, or if the engine itself looks up the
+    entries' `op_id` to recognise a retry of a write that has already committed.
     """
 
     sequence: int

@@ -76,9 +76,10 @@ T = TypeVar("T")
 
 
 class _Attempts:
-    """Counts the HTTP requests of one SDK call that may have been applied.
+    """Counts how many of the HTTP requests sent for one SDK call may have taken effect.
 
-    One call can send several requests, because the SDK retries automatically after some errors, such as 503.
+    One call can send several requests, because the SDK retries automatically after some errors, such as 503. Every
+    request counts unless the service's response shows that it was rejected.
     """
 
     def __init__(self) -> None:
@@ -114,7 +115,7 @@ class CosmosKeyspace(Keyspace):
     def prepare(self) -> None:
         """Create the database, the container and the stored procedure if they are missing.
 
-        Raises: MetadataUnavailable, also if the account's consistency level is too weak.
+        Raises: MetadataUnavailable if a request to Cosmos DB fails, or if the account's consistency level is too weak.
         """
         try:
             with self._client() as client:
@@ -211,11 +212,15 @@ class CosmosKeyspace(Keyspace):
                 container.scripts.create_stored_procedure({"id": PROCEDURE, "body": code})
 
     def _rewrites(self, scope: bytes, batch: Batch) -> Iterator[dict[str, Any]]:
-        """Yield writes that change nothing, for the keys that the batch checks but does not write.
+        """Yield a no-op write for each key that the batch checks but does not write.
 
-        Cosmos DB detects conflicts only between writes, so without these a concurrent change to such a key would go
-        unnoticed. They are added here rather than in the stored procedure, because a server that authenticates with an
-        Azure identity cannot install an updated procedure. Raises: Conflict.
+        Cosmos DB detects conflicts only between writes. Without the no-op write, a concurrent change to such a key
+        would go unnoticed.
+
+        The writes are added here rather than in the stored procedure, because a server that authenticates with an Azure
+        identity cannot install an updated procedure.
+
+        Raises: Conflict if one of these keys has already changed.
         """
         for key, token in batch.checks.items():
             if token is None and batch.writes.get(key) is None:

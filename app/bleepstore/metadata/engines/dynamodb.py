@@ -219,10 +219,10 @@ class DynamoKeyspace(Keyspace):
             raise _unavailable(error) from error
 
     def _rewrite_bucket(self, scope: bytes, seen: int | str | None, token: str) -> None:
-        """Change the token of the bucket's record from `seen` to `token`, to pause or enable its guard items.
+        """Pause or enable a bucket's guard items (see dynamodb_guards.py) by rewriting the bucket's record.
 
-        Do nothing if the token is no longer `seen`. Errors are ignored, because guards (dynamodb_guards.py) only
-        improve throughput.
+        The record's token shows whether the guards may be used. If the token still equals `seen`, it is replaced with
+        the argument `token`. Otherwise nothing is written. Errors are ignored, because guards only improve throughput.
         """
         with suppress(Conflict, S3Error):
             record = self.get(scope, BUCKET)
@@ -297,13 +297,15 @@ def _resend(send: Callable[[], object], expected: Sequence[int | str | None], lo
 
     Resending is safe, because DynamoDB applies a transaction with the same ClientRequestToken at most once.
 
-    If a condition fails on a resend, the first attempt may still be in flight. `expected` lists the condition on each
-    item, which determines what the failure proves:
+    A resend can fail one of the commit's conditions while the first attempt is still in flight. Whether the first
+    attempt can still succeed depends on the kind of condition that failed. `expected` lists the condition on each item:
 
-      - A token that the item must have. Tokens are never reused, so the first attempt must fail too. Raises Conflict.
-      - None, for "must not exist". The item could be deleted again, so the first attempt could still succeed.
+      - A token means that the item must have this token. Tokens are never reused, so the first attempt must fail too.
+        This function then raises Conflict.
+      - None means that the item must not exist. The item could be deleted again, so the first attempt could still
+        succeed. This function then raises OutcomeUnknown.
 
-    Raises OutcomeUnknown in the second case, and if the outcome is still unknown after UNKNOWN_MAX_S.
+    OutcomeUnknown is also raised if the outcome is still unknown after UNKNOWN_MAX_S seconds.
     """
     until_s = time.monotonic() + UNKNOWN_MAX_S
     while time.monotonic() < until_s:

@@ -1,10 +1,12 @@
 """Guard items, which let commits in one bucket run concurrently in DynamoDB.
 
 DynamoDB cancels a transaction if another running transaction uses one of its items, even if both only check that item.
-Nearly every commit checks the bucket's record, so concurrent commits would keep cancelling each other. To avoid this,
-the record has several *guards* (GUARDS, the rows "B <number>" in metadata/kv/layout.py). A guard is an empty item that
-is written and deleted together with the record. It has the same token, the value that changes with every write. A
-commit that only needs to check the record checks one guard instead.
+Nearly every commit checks the bucket's record, so concurrent commits would keep cancelling each other.
+
+To avoid this, the record has several *guards* (their number is GUARDS; see the rows "B <number>" in
+metadata/kv/layout.py). A guard is an empty item that is written and deleted together with the record. It has the
+same token as the record, where a token is a value that changes with every write. A commit that only needs to check the
+record can therefore check one of the guards instead.
 
 The format of the record's token shows whether the guards may be used:
 
@@ -12,12 +14,13 @@ The format of the record's token shows whether the guards may be used:
     <hex>-<time>    The guards are paused, so commits check the record itself.
     <hex>           An earlier release wrote the record without guards. The first commit that collides on it adds them.
 
-Pausing lets a commit change the record of a busy bucket. Such a commit must write all the guards, but one of them is
-always in use. It therefore pauses the guards, and then competes with other commits only for the record. If it succeeds,
-the pause ends. If it gives up, any commit can end the pause after <time>.
+Pausing lets a commit change the record of a busy bucket. Such a commit must write all the guards, but in a busy bucket
+another commit is always using one of them. The commit therefore pauses the guards first, and then competes with other
+commits only for the record. If it succeeds, the pause ends. If it gives up, any commit can end the pause after <time>.
 
-A server that runs a release without guards changes the record but leaves the guards as they are. A commit that relied
-on a guard therefore reads the record afterwards, and is not acknowledged if such a server has changed it.
+A server that runs a release without guards changes the record but leaves the guards as they are, so checking a guard
+does not detect that change. A commit that relied on a guard therefore reads the record afterwards, and is not
+acknowledged if such a server has changed the record.
 
 Source: "Transaction conflict handling in DynamoDB", Amazon DynamoDB developer guide.
 """
@@ -71,8 +74,11 @@ def with_guards(batch: Batch) -> Batch:
 def next_token(batch: Batch, busy: set[bytes], changed: set[bytes]) -> str | None:
     """Decide whether to pause or enable a bucket's guard items after DynamoDB has cancelled a batch.
 
-    Return the new token for the bucket's record, which encodes that state, or None to change nothing. The set `busy`
-    contains the keys that another transaction was using, and `changed` contains the keys whose check failed.
+    The token of the bucket's record encodes whether the guards are paused or enabled. Return the new token, or None to
+    leave the guards as they are.
+
+    The set `busy` contains the batch's keys that another transaction was using. The set `changed` contains the keys
+    whose check failed.
     """
     if BUCKET in batch.writes:
         return paused_token() if BUCKET not in busy | changed and not busy.isdisjoint(GUARDS) else None

@@ -1,14 +1,18 @@
 """The metadata engine for Firestore in native mode, using the REST API.
 
+The engine stores two kinds of Firestore document:
+
     <collection>/<scope>/k/<key>         an entry. v: the value; t: a random string
     <collection>-marks/<commit token>    outcome: "done" or "never"; expires: a timestamp for a TTL policy
 
-Conflicts are detected by comparing a document's update time, which serves as the entry's token. Firestore does not
-advance that time when a write changes nothing, so every write also sets `t` to a new random string.
+To detect conflicts, a commit checks that a document's update time has not changed since the document was read. That
+time serves as the entry's token. Firestore does not advance it when a write changes nothing, so every write also sets
+the field `t` to a new random string.
 
-A commit checks the keys that it writes by using preconditions. It checks its other keys by reading them in a
-transaction, which many commits can do concurrently. Source: "Method: projects.databases.documents.commit", Firestore
-REST reference.
+For a key that the commit writes, the check is a precondition on the write. A key that the commit only depends on is
+read in a transaction instead, which many commits can do concurrently.
+
+Source: "Method: projects.databases.documents.commit", Firestore REST reference.
 """
 
 from __future__ import annotations
@@ -70,7 +74,10 @@ class FirestoreKeyspace(Keyspace):
     value_max_bytes = 900_000
 
     def __init__(self, collection: str, project: str = "", credentials_file: str = "", endpoint_url: str = "") -> None:
-        """Set `endpoint_url` to use an emulator, which needs no credentials."""
+        """Store the connection settings, without connecting yet.
+
+        To use a Firestore emulator, which needs no credentials, pass its URL as `endpoint_url`.
+        """
         self._collection = collection
         self._project = project
         self._credentials_file = credentials_file
@@ -183,7 +190,8 @@ class FirestoreKeyspace(Keyspace):
     def _resolve(self, commit_token: str, error: Exception) -> None:
         """Determine the outcome of a commit whose response was lost, and return normally if it was applied.
 
-        Raises: Conflict if it was not applied and never will be; OutcomeUnknown.
+        Raises: Conflict if the commit was not applied and never will be, OutcomeUnknown if the outcome cannot be
+        determined in time.
         """
         until_s = time.monotonic() + UNKNOWN_MAX_S
         while time.monotonic() < until_s:

@@ -144,14 +144,14 @@ def _fail_all(tickets: Sequence[runtime.Ticket[_Work, None]], error: Exception) 
 
 
 class FileStore(KeyValueStore):
-    """A key-value store in local files."""
+    """Base class for the key-value metadata stores that keep their data in local files."""
 
     backup_advice = "Stop the server and copy the metadata directory, or use a file system snapshot."
 
     def migrate(self) -> None:
-        """Do nothing, because these engines have no data from earlier releases to migrate.
+        """Do nothing, because the file-based key-value engines have no data from earlier releases to migrate.
 
-        The inherited method would read all the files an extra time.
+        This overrides the inherited method to avoid reading all the data files an extra time.
         """
 
 

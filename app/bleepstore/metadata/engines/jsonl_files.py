@@ -131,8 +131,8 @@ class CommitFiles:
     def append(self, commits: Sequence[Commit]) -> None:
         """Append commits to the current file, and sync it.
 
-        If nothing was appended, raises SlowDown for a full disk and MetadataUnavailable for any other cause. Raises
-        OSError if the outcome is unknown.
+        If the write fails and is undone, raises SlowDown for a full disk and MetadataUnavailable for any other cause.
+        If it is unknown whether the commits were stored, for example because the sync failed, raises OSError.
         """
         data = dump(commits)
         try:
@@ -152,9 +152,10 @@ class CommitFiles:
         self.newest = commits[-1].number
 
     def replace(self, number: int, groups: Iterable[Sequence[Commit]]) -> None:
-        """Write a compacted file, and delete the older files that it supersedes. Raises: OSError.
+        """Write `groups` to a compacted file, and delete the older files that it supersedes. Raises: OSError.
 
-        `number` is the number of the file that is being appended to. The compacted file gets `number - 1`.
+        Commit files are numbered, and `number` identifies the file that currently receives new commits. The compacted
+        file gets the number `number - 1`, so that it is read just before that file.
         """
         name = _name(number - 1)
         path = self._path(name)

@@ -106,9 +106,10 @@ class Connection:
 
 
 class Pool:
-    """A pool of at most `size` connections, opened on demand. A thread waits up to `wait_max_s` for a free one.
+    """A pool of at most `size` PostgreSQL connections, which are opened on demand.
 
-    `is_stalled` is true if the last call of `find_stalled` found commits stuck waiting for a synchronous standby.
+    A thread waits up to `wait_max_s` seconds for a free connection. The attribute `is_stalled` is true if the last call
+    of `find_stalled` found commits stuck waiting for a synchronous standby.
     """
 
     def __init__(self, url: str, size: int, wait_max_s: float, reply_max_s: int = REPLY_MAX_S) -> None:
@@ -169,7 +170,8 @@ class Pool:
     def find_stalled(self, connection: Connection) -> bool:
         """Return whether any commit is still waiting for a synchronous standby after its client gave up.
 
-        Abandoned commits of this pool count against its size. Free the slots of those that have stopped waiting.
+        Each commit that this pool has abandoned keeps one of the pool's connection slots occupied. This method also
+        frees the slots of the abandoned commits that are no longer waiting.
         """
         with self._lock:
             asked = set(self._abandoned)
@@ -206,9 +208,11 @@ class Pool:
                 self.close()
 
     def _abandon(self, pid: int) -> bool:
-        """Record that the connection to the server process `pid` was lost during a commit.
+        """Record that the connection to the PostgreSQL server process `pid` was lost during a commit.
 
-        That process may still be running. Return whether it continues to count against the pool's size.
+        That process may still be running, so it continues to count against the pool's size limit. Return whether it was
+        recorded. It is not recorded if it is already known, or if the maximum number of such processes has been
+        reached.
         """
         with self._lock:
             self.renew()

@@ -131,7 +131,10 @@ class RocksKeyspace(GroupedKeyspace):
             unsynced.ended.set()
 
     def _apply(self, changes: Mapping[bytes, bytes | None]) -> None:
-        """Write the changes without syncing. Raises: SlowDown if RocksDB stalls writes for WAIT_MAX_S."""
+        """Write the changes without syncing them to disk.
+
+        If RocksDB is stalling writes, retry for up to WAIT_MAX_S seconds, and then raise SlowDown.
+        """
         until_s = time.monotonic() + WAIT_MAX_S
         while True:
             batch = WriteBatch(raw_mode=True)  # a write consumes the batch, so each attempt needs a new one

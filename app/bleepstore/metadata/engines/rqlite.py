@@ -174,7 +174,8 @@ def _names(sql: str) -> frozenset[str]:
 def _bound(sql: str, named: Params) -> Query:
     """Return a statement with its parameters, ready to send to rqlite.
 
-    Unused parameters are dropped. Values that rqlite would alter are hex-encoded, and the statement decodes them.
+    Parameters that the statement does not use are dropped. rqlite would alter bytes, and strings that look like a blob
+    literal (x'…'). Such values are therefore sent hex-encoded, and the statement is rewritten to decode them.
     """
     used, sql = _names(sql), _unhex_parameters(sql)
     sent = {name: value for name, value in named.items() if name in used}
@@ -189,7 +190,10 @@ def _bound(sql: str, named: Params) -> Query:
 
 @cache
 def _without_returning(sql: str) -> str:
-    """Strip the RETURNING clause, because rqlite may commit a transaction even if a statement with that clause fails."""
+    """Remove the RETURNING clause from a statement.
+
+    If a statement with that clause fails, rqlite may still commit the rest of the transaction.
+    """
     return _RETURNING.sub("", sql)
 
 

@@ -112,8 +112,8 @@ class RqliteClient:
     def query_nearby(self, queries: Sequence[Query], *, is_fresh: bool) -> list[list[Any]] | None:
         """Run queries on the first node that can serve them, which need not be the leader.
 
-        Return the rows of each query, or None if no node can serve them. With `is_fresh`, a node qualifies only if it
-        has heard from the leader within the last second.
+        Return the rows of each query, or None if no node can serve them. If `is_fresh` is true, a node may serve the
+        queries only if it has heard from the leader within the last second.
         """
         body = _body(queries)
         path = "/db/query?level=none" + ("&freshness=1s&freshness_strict" if is_fresh else "")

@@ -60,10 +60,11 @@ class Annotations:
         raise S3NotImplemented("This server's metadata engine has no annotations.")
 
     def stage_annotations(self, version: Version, given: Iterable[tuple[Annotation, bytes]], now_ms: int) -> Version:
-        """Store annotations in advance for a copy of `version` that has not been published yet.
+        """Store the annotations for a copy of the object `version`, before the copy itself is published.
 
-        `given` yields each annotation with its payload. Return a placeholder version, which the caller must pass to
-        `publish_annotated` as `source` within STAGED_MS. Raises: NoSuchBucket.
+        The parameter `given` yields each annotation with its payload. The result is a placeholder version that holds
+        these annotations. To attach them to the copy, pass the placeholder to `publish_annotated` as `source` within
+        STAGED_MS milliseconds. Raises: NoSuchBucket.
         """
         raise S3NotImplemented("This server's metadata engine has no annotations.")
 

@@ -26,9 +26,9 @@ class Appending:
         Raises: NoSuchBucket, NoSuchKey, PreconditionFailed, ObjectLocked, BlobCondemned. Also raises
         ConditionalRequestConflict in these cases:
 
-         * The current object's sequence number is not `append.seen`.
+         * The object has changed since the caller read it: its sequence number is not `append.seen`.
          * The upload is neither open nor completed by an append.
-         * The upload already has a part with this number or a higher one.
+         * The upload already has a part whose number is at least that of the new part.
         """
         raise S3NotImplemented("This server's metadata engine cannot append to objects.")
 

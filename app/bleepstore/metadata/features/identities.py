@@ -11,9 +11,9 @@ IDENTITY_EDITS_MAX = 50  # records that one commit may change
 
 
 class IdentityEdit(NamedTuple):
-    """A compare-and-set of one IAM record: set the record to `text` if its current value is `expected`.
+    """A conditional change to one IAM record: set the record to `text` if its current value is `expected`.
 
-    In both fields, None means that the record does not exist.
+    If `expected` is None, the record must not exist yet. If `text` is None, the record is deleted.
     """
 
     kind: str
@@ -23,15 +23,16 @@ class IdentityEdit(NamedTuple):
 
 
 class Identities:
-    """Optional engine methods for IAM records. An engine that implements them sets `keeps_identities`.
+    """The optional methods with which a metadata engine stores IAM records.
 
-    A record is an opaque string, identified by its kind and name.
+    An engine that implements them sets `keeps_identities` to True. To the engine, a record is an opaque string,
+    identified by its kind and name.
     """
 
     keeps_identities = False
 
     def identity(self, kind: str, name: str) -> str | None:
-        """Return a record, or None."""
+        """Return the text of the IAM record with this kind and name, or None if there is no such record."""
         return None
 
     def identities(self, kind: str, after: str, limit: int) -> Sequence[tuple[str, str]]:

@@ -16,9 +16,10 @@ from bleepstore.domain.types import Bucket, Version
 
 
 class Written(NamedTuple):
-    """A batch of a bucket's versions in sequence order, as returned by `written_after`.
+    """A batch of a bucket's versions in the order in which they were written, as returned by `written_after`.
 
-    The bucket has been read completely up to the sequence number `up_to`, so the next batch starts after it.
+    The field `up_to` is the sequence number up to which the bucket has been read completely. The next batch starts
+    after that number.
     """
 
     versions: Sequence[Version]
@@ -33,24 +34,29 @@ class Reminder(NamedTuple):
 
 
 class Aging:
-    """Optional engine methods for lifecycle rules. An engine that implements them sets `ages`.
+    """Optional engine methods for lifecycle rules. An engine that implements them sets the attribute `ages` to true.
 
-    If a bucket has a "lifecycle" configuration document, the following operations also schedule a recheck of the key.
-    They add a `Reminder` in the same commit, and it is due immediately.
+    In a bucket that has a "lifecycle" configuration document, the following operations must also schedule a recheck of
+    the object key. They do so by adding a `Reminder`, which is due immediately, in the same commit.
 
      * `update_version`;
      * `rename`, for the new key;
      * `remove` with a version id, if it makes another version current or leaves a delete marker current.
 
-    An engine also sets `checks_premises` if its `remove` does two things: it checks `Removal.premise` in the commit,
-    and it evaluates Object Lock as of the time `Removal.locks_at_ms`.
+    An engine also sets the attribute `checks_premises` to true if its `remove` method does both of the following:
+
+     * It checks the precondition `Removal.premise` as part of the commit.
+     * It evaluates Object Lock as of the time `Removal.locks_at_ms`.
     """
 
     ages = False
     checks_premises = False
 
     def configured(self, kind: str, after: str, limit: int) -> Sequence[str]:
-        """Return the sorted names of buckets with a configuration document of this kind, starting after `after`."""
+        """Return the sorted names of the buckets that have a bucket configuration document of the given `kind`.
+
+        Only names that sort after the name `after` are returned.
+        """
         return ()
 
     def reminded(self, after: str, limit: int) -> Sequence[str]:

@@ -13,8 +13,10 @@ from bleepstore.domain.types import BlobRef
 class CopiedBlob(NamedTuple):
     """A blob that a row of the snapshot refers to, with its size in storage.
 
-    For an unencrypted blob, `digest` is the ETag. If that has the format of an MD5, it is the MD5 of the stored bytes.
-    For an encrypted blob, `digest` is `CRC64NVME:` followed by the CRC64NVME checksum of the stored bytes.
+    The field `digest` depends on whether the blob is encrypted:
+
+     * For an unencrypted blob, it is the ETag. An ETag that has the format of an MD5 is the MD5 of the stored bytes.
+     * For an encrypted blob, it is `CRC64NVME:` followed by the CRC64NVME checksum of the stored bytes.
     """
 
     ref: BlobRef
@@ -36,9 +38,10 @@ class MetadataCopy(ABC):
 
     @abstractmethod
     def backends(self) -> Sequence[str]:
-        """Return the names of all storage backends, other than the main one, that the snapshot's blobs may be in.
+        """Return the names of the additional storage backends that may hold blobs of this snapshot.
 
-        A blob reference in such a backend begins with the backend's name. See `MetadataStore.backends`.
+        The main backend is not included. The reference of a blob in an additional backend begins with that backend's
+        name. See `MetadataStore.backends`.
         """
 
     @abstractmethod

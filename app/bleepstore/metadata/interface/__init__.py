@@ -1,1 +1,4 @@
-"""The required parts of the `MetadataStore` interface, by subject. `metadata.base` combines and exports them."""
+"""The methods that every `MetadataStore` must implement, split into one module for each subject.
+
+The module `metadata.base` combines them into one interface and exports it.
+"""

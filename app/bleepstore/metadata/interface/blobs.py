@@ -19,7 +19,7 @@ class GarbageMethods(ABC):
 
     @abstractmethod
     def garbage(self, before_ms: int, limit: int) -> Sequence[Garbage]:
-        """Return the garbage that was recorded before `before_ms`, oldest first."""
+        """Return up to `limit` garbage records that were created before the time `before_ms`, oldest first."""
 
     def spare(self, piece: Garbage) -> bool:
         """Double-check that no live row needs the blobs of a garbage record. The sweep calls this before `condemn`.
@@ -54,7 +54,10 @@ class GarbageMethods(ABC):
 
     @abstractmethod
     def unreferenced(self, blobs: Sequence[BlobRef]) -> Sequence[BlobRef]:
-        """Return the blobs that `condemn_orphans` would return, without condemning them. For fsck."""
+        """Return those of `blobs` that no row and no garbage record refers to.
+
+        This is a read-only variant of `condemn_orphans`, for fsck: it selects the same blobs but does not condemn them.
+        """
 
     @abstractmethod
     def expire_condemned(self, before_ms: int, limit: int) -> int:
@@ -70,29 +73,36 @@ class MoveMethods(ABC):
 
     @abstractmethod
     def move_blob(self, version: Version, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
-        """Point a version's row at `new`, a copy of its blob. Return whether the row refers to the copy afterwards.
+        """Update a version's row to refer to the blob `new`, which is a copy of the version's current blob.
 
-        The old blob becomes garbage. `version` is the row as the caller read it. If the row has since been deleted, or
-        refers to neither the old blob nor the copy, nothing changes and the result is False. The row keeps its other
-        fields and its position in every ordering, and the change log does not record the move. Safe to repeat.
+        Return whether the row refers to the copy afterwards. The old blob becomes garbage. The row keeps its other
+        fields and its position in every ordering, and the change log does not record the move. The call is safe to
+        repeat.
 
-        Until a row refers to the copy, the sweep may condemn and delete it as an orphan. The commit rejects a condemned
-        copy, but the record of that condemnation eventually expires. `sure_until_s` is the time, on this machine's
-        monotonic clock, until which any such record is certain to exist. After that time, the commit accepts the copy
-        only if another row already refers to it. An engine may search for that row in the same bucket only.
+        `version` is the row as the caller read it. If the row has since been deleted, or refers to neither the old blob
+        nor the copy, nothing changes and the result is False.
+
+        Until this call commits, the copy looks like an orphan, so the sweep may condemn and delete it. The row must
+        never refer to a deleted copy, which the engine ensures as follows:
+
+         * The sweep records each blob that it condemns, and the commit fails if the copy has such a record.
+         * These records expire. The caller therefore passes `sure_until_s`, a time on this machine's monotonic clock
+           before which a record for the copy cannot have expired.
+         * After that time, a missing record proves nothing. The commit then accepts the copy only if another row
+           already refers to it. An engine may limit its search for that row to the same bucket.
 
         Raises: BlobCondemned.
         """
 
     @abstractmethod
     def move_part(self, upload_id: str, part: Part, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
-        """Point a part of a multipart upload at `new`, a copy of its blob.
+        """Update a part of a multipart upload to refer to the blob `new`, which is a copy of the part's current blob.
 
-        See `move_blob` for the rules and the result.
+        Return whether the part refers to the copy afterwards. The result is False if the upload was aborted, and in the
+        cases that `move_blob` describes. The other rules of `move_blob` apply too.
 
         `part` is the part as the caller read it. The change applies to the upload and to every object that consists of
-        its parts. The result is also False if the upload was aborted. A concurrent CompleteMultipartUpload is not
-        affected.
+        its parts. A concurrent CompleteMultipartUpload is not affected.
         """
 
     @abstractmethod

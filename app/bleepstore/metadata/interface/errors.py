@@ -24,8 +24,8 @@ class OutcomeUnknown(ServiceUnavailable):
 def after_commit() -> Iterator[None]:
     """Wrap code that runs after a commit, and convert any S3 error that it raises into OutcomeUnknown.
 
-    Callers take every other S3 error to mean that the write was rejected. They would then delete the blob that the
-    commit has just published.
+    Callers assume that any S3 error other than OutcomeUnknown means that the write was rejected. Without this
+    conversion, they would delete the blob that the commit has just published.
     """
     try:
         yield

@@ -77,9 +77,15 @@ class ObjectMethods(ABC):
     ) -> Version:
         """Change the tags, ACL, lock or attributes of a version, and return the changed version.
 
-        Without `version_id`, the current version is changed. Raises: ConditionalRequestConflict (the lock differs from
-        `change.lock.seen`), NoSuchBucket, NoSuchKey, NoSuchVersion (also if the row's sequence is not
-        `change.sequence`), MethodNotAllowed (the id names a delete marker).
+        Without `version_id`, the current version is changed.
+
+        Raises:
+         * NoSuchBucket or NoSuchKey if the bucket or the object does not exist.
+         * NoSuchVersion if the version does not exist, or if it was overwritten after the caller read it (its sequence
+           number differs from `change.sequence`).
+         * ConditionalRequestConflict if the version's lock has changed since the caller read it (it differs from
+           `change.lock.seen`).
+         * MethodNotAllowed if `version_id` names a delete marker.
         """
 
     @abstractmethod
@@ -109,10 +115,13 @@ class ObjectMethods(ABC):
         """
 
     def remove_all(self, removals: Sequence[tuple[Removal, Condition | None, str]]) -> Sequence[Removed | S3Error]:
-        """Call `remove` for each (removal, condition, op id), and return the results or S3 errors in the same order.
+        """Perform several removals, and return the outcome of each in the same order.
 
-        Each removal is a separate atomic step. An engine should override this if it can batch the work. Raises: only
-        errors that are not S3 errors.
+        Each item of `removals` holds the arguments for one call of `remove`, and is a separate atomic step. If a
+        removal fails with an S3 error, that error is returned as its outcome and is not raised. Any other exception
+        propagates.
+
+        An engine should override this method if it can batch the work.
         """
 
         def outcome(removal: Removal, condition: Condition | None, op_id: str) -> Removed | S3Error:

@@ -17,9 +17,9 @@ class UploadMethods(ABC):
 
     @abstractmethod
     def upload(self, bucket: str, key: str, upload_id: str) -> Upload:
-        """Return an open upload, or a completed one whose parts an object still uses.
+        """Return the multipart upload with this id.
 
-        Raises: NoSuchBucket, NoSuchUpload.
+        A completed upload is also found, as long as an object still uses its parts. Raises: NoSuchBucket, NoSuchUpload.
         """
 
     @abstractmethod
@@ -37,7 +37,7 @@ class UploadMethods(ABC):
     def abort_upload(self, bucket: str, key: str, upload_id: str, op_id: str, now_ms: int) -> None:
         """Abort an open multipart upload. The upload disappears immediately, and its parts become garbage.
 
-        Raises: NoSuchBucket, NoSuchUpload (also if the upload is already completed).
+        Raises: NoSuchBucket; NoSuchUpload if the upload does not exist or is already completed.
         """
 
     @abstractmethod

@@ -27,7 +27,7 @@ from bleepstore.metadata.kv.rows import dump, load, load_version
 
 
 class KeyedAnnotations(Feed, Annotations):
-    """The `Annotations` feature for the key-value engines."""
+    """Implements the optional engine methods for object annotations (`Annotations`) on a key-value store."""
 
     annotates = True
 

@@ -173,9 +173,9 @@ class KeyValueBase:
         raise NoSuchBucket(BucketName=name)
 
     def _scope_ids(self) -> list[int]:
-        """Return the ids of all buckets whose scope may contain rows, in ascending order.
+        """Return the ids of all buckets that may still have rows in the key-value store, in ascending order.
 
-        The list includes deleted buckets that still have garbage.
+        The list includes deleted buckets whose garbage has not been collected yet.
         """
         rows = self._under(layout.CATALOGUE, layout.SCOPE)
         return [int.from_bytes(key[len(layout.SCOPE) :], "big") for key, _ in rows]
@@ -185,10 +185,11 @@ class KeyValueBase:
     def _sequence(self, bucket: Bucket, above: int = 0) -> int:
         """Return a new sequence number greater than `above`. These numbers also serve as the ids of garbage items.
 
-        Each process reserves numbers in blocks. When several processes share the database, one of them can therefore
-        issue a smaller number after another has issued a greater one. A block is discarded after SEQUENCES_S, so a
-        number is late by at most SEQUENCES_S plus the duration of the commits. Lifecycle rules rely on this bound
-        (lifecycle.py).
+        Each process reserves numbers in blocks. If several processes share the database, numbers can therefore be
+        issued out of order: one process may issue a smaller number after another has issued a greater number.
+
+        A process discards its block after SEQUENCES_S seconds. The smaller number is thus issued at most that long,
+        plus the duration of the commits, after the greater one. Lifecycle rules rely on this bound (lifecycle.py).
 
         Raises: SlowDown.
         """
@@ -198,7 +199,11 @@ class KeyValueBase:
         )
 
     def _take(self, bucket: Bucket, above: int) -> int | None:
-        """Return the next sequence number from this process's block, or None if there is no usable block."""
+        """Take the next sequence number from the block of numbers that this process has reserved for the bucket.
+
+        Return None if there is no such block, if it is used up or has expired, or if its next number is not greater
+        than `above`.
+        """
         now_s = time.monotonic() if self.shared else 0.0
         owner = bucket.name, bucket.created_ms
         with self._blocks_lock:
@@ -209,9 +214,10 @@ class KeyValueBase:
         return None
 
     def _reserve(self, bucket: Bucket, above: int) -> int:
-        """Reserve a new block of sequence numbers, and return its first number.
+        """Reserve a new block of sequence numbers for this process, and return the block's first number.
 
-        That number is returned however long the reservation took. Raises: Conflict.
+        A block expires after SEQUENCES_S seconds, but the caller gets the first number even if the reservation itself
+        took longer than that. Raises: Conflict.
         """
         tx = self._in(layout.bucket_scope(bucket.id))
         value = tx.get(layout.NEXT_SEQUENCE)
@@ -227,10 +233,14 @@ class KeyValueBase:
     # -- reference counts and garbage ----------------------------------------------------------------------------
 
     def _register(self, content: bytes, bucket_id: int, *, home: int | None = None) -> None:
-        """Record that a bucket may refer to a content (a blob, or an upload's parts).
+        """Record that a bucket may refer to `content`, which identifies a blob or the set of an upload's parts.
 
-        This adds the bucket to `ContentRow.holders`. Call it before committing a row that refers to the content. Pass
-        `home`, the id of the bucket that stores the parts, only for a new upload. Raises: BlobCondemned.
+        This adds the bucket to `ContentRow.holders`, the list of buckets that the sweep checks before it deletes the
+        content. Call this method before committing a row that refers to the content.
+
+        Pass the parameter `home` only for a new upload. It is the id of the bucket that stores the upload's parts.
+
+        Raises: BlobCondemned.
         """
 
         def attempt() -> None:
@@ -248,12 +258,13 @@ class KeyValueBase:
         self._retried(attempt)
 
     def _count(self, tx: Transaction, bucket: Bucket, deltas: Mapping[bytes, int], released_ms: int) -> None:
-        """Add `deltas` to the bucket's reference counts, and create a garbage item for each count that drops to zero.
+        """Update the bucket's reference counts, and create a garbage item for each count that drops to zero.
 
-        `deltas` has one entry per content (a blob, or an upload's parts).
+        A bucket has a reference count for each blob, and for each upload's set of parts, that it refers to. The
+        parameter `deltas` maps each of these to the change in its count.
 
-        Raises: BlobCondemned if a content would gain a reference after the sweep has blocked (fenced) new ones;
-        Conflict.
+        Raises: BlobCondemned if a reference would be added after the sweep has blocked new references (set `is_fenced`)
+        in order to delete the data; Conflict.
         """
         for content, delta in deltas.items():
             ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
@@ -292,7 +303,10 @@ class KeyValueBase:
     # -- the outbox ----------------------------------------------------------------------------------------------
 
     def _log(self, tx: Transaction, row: BucketRow, op_id: str, kind: str, key: str = "", version_id: str = "") -> None:
-        """Record a change in the bucket's outbox, its queue for the change feed. Do nothing if there is no consumer."""
+        """Append a change to the bucket's outbox, which is the queue of the bucket's entries for the change feed.
+
+        Do nothing if the change feed has no consumer.
+        """
         if not row.feeds:
             return
         value = tx.get(layout.OUTBOX_HEAD)

@@ -72,7 +72,10 @@ class Buckets(Feed):
         raise BucketAlreadyExists(BucketName=new.name)
 
     def _abandon(self, bucket_id: int) -> None:
-        """Undo a failed bucket creation: delete the new bucket's scope, because its name could not be registered."""
+        """Undo a bucket creation that failed because the bucket's name could not be registered.
+
+        The bucket's record has already been written to its own scope (group of rows), so this deletes that scope.
+        """
         scope = self._in(layout.bucket_scope(bucket_id))
         scope.delete(layout.BUCKET)
         scope.commit()

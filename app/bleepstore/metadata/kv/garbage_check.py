@@ -32,8 +32,8 @@ MANIFESTS_MAX = 100  # the most versions that one lookup in `_uses_unlisted` ins
 class Sample(NamedTuple):
     """A cached scan of some of a bucket's versions and parts.
 
-    `rows` maps each content (a blob, or an upload's parts) to the keys of the rows that refer to it. The field `read`
-    is the number of rows that were scanned.
+    The field `rows` shows which scanned rows refer to which stored data. It maps the id of a blob, or of a multipart
+    upload, to the keys of the rows that refer to it. The field `read` is the number of rows that were scanned.
     """
 
     until_s: float
@@ -48,11 +48,13 @@ class GarbageCheck(SharedBlobs):
     _positions: dict[tuple[int, bytes], bytes] = {}
 
     def _spare_content(self, content: bytes, bucket_id: int) -> bool:
-        """Search the sampled rows for references to garbage, and increase any reference count that is too low.
+        """Check whether sampled rows still refer to a garbage item, and raise its reference count if that is too low.
 
-        `content` identifies the garbage: a blob, or an upload's parts. For an upload, the count of each part's blob is
-        checked too. The search covers `bucket_id`, which has the garbage item, and every other bucket that may refer to
-        the content. Return whether a count was corrected.
+        Return whether a count was corrected. The parameter `content` is the id of the garbage item, which is either a
+        blob or the parts of an upload. For an upload, the reference count of each part's blob is checked too.
+
+        The check uses the sample of the bucket that recorded the garbage (`bucket_id`), and the samples of all other
+        buckets that may refer to the item.
         """
         samples = {holder: self._sample(holder) for holder in {bucket_id, *self._content(content).holders}}
         suspects = [(holder, content) for holder, rows in samples.items() if content in rows]
@@ -71,13 +73,14 @@ class GarbageCheck(SharedBlobs):
         return any(corrected)
 
     def _correct_ref_count(self, bucket_id: int, content: bytes, keys: Sequence[bytes]) -> bool:
-        """Correct a reference count that is too low, and return whether it was changed.
+        """Correct the reference count of a blob or upload (`content`) if it is too low. Return whether it was changed.
 
-        `keys` are the rows that referred to the content when they were sampled. They are read again, and the count is
-        increased to the number of rows that still refer to it.
+        The parameter `keys` identifies the rows that referred to the blob or upload when the bucket was sampled. The
+        sample may be out of date, so these rows are read again. The count is raised to the number of rows that still
+        hold the reference.
 
-        Every commit that adds or removes a reference also writes the count. A concurrent change therefore makes this
-        transaction conflict.
+        This is safe under concurrent writes. Every commit that adds or removes a reference also writes the count, so
+        such a commit makes this transaction fail with a conflict.
         """
         tx = self._in(layout.bucket_scope(bucket_id))
         ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
@@ -96,10 +99,11 @@ class GarbageCheck(SharedBlobs):
         return True
 
     def _uses_unlisted(self, upload_id: str, home: int, listed: frozenset[int]) -> bool:
-        """Return whether any version uses a part of the upload whose part number is not in `listed`.
+        """Return whether any version uses a part of this upload other than the part numbers in `listed`.
 
-        This checks the sampled versions. It also checks the newest versions of the upload's object key, sampled or not,
-        because appending to an object creates versions there that use further parts.
+        Not all versions are searched. The search covers the versions in the cached samples, and the newest versions of
+        the object key that the upload belongs to. That key is always searched because each append to an object creates
+        a version of it that uses more of the upload's parts.
         """
         scope, content = layout.bucket_scope(home), layout.upload_content(upload_id)
         values = [
@@ -122,9 +126,10 @@ class GarbageCheck(SharedBlobs):
         )
 
     def _sample(self, bucket_id: int) -> dict[bytes, list[bytes]]:
-        """Return the sampled references of a bucket (`Sample.rows`), taking a new sample if none is cached.
+        """Return a sample of a bucket's rows, as a map from each blob or upload to the rows that refer to it.
 
-        If the cached samples already total SAMPLED_ROWS_MAX rows, take no new sample and return an empty result.
+        A cached sample is used if there is one. Otherwise the bucket is scanned for a new sample. If the cached samples
+        of all buckets already total SAMPLED_ROWS_MAX rows, the scan is skipped and the result is empty.
         """
         now_s = time.monotonic()
         sample = self._samples.get(bucket_id)

@@ -67,9 +67,10 @@ class KeyedIdentities(KeyValueBase, MetadataStore):
         return int(load(value)) if value else 0
 
     def _count_change(self, *, ends: bool) -> None:
-        """Advance the identities' generation counter when a change begins or ends. Thread-safe.
+        """Advance the generation counter that tells caches when identities have changed. Thread-safe.
 
-        The counter becomes odd when a change begins, and even when it ends.
+        Call this with `ends=False` before a change, which makes the counter odd. Call it with `ends=True` afterwards,
+        which makes the counter even again.
         """
         with self._identities_lock:
             self._identities_generation = (self._identities_generation | 1) + ends

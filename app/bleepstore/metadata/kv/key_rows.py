@@ -1,6 +1,7 @@
-"""Reading and changing the versions of one object key within a transaction.
+"""Reads and changes the versions of one object key within a transaction.
 
-The versions are stored in the rows c, m, v, i, q and d, which layout.py describes.
+The versions and their indexes are stored in the rows whose keys begin with c, m, v, i, q and d. layout.py describes
+each of these row types.
 """
 
 from __future__ import annotations
@@ -29,11 +30,11 @@ def heads(key: str) -> tuple[bytes, bytes, bytes]:
 class History:
     """The versions of one object key, as a transaction sees them.
 
-    `head` is the newest version, which may be a delete marker. Every transaction reads the row that stores `head`, and
-    a change to the newest version writes that row. Two concurrent changes to the newest version therefore always
-    conflict.
+    The attribute `head` is the newest version, which may be a delete marker. Every transaction reads the row that
+    stores `head`, and a change to the newest version writes that row. Two concurrent changes to the newest version
+    therefore always conflict.
 
-    `tally` accumulates the usage changes for quotas.
+    The attribute `tally` adds up how the transaction changes storage usage, so that quotas can be checked.
     """
 
     def __init__(self, tx: Transaction, row: BucketRow, key: str) -> None:
@@ -63,8 +64,8 @@ class History:
     def same(self, version_id: str) -> Version | None:
         """Return the version that an earlier attempt of the same request has already added, or None.
 
-        `version_id` is the id that the request generated. The stored id may differ from it, because `next_id` can
-        advance the timestamp that an id contains.
+        The parameter `version_id` is the id that the request generated. An id contains a timestamp, which `next_id` may
+        have advanced when the earlier attempt stored the version. The stored id may therefore differ from `version_id`.
         """
         if self.head and is_same_version_id(self.head.version_id, version_id):
             return self.head
@@ -84,11 +85,11 @@ class History:
         return self.tx.get(self._by_sequence(sequence)) is not None
 
     def has_newer(self, sequence: int, count: int) -> bool:
-        """Return whether the object key has at least `count` versions newer than `sequence`.
+        """Return whether the object key has at least `count` versions that are newer than the version `sequence`.
 
-        The commit verifies that these versions still exist, but only up to NEWER_CHECKED_MAX of them. That is safe: if
-        one of the others is deleted concurrently, the result is the same as if it had been deleted just after the
-        commit.
+        The transaction's commit checks that these newer versions still exist, but it checks at most NEWER_CHECKED_MAX
+        of them. That is safe: if an unchecked version is deleted concurrently, the result is the same as if it had been
+        deleted just after the commit.
         """
         rows = self.tx.scan(layout.VERSION + self._end, self._by_sequence(sequence), count)
         return len(rows) == count and all(self.tx.get(row_key) is not None for row_key, _ in rows[:NEWER_CHECKED_MAX])
@@ -114,9 +115,10 @@ class History:
             self._set_head(version)
 
     def take_over(self, other: History, version: Version) -> None:
-        """Move `version`, the only version of the object key `other`, to this object key.
+        """Move `version` from another object key to this one. `other` is the history of that other key.
 
-        The version keeps its sequence number. Inline bytes are stored under that number, so they need not be copied.
+        The version must be the other key's only version. It keeps its sequence number. Inline bytes are stored under
+        that number, so they need not be copied.
         """
         other.drop(version, keeps_bytes=True)
         self.add(version._replace(key=self.key), None)
@@ -134,10 +136,11 @@ class History:
             self._set_head(self._next(version.sequence))
 
     def _next(self, sequence: int) -> Version | None:
-        """Return the newest version that is older than `sequence`, or None.
+        """Return the newest version that is older than the version `sequence`, or None.
 
-        The commit checks that the returned version is unchanged. It need not check for new versions in between, because
-        adding a version always changes `head`, which the commit also checks.
+        The transaction's commit checks that the returned version is unchanged. It need not check whether a version was
+        inserted between the two. Adding a version always changes the key's newest version (`head`), which the commit
+        also checks.
         """
         start = self._by_sequence(sequence) + b"\x00"
         rows = self.tx.scan(start, layout.prefix_end(layout.VERSION + self._end), 1)
@@ -208,9 +211,10 @@ def check_condition_on_named(condition: Condition | None, version: Version | Non
 
 
 def check_premise(removal: Removal, history: History, row: Version | None) -> None:
-    """Check that the facts on which a lifecycle rule decided to delete the version `row` are still true.
+    """Check that the facts on which a lifecycle rule based its decision to delete a version are still true.
 
-    `Removal.premise` lists those facts. Raises: PreconditionFailed.
+    `Removal.premise` lists those facts. The parameter `row` is the version as it is stored now, or None if it is gone.
+    Raises: PreconditionFailed.
     """
     premise = removal.premise
     if premise is None:

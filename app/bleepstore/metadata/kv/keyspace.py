@@ -43,8 +43,9 @@ class Entry:
 class Batch:
     """The checks and writes of one atomic commit.
 
-    `checks` maps each key to the token that it must still have, or to None if it must not exist. `writes` maps each key
-    to its new value, or to None to delete it.
+    The field `checks` holds the commit's preconditions. It maps each key to the version token (`Entry.token`) that the
+    key must still have, or to None if the key must not exist. The field `writes` maps each key to its new value, or to
+    None to delete the key.
     """
 
     checks: dict[bytes, int | str | None] = field(default_factory=dict)
@@ -52,14 +53,16 @@ class Batch:
 
 
 class Keyspace(ABC):
-    """The operations of a key-value engine. Implementations must be thread-safe.
+    """The operations that a key-value engine implements. Implementations must be thread-safe.
 
     Every read sees all commits that were acknowledged before the read began.
 
-        shared            several processes may use the same data
+    An engine describes itself with these attributes:
+
+        shared            true if several processes may use the same data
         value_max_bytes   the maximum size of a value
-        is_remote         the data is on a database server, as in `MetadataStore`
-        reads_many        the engine implements `get_many`, which saves round trips
+        is_remote         true if the data is on a database server, as in `MetadataStore`
+        reads_many        true if the engine implements `get_many`, which saves round trips
     """
 
     name: str
@@ -104,7 +107,10 @@ class Keyspace(ABC):
         """
 
     def check(self) -> Health:
-        """Report whether the database would accept a commit now. Return within a few seconds, even if it hangs."""
+        """Report whether the database would accept a commit now.
+
+        An implementation must return within a few seconds, even if the database hangs.
+        """
         return Health(ok=True)
 
     def trouble(self) -> str:
@@ -130,10 +136,10 @@ class Transaction:
         self._ahead: dict[bytes, Entry | None] = {}
 
     def read_ahead(self, *keys: bytes) -> bool:
-        """Prefetch keys in one round trip, if the engine supports it. Return True if so.
+        """Prefetch several keys in one round trip. Return False, and do nothing, if the engine does not support that.
 
-        Prefetched keys come from one snapshot. Prefetching does not count as a read: the commit checks a key for
-        conflicts only if it is later passed to `get`.
+        The prefetched values come from one snapshot. Prefetching alone does not protect against concurrent changes: the
+        commit checks a key for conflicts only if the caller also reads that key with `get`.
         """
         if self._keyspace.reads_many:
             self._ahead.update(zip(keys, self._keyspace.get_many(self.scope, keys), strict=True))
@@ -161,8 +167,9 @@ class Transaction:
     def scan(self, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
         """Return up to `limit` committed entries with start <= key < end, without this transaction's pending writes.
 
-        Unlike with `get`, the commit does not fail if these entries change. A caller that relies on the result must
-        also `get` a row that every change to the range writes. layout.py has examples.
+        A scan is not checked for conflicts: the commit succeeds even if another transaction has changed the range. If
+        the caller relies on the result, it needs a guard row, which every writer to the range also updates. Reading
+        that row with `get` makes the commit fail if the range has changed. layout.py has examples.
         """
         return self._keyspace.scan(self.scope, start, end, limit)
 

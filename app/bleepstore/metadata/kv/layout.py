@@ -128,12 +128,15 @@ _END = b"\x00\x01"
 
 
 def text(value: str) -> bytes:
-    """Return `value` escaped but not terminated, as a prefix that matches every string beginning with `value`."""
+    """Encode a string for use in a row key, by escaping it, but do not append the terminator.
+
+    Without the terminator, the result is a key prefix that matches every string that begins with `value`.
+    """
     return value.encode().replace(b"\x00", b"\x00\xff")
 
 
 def ended(value: str) -> bytes:
-    """Return `value` escaped and terminated, for use inside a row key."""
+    """Encode a string as a component of a row key: escape it, and append the terminator that marks its end."""
     return text(value) + _END
 
 

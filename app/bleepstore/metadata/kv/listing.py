@@ -85,13 +85,16 @@ class Listings(KeyValueBase):
         return PageReader(self._keyspace, scope, layout.VERSION, query).page(start, load_row)
 
     def _resume_sequence(self, scope: bytes, key: str, version_id: str) -> int | None:
-        """Find where a version listing resumes within one object key, given the previous page's last `version_id`.
+        """Find where a version listing resumes among the versions of one object key.
 
-        Return the sequence number of the version to continue after, or None to start at the key's newest version.
+        `version_id` is the id of the last version on the previous page. Normally the result is that version's sequence
+        number, and the listing continues with the next older version.
 
-        That last version may have been deleted since. The listing then continues after the next newer version, which is
-        found by the timestamps in the version ids. If `version_id` contains no timestamp, the result is None, so the
-        listing may repeat versions but omits none.
+        If that version has since been deleted, the result is the sequence number of the next newer version, which leads
+        to the same position. That version is found by comparing the timestamps in the version ids.
+
+        If there is no newer version, or the deleted version's id contains no timestamp, the result is None. The listing
+        then starts at the key's newest version, so it may repeat versions but omits none.
         """
         ids = layout.BY_ID + layout.ended(key)
         value = self._value(scope, ids + version_id.encode())
@@ -133,7 +136,10 @@ class Listings(KeyValueBase):
 
 
 class PageReader:
-    """Reads one page of a listing from the rows whose keys begin with `tag`."""
+    """Reads one page of a listing of objects, versions or uploads.
+
+    The argument `tag` is the prefix of the row keys that selects which of these kinds of row is listed.
+    """
 
     def __init__(self, keyspace: Keyspace, scope: bytes, tag: bytes, query: Query) -> None:
         self._keyspace = keyspace
@@ -175,7 +181,11 @@ class PageReader:
         return end(is_truncated=False)
 
     def _first(self, start: bytes) -> bytes:
-        """Return the row key to start at. If the query's `after` is a common prefix, skip all keys under it."""
+        """Return the row key at which the page starts, which is normally `start`.
+
+        If the previous page ended with a common prefix (`query.after`), return the first row key past that prefix, so
+        that the prefix is not listed again.
+        """
         after = self._query.after
         if after.startswith(self._query.prefix) and self._common(after) == after:
             return layout.prefix_end(self._tag + layout.text(after))

@@ -102,9 +102,11 @@ class BlobMoves(KeyValueBase):
         return True
 
     def _has_parts(self, tx: Transaction, upload_id: str, *, is_deleted: bool) -> bool:
-        """Return whether the upload's parts are still needed: it is completed, or it is open and its bucket exists.
+        """Return whether a multipart upload's parts are still needed.
 
-        This reads the upload's row in `tx`, so the commit conflicts if the upload is aborted concurrently.
+        They are needed if the upload has been completed, or if it is still open and its bucket has not been deleted
+        (`is_deleted`). The upload's row is read in the transaction `tx`, so that transaction fails with a conflict if
+        the upload is aborted concurrently.
         """
         value = tx.get(layout.UPLOAD + upload_id.encode())
         upload = load_upload(value, "") if value else None

@@ -110,10 +110,12 @@ class Objects(KeyedQuotas):
         )  # fmt: skip
 
     def _refer(self, content: Content, bucket_id: int, counts: Counter[bytes]) -> None:
-        """Prepare a new reference to a version's blob or upload, if it has one.
+        """Prepare a new reference from a bucket to a version's blob or upload. Do nothing if the version has neither.
 
-        Register the bucket in the content's record (layout.py), and add 1 to the content's entry in `counts`. Raises:
-        BlobCondemned.
+        Each blob or upload has a record that lists the buckets that may refer to it (see layout.py). This method adds
+        the bucket to that list, and adds 1 to the blob's or upload's entry in the parameter `counts`.
+
+        Raises: BlobCondemned.
         """
         id_ = content_of(content)
         if id_ is not None:
@@ -129,7 +131,10 @@ class Objects(KeyedQuotas):
             counts[id_] -= 1
 
     def _fenced_upload(self, tx: Transaction, new: NewVersion, completion: Completion) -> UploadRow:
-        """Return the upload that is being completed. The commit will check that its row is unchanged.
+        """Read and return the row of the multipart upload that is being completed.
+
+        The row is read through the transaction `tx`, so the transaction will commit only if the row has not changed in
+        the meantime.
 
         Raises: NoSuchUpload, ConditionalRequestConflict.
         """
@@ -154,9 +159,10 @@ class Objects(KeyedQuotas):
             tx.delete(key)
 
     def _has_unlisted(self, tx: Transaction, new: NewVersion) -> bool:
-        """Return whether the upload may have parts that were left out when it was completed.
+        """Return whether the upload being completed may have uploaded parts that the client left out of its part list.
 
-        The result cannot go stale: a new part also changes the upload's row, which makes the commit conflict.
+        The result cannot become outdated before the transaction commits. Uploading another part also changes the
+        upload's row, and the commit would then fail with a conflict.
         """
         manifest = new.content.manifest
         if manifest is None:
@@ -245,9 +251,10 @@ class Objects(KeyedQuotas):
         return Removed(versioning, old.version_id, old.is_delete_marker)
 
     def _check_newest(self, removal: Removal, history: History) -> None:
-        """Raise PreconditionFailed if the object key has changed since the caller read it.
+        """Raise PreconditionFailed if the object's versions have changed since the caller decided on the removal.
 
-        `Removal.newest` is the newest version that the caller saw. See `Removal` for the changes that count.
+        The field `removal.newest` identifies the newest version that the caller saw. If it is None, nothing is checked.
+        The docstring of `Removal` explains which changes fail the check.
         """
         if removal.newest is None:
             return

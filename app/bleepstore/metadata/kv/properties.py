@@ -1,4 +1,7 @@
-"""System properties (`MetadataStore.note`) in a key-value store, and `some_blobs`, which lists some blobs in use."""
+"""Stores system properties (`MetadataStore.note`) in a key-value store.
+
+This module also implements `some_blobs`, which lists some of the blobs that are in use.
+"""
 
 from __future__ import annotations
 

@@ -51,7 +51,8 @@ class Claim(NamedTuple):
 class OtherBucket(NamedTuple):
     """A user's quota claim and usage in a bucket other than the one being written to.
 
-    `tx` is the transaction that read the claim. It is also used to revoke the claim.
+    A claim is the part of the user's quota that is reserved for one bucket. The field `tx` is the transaction that read
+    the claim. If the claim has to be revoked, the same transaction deletes it.
     """
 
     bucket_id: int
@@ -102,7 +103,8 @@ class KeyedQuotas(Counters):
     def _admits(self, tx: Transaction, bucket: Bucket, user_id: str, change: Used) -> bool:
         """Return whether a quota allows a change in usage.
 
-        This checks the bucket's quota if `user_id` is EVERYBODY, and otherwise the user's quota. Raises: Conflict.
+        This checks the bucket's quota if `user_id` is EVERYBODY, and otherwise the user's quota.
+        Raises: Conflict if the write must be retried.
         """
         if user_id == EVERYBODY:
             limits = quotas.limits_of(bucket)
@@ -153,9 +155,11 @@ class KeyedQuotas(Counters):
         return others
 
     def _replace_claim(self, tx: Transaction, user_id: str, claim: Claim) -> NoReturn:
-        """Discard the transaction's pending writes, and commit only the user's new quota claim.
+        """Commit a new quota claim for the user in place of the write that `tx` was preparing. Always raises Conflict.
 
-        Then raise Conflict, so that the original write is retried with the new claim in place.
+        A claim is the part of a user's quota that is reserved for one bucket. The transaction's pending writes are
+        discarded, and only the claim is committed. The Conflict then causes the original write to be retried with the
+        new claim in place.
         """
         tx.discard_writes()
         tx.put(_claim_key(user_id), dump(claim))
@@ -163,10 +167,11 @@ class KeyedQuotas(Counters):
         raise Conflict
 
     def _revoke(self, user_id: str, others: Sequence[OtherBucket], rank: tuple[int, int]) -> None:
-        """Revoke a user's quota claims in other buckets.
+        """Revoke a user's quota claims (reservations) in other buckets.
 
-        Among claims that are waiting for their first commit, the oldest has priority. `rank` is the priority of the
-        caller's own claim, as (`waiting_since_ms`, bucket id).
+        Concurrent writers must not revoke each other's claims forever. Therefore, among the claims that no write has
+        used yet, the oldest has priority and is not revoked. The parameter `rank` is the priority of the caller's own
+        claim, as (`waiting_since_ms`, bucket id).
 
         Raises: Conflict if another claim has priority, or has changed since it was read.
         """

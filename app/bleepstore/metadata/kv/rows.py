@@ -47,10 +47,10 @@ def load(value: bytes) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class BucketRow:
-    """A bucket's record.
+    """A bucket's record in the key-value store.
 
-    `is_fenced` means that DeleteBucket is checking whether the bucket is empty. `feeds` means that every commit must
-    also write to the change feed's outbox.
+    The flag `is_fenced` is set while DeleteBucket is checking whether the bucket is empty. If the flag `feeds` is set,
+    every commit in the bucket must also write its changes to the bucket's outbox for the change feed.
     """
 
     bucket: Bucket
@@ -79,9 +79,10 @@ def load_bucket(value: bytes) -> BucketRow:
 
 
 def dump_version(row: Version) -> bytes:
-    """Encode a version as JSON, without its inline bytes, its bucket name and `is_current`.
+    """Encode a version as JSON, omitting its inline bytes, its bucket name and its `is_current` flag.
 
-    Those three are stored elsewhere. In particular, whether a version is current follows from the key of its row.
+    These three values are stored elsewhere. For example, the key under which the row is stored shows whether the
+    version is current.
     """
     content = row.content
     fields: Fields = {
@@ -191,10 +192,11 @@ Age = tuple[int, int]  # (creation time, id) of a garbage item; newer items comp
 
 @dataclass(frozen=True, slots=True)
 class RefCount:
-    """The number of rows in one bucket that refer to a content (a blob, or an upload's parts).
+    """The number of rows in one bucket that refer to a piece of content, which is a blob or an upload's parts.
 
-    When `count` drops to 0, a garbage item is created for the sweep, and `garbage` identifies that item. It is never
-    set while `count` is above 0. The sweep sets `is_fenced` before it condemns the content, to block new references.
+    When the field `count` drops to 0, a garbage item is created for the sweep, and the field `garbage` identifies that
+    item. While the count is above 0, `garbage` is never set. Before the sweep condemns the content, it sets the flag
+    `is_fenced`, which blocks new references to the content.
     """
 
     count: int = 0
@@ -219,11 +221,12 @@ def load_ref_count(value: bytes | None) -> RefCount:
 
 @dataclass(frozen=True, slots=True)
 class ContentRow:
-    """The store-wide record of a content (a blob, or an upload's parts).
+    """The store-wide record of a piece of content, which is a blob or an upload's parts. Its fields include:
 
-    `holders` are the ids of the buckets that may refer to the content. For an upload, `home` is the id of the bucket
-    that stores the parts. `epoch` is incremented whenever the sweep gives up an attempt to condemn the content and
-    allows new references again.
+    * `holders`: the ids of the buckets that may refer to the content.
+    * `home`: for an upload, the id of the bucket that stores the parts.
+    * `epoch`: a counter that is incremented whenever the sweep gives up an attempt to condemn the content and allows
+      new references again.
     """
 
     holders: tuple[int, ...] = ()

@@ -1,6 +1,7 @@
-"""Condemning a blob or upload that several buckets may share.
+"""Condemns a blob or an upload that several buckets may share, so that the sweep can delete it.
 
-No commit can span buckets, so this takes several steps, which layout.py describes.
+Each of those buckets has its own reference count, and one commit cannot span several buckets. Condemning therefore
+takes several steps, which layout.py describes.
 """
 
 from __future__ import annotations
@@ -26,10 +27,11 @@ class SharedBlobs(Feed):
         return load_content(value) if value else ContentRow()
 
     def _condemn_content(self, content: bytes, age: Age | None, now_ms: int) -> Verdict:
-        """Condemn a content (a blob, or an upload's parts), unless it is in use or gains a reference meanwhile.
+        """Condemn a content (a blob, or an upload's parts), so that the sweep can delete it.
 
-        `age` is the creation time and id of the garbage item that is being swept, or None for an orphan. The call is
-        safe to repeat after an interruption.
+        The content is not condemned if it is in use, or if it gains a reference during this call. The parameter `age`
+        is the creation time and id of the garbage item that is being swept, or None for an orphan. The call is safe to
+        repeat after an interruption.
         """
         return self._retried(lambda: self._try_condemn(content, age, now_ms))
 
@@ -66,9 +68,11 @@ class SharedBlobs(Feed):
             tx.commit()
 
     def _lift_fences(self, content: bytes, row: ContentRow) -> None:
-        """Allow new references to a content again, by clearing `is_fenced` in each bucket's reference count.
+        """Allow new references to a content (a blob, or an upload's parts) again, by lifting its fences.
 
-        Such fences are left by an attempt to condemn the content that was interrupted or found it in use.
+        Before the sweep condemns a content, it *fences* it: it sets `is_fenced` in each bucket's reference count, so
+        that the bucket rejects new references. The fences stay set if the sweep is interrupted or then finds the
+        content in use. This method clears them.
         """
         fenced = [holder for holder in row.holders if self._ref_count(holder, content).is_fenced]
         if not fenced:
@@ -94,10 +98,15 @@ class SharedBlobs(Feed):
 
 
 def _is_used(ref_count: RefCount, age: Age | None) -> bool:
-    """Return whether a bucket's reference count forbids condemning the content.
+    """Return whether one bucket still needs the shared content, so that the sweep must not condemn it.
 
-    It does if rows still refer to the content, or if the bucket has a garbage item for it that is newer than `age`, the
-    item being swept. When an orphan is swept, `age` is None, and any garbage item forbids it.
+    The bucket needs the content in either of these cases:
+
+     * Metadata rows in the bucket still refer to the content.
+     * The bucket has a garbage item for the content that is newer than the garbage item being swept.
+
+    The parameter `age` is the creation time and id of the item being swept. An orphan has no such item, so `age` is
+    then None, and any garbage item in the bucket counts as newer.
     """
     if ref_count.count or ref_count.garbage is None:
         return bool(ref_count.count)

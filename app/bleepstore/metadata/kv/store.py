@@ -1,4 +1,8 @@
-"""`MetadataStore` on top of any `Keyspace`. See layout.py for the rows and for how changes across scopes stay safe."""
+"""Implements the `MetadataStore` interface on top of any key-value database (a `Keyspace`).
+
+layout.py describes the stored rows. It also explains how a change stays safe when it involves several scopes, which are
+the groups of rows that one commit can change atomically.
+"""
 
 from __future__ import annotations
 
@@ -108,7 +112,10 @@ class KeyValueStore(
 
 
 class ServerStore(KeyValueStore):
-    """A key-value store on a database server. `migrate` checks and prepares the database at each start."""
+    """A key-value metadata engine whose data is on a separate database server.
+
+    Each time BleepStore starts, it calls the method `migrate` to check and prepare the database.
+    """
 
     def open_existing(self) -> None:
         self._keyspace.open()

@@ -34,7 +34,10 @@ PARTS_SLICE = min(25, GARBAGE_SLICE_MAX)
 
 @dataclass(frozen=True, slots=True)
 class GarbageItem:
-    """A garbage item. If the garbage is an upload's parts, `home` is the id of the bucket that stores them."""
+    """An entry in the queue of garbage that the sweep has to delete.
+
+    If the entry is for the parts of an upload, the field `home` is the id of the bucket that stores those parts.
+    """
 
     kind: GarbageKind
     ref: str
@@ -212,7 +215,11 @@ class Sweeping(GarbageCheck):
         self._retried(attempt)
 
     def _finish(self, item: GarbageItem) -> None:
-        """Delete a garbage item that needs no more work. If it is an upload whose parts are unused, delete that too."""
+        """Remove a garbage item from the queue, once the sweep has no more work to do for it.
+
+        If the item is for the parts of an upload, and the sweep has condemned those parts as unused, also delete the
+        upload's record.
+        """
 
         def attempt() -> None:
             tx = self._in(layout.bucket_scope(layout.bucket_of(item.id)))
@@ -235,9 +242,11 @@ class Sweeping(GarbageCheck):
         self._retried(lambda: self._retire(bucket_id))
 
     def _clear_garbage(self, tx: Transaction, content: bytes, age: Age) -> None:
-        """Remove the link from a content's reference count to the garbage item `age`.
+        """Unlink a garbage item from the reference count of `content` (a blob, or an upload's parts).
 
-        If the reference count links to a newer garbage item instead, leave it unchanged.
+        When a reference count drops to zero, it stores a link to the garbage item that was created for it. The
+        parameter `age` identifies the item to unlink, by its creation time and id. If the reference count links to a
+        newer item instead, it is left unchanged.
         """
         ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
         if ref_count.garbage == age:

@@ -1,9 +1,11 @@
 """The usage counters of a key-value store: bytes, objects and versions, per bucket and per user.
 
-Every commit updates two counters in the bucket's scope: one for the bucket, and one for the user who wrote the version.
-Each counter is spread over SHARDS rows by object key, so that writers of different keys seldom conflict.
+Every commit updates two counters: one for the bucket, and one for the user who wrote the version. Both are stored in
+the bucket's scope, the group of rows that one commit can change atomically. Each counter is split into SHARDS rows, and
+the object key selects the row, so that writers of different keys seldom conflict.
 
-In layout.py, the counters are the rows U. The rows w in the scope "quotas" list the buckets of each user.
+The counters are the rows with the key prefix "U" (see layout.py). The rows with the prefix "w", in the scope "quotas",
+list the buckets to which each user has written.
 """
 
 from __future__ import annotations
@@ -46,7 +48,10 @@ class Counters(KeyValueBase, MetadataStore):
         )
 
     def migrate(self) -> None:
-        """Initialise the usage counters by counting the existing versions, which an earlier release may have stored."""
+        """Initialise the usage counters by counting all existing versions, unless that has been done before.
+
+        This is needed because an earlier release may have stored versions without counting them.
+        """
         self._keyspace.open()
         try:
             if self.note(COUNTED_NOTE) is None:
@@ -75,7 +80,10 @@ class Counters(KeyValueBase, MetadataStore):
     # -- the buckets of a user -----------------------------------------------------------------------------------
 
     def _register_writer(self, user_id: str, bucket_id: int) -> None:
-        """Record that a user may own data in a bucket. Call this before the user's first write there."""
+        """Add a bucket to the list of buckets in which a user may own data.
+
+        Call this before the user's first write to the bucket.
+        """
         if (user_id, bucket_id) in self._writers:
             return
 
@@ -137,7 +145,7 @@ class Counters(KeyValueBase, MetadataStore):
         return found
 
     def _miscounted(self, bucket_id: int) -> Iterator[str]:
-        """Yield a message for each usage counter that is wrong. Used by `verify`."""
+        """Recount a bucket's usage, and yield a message for each stored counter that differs. Used by `verify`."""
         counted = self._counted(bucket_id)
         stored = {key: _load(entry.value) for key, entry in self._under(layout.bucket_scope(bucket_id), layout.USED)}
         for row_key in sorted(counted.keys() | stored.keys()):

@@ -24,7 +24,7 @@ class Used(NamedTuple):
 
     @property
     def limited(self) -> tuple[int, int]:
-        """The two values that quotas apply to, bytes and objects, in the same order as in `Limits`."""
+        """The size in bytes and the number of objects, which are the values that quotas limit, in `Limits` order."""
         return self.size_bytes, self.objects
 
 
@@ -32,9 +32,9 @@ NOTHING: Final = Used()
 
 
 class Tally:
-    """The changes in usage, per user, that one commit causes by changing one object key.
+    """Adds up, for each user, how one commit changes the storage used by one object key.
 
-    The methods take a `sign`: 1 for a version that is added, and -1 for a version that is removed.
+    The counting methods take a `sign`, which is 1 for a version that is added and -1 for a version that is removed.
     """
 
     def __init__(self, key: str) -> None:

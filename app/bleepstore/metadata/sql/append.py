@@ -85,7 +85,7 @@ APPEND: Final = Mutation(
 
 
 def named(append: Append) -> params.Named:
-    """Return the parameters of APPEND."""
+    """Return the named SQL parameters for the APPEND mutation, which appends a part to an object."""
     part = append.part
     return {
         "bucket": append.bucket,

@@ -16,7 +16,9 @@ from bleepstore.metadata.sql.mutation import LOG_CHANGE, Mutation, Outcome, Plan
 
 
 class SimpleWrites(Protocol):
-    """An engine's shortcut for unconditional, unversioned writes. Embedded SQLite provides one (`SimpleWriter`).
+    """The interface for *simple writes*: an engine's shortcut for unconditional, unversioned writes.
+
+    The embedded SQLite engine implements it (`SimpleWriter`).
 
     Each method returns the write's result or its S3 error. It returns None if the write does not qualify for the
     shortcut and must run as an ordinary `Mutation`.
@@ -69,10 +71,11 @@ class Request:
 class Batch(Request):
     """Several write requests, the batch's *members*, that are applied atomically. Batches may be nested.
 
-    In the batch's `Outcome`, `rows` contains the `PlanRow` of each member.
+    The result is a single `Outcome`, whose field `rows` contains the `PlanRow` of each member.
 
-    If any member turns out to have nothing to do, or to be a retry of a request that has already committed, the whole
-    batch is rolled back. The batch's outcome is then reported as if its first member had run alone and met that case.
+    A member may turn out to have nothing to do, or to be a retry of a request that has already committed. The whole
+    batch is then rolled back. Whichever member caused this, the result is the `Outcome` that the first member would
+    return on its own if it had nothing to do, or if it were a retry.
     """
 
     __slots__ = ("members",)
@@ -90,7 +93,10 @@ class Batch(Request):
 
 
 class PublishRequest(Request):
-    """A request to publish a version. Its result is a Published if it ran as a simple write, otherwise an Outcome."""
+    """A request to publish a version.
+
+    The result is a `Published` if the engine takes its shortcut (`SimpleWrites`), and an `Outcome` otherwise.
+    """
 
     __slots__ = ("_columns", "_condition", "_new")
 
@@ -115,7 +121,10 @@ class PublishRequest(Request):
 
 
 class RemoveRequest(Request):
-    """A request to remove an object or a version. Its result is a Removed for a simple write, otherwise an Outcome."""
+    """A request to remove an object or a version.
+
+    The result is a `Removed` if the engine takes its shortcut (`SimpleWrites`), and an `Outcome` otherwise.
+    """
 
     __slots__ = ("_condition", "_removal")
 
@@ -194,10 +203,11 @@ def _log(connection: apsw.Connection, request: Request, now_ms: int) -> None:
 
 
 def _rejected(connection: apsw.Connection, request: Request, name: str) -> Outcome | Exception:
-    """Return the result of a request that violated the CHECK constraint `name`, which is normally an S3 error.
+    """Return the result for a request that violated the CHECK constraint called `name`.
 
-    Two constraints do not signal errors: the request has already been committed by an earlier attempt, or it has
-    nothing to do. For these, return an Outcome.
+    Most constraints stand for an S3 error, and that error is returned. Two constraints do not signal errors: REPEATED
+    means that an earlier attempt has already committed the request, and NOTHING_TO_DO means that the request changes
+    nothing. For these two, return an `Outcome`.
     """
     if name not in (REPEATED, NOTHING_TO_DO):
         return s3_error(name)
@@ -215,9 +225,10 @@ def _undo(connection: apsw.Connection) -> None:
 
 
 def _error_for_submitter(error: Exception, connection: apsw.Connection) -> Exception:
-    """Convert a database error that affects only one request into ServiceUnavailable, for that request's caller.
+    """Return the exception to report to the code that submitted a failed write request.
 
-    A full disk, an error that ended the transaction, and any error that is not from SQLite are returned unchanged.
+    An SQLite error that affects only this request is converted to ServiceUnavailable. All other errors are returned
+    unchanged: a full disk, an error that ended the whole transaction, and any error that is not from SQLite.
     """
     if isinstance(error, apsw.FullError) or not isinstance(error, apsw.Error) or not connection.in_transaction:
         return error

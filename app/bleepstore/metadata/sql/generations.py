@@ -42,16 +42,19 @@ class Slots:
         self.values = memoryview(self._map).cast("q")
 
     def begin(self, slots: Iterable[int]) -> None:
-        """Make these counters odd. Call this before COMMIT, while holding the write lock."""
+        """Make the given generation counters odd, so that no process uses the cached reads that they cover.
+
+        Call this before COMMIT, while holding the write lock.
+        """
         values = self.values
         for slot in slots:
             values[slot] |= 1
 
     def end(self, slots: Iterable[int]) -> None:
-        """Advance these counters to the next even number, which allows caching again.
+        """Advance the given generation counters to the next even number, which allows caching again.
 
-        Call this after COMMIT. If it is unknown whether the commit succeeded, do not call it, so that the counters stay
-        odd.
+        Call this after COMMIT. If it is unknown whether the commit succeeded, do not call it. The counters then stay
+        odd, so the affected reads keep bypassing the cache.
         """
         values = self.values
         for slot in slots:

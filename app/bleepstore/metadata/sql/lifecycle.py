@@ -1,8 +1,8 @@
 """SQL for lifecycle rules: scans of versions by age, and scheduled rechecks (metadata/features/lifecycle.py).
 
 Sequence numbers grow with every commit, so the `versions` table is already ordered by age. To scan one bucket, a query
-reads the rows of all buckets and filters them. An index by bucket would avoid that, but every write would then add
-another page to the write-ahead log.
+reads the rows of all buckets and filters them. An index by bucket would avoid reading the other buckets' rows, but
+updating that index would add another page to the write-ahead log for every write.
 
 Scheduled rechecks are stored in the `reminders` table.
 """

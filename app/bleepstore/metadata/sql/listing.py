@@ -51,13 +51,19 @@ _decoder: Final = json.JSONDecoder()
 
 
 def _decode(array: str) -> list[Any]:
-    """Parse a JSON array from SQLite. Unlike json.loads, this does not search for surrounding whitespace."""
+    """Parse a JSON array that SQLite returned.
+
+    This avoids json.loads, which would spend time looking for whitespace before and after the array.
+    """
     found: list[Any] = _decoder.raw_decode(array)[0]
     return found
 
 
 class CurrentRow(NamedTuple):
-    """One object in a brief listing. It implements `Listed` and is much cheaper to create than a Version."""
+    """One object in a listing, with only the fields that the listing shows (the `Listed` protocol).
+
+    It is much cheaper to create than a full `Version`.
+    """
 
     key: str
     modified_ms: int
@@ -74,7 +80,7 @@ _CURRENT_ROW: Final[Callable[[Row], CurrentRow]] = partial(tuple.__new__, Curren
 
 
 class VersionRow(NamedTuple):
-    """One version in a brief listing. It implements `ListedVersion`."""
+    """One version in a listing, with only the fields that the listing shows (the `ListedVersion` protocol)."""
 
     key: str
     modified_ms: int
@@ -150,10 +156,11 @@ def list_uploads(read: Read, bucket_id: int, query: UploadQuery) -> Page[Upload]
 def _current(
     read: Read, bucket_id: int, query: ListQuery, flat: str, walk: str, make: Callable[[list[list[Any]]], Iterable[T]]
 ) -> Page[T]:
-    """Read a page of current objects, using the `walk` statement if there is a delimiter and `flat` otherwise.
+    """Read one page of a listing of current objects.
 
-    To detect whether the page is truncated, the statement fetches one item (object or common prefix) more than the
-    limit.
+    The parameters `walk` and `flat` are SQL statements: `walk` is used if the query has a delimiter, and `flat`
+    otherwise. The statement fetches one extra item (an object or a common prefix) beyond the query's limit. If that
+    item exists, the page is truncated.
     """
     if query.limit < 1:
         return Page(())
@@ -209,13 +216,14 @@ def _versions(
 
 
 def _resume_sequence(read: Read, bucket_id: int, key: str, version_id: str) -> int | None:
-    """Return the sequence number at which a version listing resumes within `key`, given the version id marker.
+    """Return the sequence number at which a version listing continues, when the previous page ended within `key`.
 
-    The page starts with the key's next version below that number. None means that it starts with the key's newest
-    version.
+    `version_id` is the client's version id marker, which names the last version of the previous page. The new page
+    starts with the key's newest version whose sequence number is below the result. If the result is None, the page
+    starts with the key's newest version overall.
 
-    If the marker's version has been deleted, its position is derived from the timestamp in its id. If the id has no
-    timestamp, the result is None: the page then repeats versions rather than risk skipping any.
+    The marker's version may have been deleted since. Its position is then derived from the timestamp in its id. If the
+    id has no timestamp, the result is None: the page then repeats versions rather than risk skipping any.
     """
     named: Params = {"bucket_id": bucket_id, "key": key, "id": version_id}
     found = read(listing_statements.SEQUENCE_OF, named)
@@ -265,17 +273,19 @@ def _is_common_prefix(query: ListQuery | VersionQuery | UploadQuery) -> bool:
 
 
 def _is_inside(query: VersionQuery | UploadQuery) -> bool:
-    """Return whether the listing can resume in the middle of the key `query.after`, where the previous page ended.
+    """Return whether the listing can continue with the remaining versions or uploads of the key `query.after`.
 
-    That is possible if `query.after` begins with the query's prefix and is not itself a common prefix.
+    The previous page ended at that key, possibly before all of the key's entries were listed. The listing can continue
+    there if the key begins with the query's prefix and is not itself a common prefix.
     """
     return query.after.startswith(query.prefix) and not _is_common_prefix(query)
 
 
 def _page(found: Sequence[Any], limit: int, make: Callable[[Row], T], id_of: Callable[[T], str] | None) -> Page[T]:
-    """Build a page from the JSON arrays that a listing statement returned.
+    """Build a page from the result of a listing statement, which is one JSON array for each column.
 
-    If the page is truncated, the arrays contain one item more than `limit`.
+    The statement fetches one item more than `limit`. If that extra item exists, it is left out and the page is marked
+    as truncated.
     """
     is_common: list[int] | None = None if found[0] is None else _decode(found[0])
     columns: list[list[Any]] = [_decode(array) for array in found[1:]]

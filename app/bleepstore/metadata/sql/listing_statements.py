@@ -67,12 +67,14 @@ def flat_current(columns: Sequence[str]) -> str:
 
 
 def walk_current(columns: Sequence[str]) -> str:
-    """Return the statement for a page of current objects with a delimiter.
+    """Return the SQL statement that lists one page of current objects when the request has a delimiter.
 
-    Reading a range of the index takes less than half the time of walking from key to key, but cannot skip the keys
-    under a common prefix. Most folders contain mainly objects or mainly subfolders, and many contain only objects. So
-    if a page begins with an object, the statement reads a range (`run`) up to the first common prefix (`stop`), and
-    walks only from there.
+    There are two ways to read the keys. A *walk* seeks from each key to the next, so it can skip all keys under a
+    common prefix. A *range scan* of the index takes less than half the time, but cannot skip keys.
+
+    The statement combines the two, because most folders contain mainly objects or mainly subfolders, and many contain
+    only objects. If the page begins with an object, the statement uses a range scan (the subquery `run`) up to the
+    first common prefix (the subquery `stop`). It walks the rest of the page.
 
     Objects and common prefixes are returned as separate arrays. An outer join could return them as one sorted list, but
     it would read each object's table row.
@@ -153,9 +155,10 @@ def _page(is_common: str | None, shown: str, columns: Sequence[str], source: str
 
 
 def _named(columns: Sequence[str]) -> str:
-    """Return the SELECT clause of an inner query, with its columns named c0, c1 and so on.
+    """Return a SELECT clause that names the given columns c0, c1 and so on.
 
-    The inner query has the page's ORDER BY and LIMIT, so SQLite does not flatten it into the outer query.
+    The clause begins the subquery that selects a page's rows, which the outer query aggregates into JSON arrays. SQLite
+    does not flatten that subquery into the outer query, because it has the page's ORDER BY and LIMIT.
     """
     return "SELECT " + ", ".join(f"{column} AS c{number}" for number, column in enumerate(columns))
 
@@ -177,9 +180,10 @@ def _cut(key: str) -> str:
 
 
 def _next_start(cut: str) -> str:
-    """Return an SQL expression for the lowest key at which the recursive listing query may find its next item.
+    """Return an SQL expression for the key from which the recursive listing query searches for its next item.
 
-    After an object, that is the next possible key. After a common prefix, it is the first key outside that prefix.
+    If the item just listed is an object, the expression is the smallest possible key after that object's key. If the
+    item is a common prefix, it is the smallest key that sorts after all keys with that prefix.
     """
     return f"""
     CASE {cut} WHEN 0 THEN walk.key || :nul

@@ -61,9 +61,10 @@ READ_BACKENDS: Final = "SELECT name FROM backends ORDER BY name"
 
 
 class Move(Request):
-    """A request to point a row at a copy of its blob.
+    """A request to make a version or a part refer to a copy of its blob.
 
-    Until the deadline `sure_until_s`, a copy that is not recorded as condemned is known to exist (see
+    Until a row refers to the copy, the sweep may condemn and delete it as an orphan. The commit detects this from the
+    record of the condemnation, but that record is certain to exist only until the deadline `sure_until_s` (see
     `MetadataStore.move_blob`). The deadline is checked under the write lock, so no other process can sweep between the
     check and the commit.
     """
@@ -80,9 +81,9 @@ class Move(Request):
 
 
 class MoveVersion(Move):
-    """A request to point a version at a copy of its blob.
+    """A request to the writer to make a version refer to a copy of its blob instead of the original.
 
-    It invalidates the key's cache entries, because they contain the old blob reference.
+    Cached lookups of the version's object key still contain the old blob reference, so the request invalidates them.
     """
 
     __slots__ = ("_version",)

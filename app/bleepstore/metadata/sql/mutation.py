@@ -22,9 +22,10 @@ Params = Mapping[str, Value]
 
 
 class PlanRow(NamedTuple):
-    """The decision that a mutation's plan statement has written to the `plan` table.
+    """The row of the `plan` table, in which a mutation's first statement records what the later statements must do.
 
-    `target`, `doomed`, `superseded` and `promoted` each identify a row of `versions` by its sequence number.
+    The fields `target`, `doomed`, `superseded` and `promoted` each hold the sequence number of a row in the `versions`
+    table.
     """
 
     sequence: int  # the sequence number of this mutation
@@ -46,7 +47,11 @@ COLUMNS: Final = PlanRow._fields
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A statement that runs after the plan. The step can be skipped if the plan column named by `needs` is NULL."""
+    """An SQL statement of a mutation that runs after the mutation's plan statement.
+
+    The field `needs` may name a column of the `plan` table. If that column is NULL, the statement has no effect, so an
+    engine can skip it.
+    """
 
     sql: str
     needs: str | None = None
@@ -79,7 +84,11 @@ class Mutation:
 
 
 class Outcome(NamedTuple):
-    """The result of a mutation. `rejection` is None if it was applied, otherwise "repeated" or "nothing_to_do"."""
+    """The result of a mutation.
+
+    The field `rejection` is None if the mutation was applied. It is "repeated" if an earlier attempt had already
+    applied it, and "nothing_to_do" if the mutation made no change for another reason.
+    """
 
     found: PlanRow | None
     rows: Sequence[Sequence[Any]]
@@ -87,10 +96,11 @@ class Outcome(NamedTuple):
 
 
 def plan(found: str, rejection: str, **columns: str) -> str:
-    """Build a mutation's plan statement, which writes the mutation's decision to the `plan` table.
+    """Build the SQL statement that decides what a mutation will do, and writes that decision to the `plan` table.
 
-    `found` is a SELECT that returns one row. The other arguments are SQL expressions over that row. `rejection` yields
-    the reason for rejecting the mutation, or NULL, and each keyword argument yields the plan column of that name.
+    The parameter `found` is a SELECT that returns one row. The other arguments are SQL expressions over that row. The
+    expression `rejection` evaluates to the reason for rejecting the mutation, or to NULL. Each keyword argument
+    computes the column of the `plan` table that has the same name.
     """
     unknown = set(columns) - set(COLUMNS)
     assert not unknown, unknown

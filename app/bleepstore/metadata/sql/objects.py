@@ -28,7 +28,10 @@ NEWEST: Final = f"LEFT JOIN versions AS newest ON newest.sequence = {newest_of('
 
 
 def _named(version_id: str) -> str:
-    """Return an expression for the sequence of the key's row with this version id, whether or not it is current."""
+    """Return an SQL expression for the sequence number of a specific version of an object key.
+
+    The parameter `version_id` is an SQL expression for the version's id. The version need not be the current one.
+    """
     return f"""
     CASE WHEN newest.version_id = {version_id} THEN newest.sequence
     ELSE (SELECT sequence FROM versions WHERE bucket_id = bucket.id AND key = :key AND version_id = {version_id}
@@ -223,7 +226,11 @@ PUBLISH_UPLOAD: Final = Mutation(
 
 
 def publish_of(new: NewVersion) -> Mutation:
-    """Return the mutation that publishes this kind of content."""
+    """Return the mutation (set of SQL statements) that publishes the version `new`.
+
+    There is one mutation for each kind of content: inline bytes, a single blob, the parts of an upload that is being
+    completed, and the parts of an upload that was completed earlier.
+    """
     content = new.content
     if new.completes is not None:
         return PUBLISH_UPLOAD

@@ -1,4 +1,7 @@
-"""SQL for system properties (named strings in the `notes` table) and for sampling a backend's blob references."""
+"""SQL statements for system properties, and for fetching a sample of the blob references of one backend.
+
+System properties are named strings, stored in the `notes` table.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,10 @@ SELECT blob FROM ({_BLOBS.format("versions")}) UNION SELECT blob FROM ({_BLOBS.f
 
 
 def named_blobs(backend: str | None, limit: int) -> dict[str, str | int]:
-    """Return the parameters of SOME_BLOBS for a named backend, or for the main backend if `backend` is None."""
+    """Return the parameters for the SOME_BLOBS query, which samples the blob references of one backend.
+
+    `backend` is the backend's name, or None for the main backend.
+    """
     if backend is None:
         return {"first": "", "end": "\U0010ffff", "colon": 0, "limit": limit}
     return {"first": f"{backend}:", "end": f"{backend};", "colon": len(backend) + 1, "limit": limit}

@@ -1,9 +1,10 @@
-"""Mutation steps that update users' usage counters and reject writes that would exceed a quota.
+"""SQL steps of a mutation that update users' usage counters and reject writes that would exceed a quota.
 
-These steps run before the steps that change rows. Most writes do not need them, because they are made by root in
-buckets without a quota. The plan therefore sets its `is_counted` column only when the steps are needed.
+These steps run before the steps that change rows. Most writes do not need them, because they are made by the root user
+in buckets without a quota. A mutation therefore sets the `is_counted` column of its `plan` row only when these steps
+are needed. If that column is NULL, the steps can be skipped.
 
-Simple writes (metadata/sqlite/simple_writes.py) do not use these steps, and call domain/quotas.py directly.
+SQLite's simple writes (metadata/sqlite/simple_writes.py) do not use these steps, and call domain/quotas.py directly.
 """
 
 from __future__ import annotations
@@ -54,11 +55,13 @@ def exceeds(used: str, max_bytes: str, max_objects: str) -> str:
 
 
 def _quota_steps(added: str = "", anticipated: str = "") -> tuple[Step, ...]:
-    """Return the steps that check quotas and update users' usage for one mutation.
+    """Return the SQL steps that check quotas and update the users' usage counters for one mutation.
 
-    Both parameters are SQL fragments. The fragment `added` selects the usage of the new version. The fragment
-    `anticipated` selects changes that the next mutation will make, such as deleting the source of a rename. The quota
-    check allows for those changes, but the counters are not updated for them yet.
+    Both parameters are SQL fragments:
+
+    * `added` selects the usage of the new version.
+    * `anticipated` selects changes in usage that the next mutation will make, such as deleting the source of a rename.
+      The quota check takes these changes into account, but they are not applied to the counters yet.
     """
     changes = _OLD_ROWS + added
     count = Step(
@@ -111,7 +114,11 @@ _HAS_QUOTA: Final = "EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = fo
 
 
 def is_new_version_counted(user_id: str = _WRITER) -> str:
-    """Return the `is_counted` expression for a mutation that adds a version by this user and may replace others."""
+    """Return the SQL expression for `is_counted`, the flag that enables a mutation's quota and usage steps.
+
+    The expression is for a mutation that adds a new version and may replace existing versions. The parameter `user_id`
+    is an SQL expression for the user who writes the new version.
+    """
     return (
         f"CASE WHEN {user_id} IS NOT NULL OR newest_writer IS NOT NULL OR null_row <> newest OR {_HAS_QUOTA} THEN 1 END"
     )

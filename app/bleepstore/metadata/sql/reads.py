@@ -18,7 +18,10 @@ class Reads(Protocol):
         """Return the bucket with this name. Raises: NoSuchBucket."""
 
     def look_up(self, bucket: str, key: str, version_id: str | None, inline: bool) -> Lookup:
-        """Return the bucket and the key's current or named version, if it exists. Raises: NoSuchBucket."""
+        """Return the bucket and, if it exists, one version of the object. Raises: NoSuchBucket.
+
+        The version is the one with the id `version_id`, or the current version if `version_id` is None.
+        """
 
     def rows(self, sql: str, params: Params) -> list[Any]:
         """Return all rows of a quick statement that reads only a few rows."""

@@ -104,7 +104,11 @@ class Statement(NamedTuple):
 
 
 class Refused(Exception):
-    """A CHECK constraint on the plan row rejected the transaction, so nothing changed. `name` is the constraint."""
+    """Raised when a write's precondition fails, so that the transaction is rejected and nothing changes.
+
+    Preconditions are enforced by CHECK constraints on the `plan` table (see mutation.py). The attribute `name` is the
+    name of the violated constraint.
+    """
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -112,7 +116,7 @@ class Refused(Exception):
 
 
 class Done(Exception):
-    """An earlier request with the same op id has already committed this transaction."""
+    """Raised when a write request is a retry, and an earlier attempt with the same operation id has committed."""
 
 
 Query = Callable[[str, Params], list[Any]]
@@ -153,11 +157,11 @@ def _bucket(row: Sequence[Any]) -> Bucket:
 
 
 class RemoteSqlStore(SqlStore):
-    """A metadata store on an SQL server. A subclass implements `query` and `transact`.
+    """A metadata store on an SQL server. A subclass implements the methods `query` and `transact`.
 
     All methods may block, so they run in native threads (metadata/threads.py). Each committed write request gets a
-    numbered row in the `operations` table. The attribute `newest` is the highest number that this process has
-    committed.
+    numbered row in the `operations` table. The attribute `newest` is the highest such number among the requests that
+    this process has committed.
     """
 
     def __init__(self) -> None:
@@ -182,9 +186,14 @@ class RemoteSqlStore(SqlStore):
 
     @abstractmethod
     def transact(self, statements: Sequence[Statement]) -> Sequence[Any]:
-        """Run the statements in one transaction, and return the only row of the last statement.
+        """Run the statements in one transaction, and return the single row that the last statement produces.
 
-        Raises: Refused, Done, MetadataUnavailable (nothing was changed), OutcomeUnknown.
+        Raises:
+
+        * Refused if a CHECK constraint rejected the transaction.
+        * Done if an earlier attempt at the same request has already committed.
+        * MetadataUnavailable if the transaction failed and nothing was changed.
+        * OutcomeUnknown if the transaction may or may not have committed.
         """
 
     def submit(self, request: Request) -> Outcome:
@@ -253,7 +262,11 @@ class RemoteSqlStore(SqlStore):
 
 
 def _answer(sql: str, named: Params) -> Iterator[Statement]:
-    """Yield the statements that run a mutation's `answer` query and store its rows in the `operations` row."""
+    """Yield the statements that compute a mutation's result and save it in the request's row of the `operations` table.
+
+    The parameter `sql` is the query that produces the result (the mutation's `answer`). If the request is retried, it
+    gets the saved result.
+    """
     if sql.lstrip().startswith("SELECT"):
         names = ", ".join(f"c{number}" for number in range(_width(sql)))
         yield Statement(

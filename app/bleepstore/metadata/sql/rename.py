@@ -192,14 +192,17 @@ def in_place(rename: Rename, op_id: str) -> Batch:
 
 
 def as_version(rename: Rename, op_id: str) -> Batch:
-    """Return the rename request for a bucket whose versioning is enabled or suspended."""
+    """Return the write requests that rename an object in a bucket whose versioning is enabled or suspended.
+
+    The first request adds a version at the destination key, and the second deletes the source.
+    """
     destination = Request(_RENAME_AS_VERSION[rename.token is not None], _of_rename(rename), op_id)
     removal = Removal(rename.bucket, rename.source, None, rename.marker_id, rename.owner_id, rename.created_ms)
     return Batch((destination, Request(REMOVE, params.of_removal(removal, None), op_id)))
 
 
 def renamed_before(rename: Rename, outcome: Outcome) -> Published:
-    """Return the result of the first attempt, for a rename that turned out to be a retry.
+    """Return the result of the original rename, for a request that turned out to be a retry of it.
 
     Raises: IdempotencyParameterMismatch if the idempotency token was first used for a different request.
     """

@@ -57,9 +57,10 @@ Row = Sequence[Any]
 
 
 def newest_of(bucket_id: str, key: str) -> str:
-    """Return an SQL expression for the sequence number of a key's newest row.
+    """Return an SQL expression for the sequence number of an object key's newest row.
 
-    That row is the key's current object or, if it has none, the newest of its other rows (`schema.HIDDEN`).
+    If the key has a current object, that object is the newest row. Otherwise the expression picks the newest of the
+    key's delete markers and noncurrent versions (`schema.HIDDEN`).
     """
     return f"""
     COALESCE(

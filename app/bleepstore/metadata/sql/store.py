@@ -1,7 +1,9 @@
-"""The base class of the SQL metadata engines. It implements all reads, and the writes that need only one mutation.
+"""The base class of the SQL metadata engines.
 
-A subclass defines how statements are run. It implements `submit` and `submit_all` for writes (writing.py), and the
-property `_opened` for reads (reads.py).
+It implements all reads, and every write that consists of a single `Mutation` (one atomic change to the database).
+
+A subclass defines how the SQL statements are run. For writes, it implements `submit` and `submit_all` (see writing.py).
+For reads, it implements the property `_opened` (see reads.py).
 """
 
 from __future__ import annotations

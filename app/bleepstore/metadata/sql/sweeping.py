@@ -19,14 +19,14 @@ MANIFESTS_MAX = 100  # versions that `spare` checks for references to an upload'
 
 
 def spare(read: Read, write: Write, entry: Garbage) -> bool:
-    """Drop a garbage entry if it wrongly covers parts that a version uses. Return whether the entry was dropped.
+    """Drop a garbage entry if it would delete parts that a version still uses. Return whether the entry was dropped.
 
-    Only entries for *unlisted* parts need this check. These are the parts that a client uploaded but left out of
-    CompleteMultipartUpload. The commit that condemns them trusts the part list in the upload's row, whereas the commit
-    that condemns a blob or a manifest checks for live references itself.
+    Only entries for *unlisted* parts need this safety check. These are the parts that a client uploaded but left out of
+    CompleteMultipartUpload. The commit that condemns them relies on the part list in the upload's row, and does not
+    check whether a version uses them. For a blob or a manifest, the condemning commit makes that check itself.
 
-    It is enough to check the upload's newest versions. Appends only add parts, so those versions use every part that
-    older ones use.
+    Appends can make several versions use the parts of one upload. It is enough to check the newest of these versions:
+    an append only adds parts, so the newest versions use every part that the older ones use.
     """
     if entry.kind is not GarbageKind.UNLISTED:
         return False

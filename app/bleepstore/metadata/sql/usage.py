@@ -22,17 +22,19 @@ _OF_BUCKET: Final = "WHERE bucket_id = (SELECT bucket_id FROM plan)"
 
 
 def _if(which: str) -> str:
-    """Return a WHERE clause that selects the bucket's usage row, unless the plan column named by `which` is NULL.
+    """Return a WHERE clause that makes an update of the bucket's usage row conditional on a column of the `plan` table.
 
-    Embedded SQLite skips a step whose plan column is NULL. Remote engines run every step, so the SQL must check too.
+    The clause matches no row if the column named by `which` is NULL. Embedded SQLite skips the whole statement in that
+    case. Remote engines run every statement, so the condition must also be part of the SQL.
     """
     return f"{_OF_BUCKET} AND (SELECT {which} FROM plan) IS NOT NULL"  # noqa: S608 - called with constants
 
 
 def _row(which: str, what: str) -> str:
-    """Return a subquery that evaluates the SQL expression `what` on one row of `versions`.
+    """Return a subquery that evaluates an SQL expression (`what`) on one row of the `versions` table.
 
-    The parameter `which` names the plan column that holds the row's sequence number, such as "doomed".
+    The row is selected by its sequence number, which is read from the `plan` table. The parameter `which` names the
+    column of `plan` to read, such as "doomed".
     """
     return f"(SELECT {what} FROM versions WHERE sequence = (SELECT {which} FROM plan))"  # noqa: S608 - called with constants
 

@@ -21,7 +21,11 @@ _BATCH_ROWS: Final = 2_000  # rows per read, so that no single read takes long
 
 
 def _has_newer(where: str) -> str:
-    """Return an SQL condition that is true if the key has a newer row matching `where` (LISTED or HIDDEN)."""
+    """Return an SQL condition that is true if a version's object key has a newer version that satisfies `where`.
+
+    The parameter `where` is one of two SQL conditions: LISTED matches a current version that is not a delete marker,
+    and HIDDEN matches all other versions.
+    """
     return f"""
     EXISTS (SELECT 1 FROM versions WHERE bucket_id = version.bucket_id AND key = version.key AND {where}
         AND sequence > version.sequence)

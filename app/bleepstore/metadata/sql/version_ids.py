@@ -27,7 +27,10 @@ ELSE newest.version_id END
 
 
 def after_newest(version_id: str) -> str:
-    """Return an SQL expression for `version_id`, its timestamp advanced if needed to sort after the key's newest id.
+    """Return an SQL expression for a new version's id that sorts after the ids of the key's existing versions.
+
+    Version ids begin with a timestamp. If `version_id` would sort before the key's newest id, the expression advances
+    the timestamp in `version_id`. Otherwise its value is `version_id` unchanged.
 
     This is the SQL form of `version_id_after` in domain/names.py. The statement must select NEWEST_ID as `newest_id`.
     """

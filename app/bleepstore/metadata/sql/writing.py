@@ -52,9 +52,9 @@ class SqlWrites(MetadataStore):
 
     @abstractmethod
     def submit_all(self, requests: Sequence[Request]) -> Sequence[Any]:
-        """Execute independent requests in as few commits as the engine can. Return the result or the S3 error of each.
+        """Execute independent requests in as few commits as the engine can, and return a result for each request.
 
-        Raises: any error that is not an S3 error.
+        If a request fails with an S3 error, that error is returned in place of its result. Any other error is raised.
         """
 
     def write(self, mutation: Mutation, named: params.Named, op_id: str = "") -> Outcome:

@@ -30,7 +30,10 @@ class _Entry(NamedTuple):
 
 
 class Stamp(NamedTuple):
-    """The generation counters that a read depends on, with their values from before the read."""
+    """The generation counters of a key and its bucket, as they were just before the key was read from the database.
+
+    A write advances these counters, so the cached result of the read is valid only while they keep these values.
+    """
 
     key_slot: int
     key_generation: int
@@ -39,7 +42,7 @@ class Stamp(NamedTuple):
 
 
 class PointCache:
-    """The cache of one process. Only one thread may use it."""
+    """One process's cache of buckets and current object versions. Only one thread may use it."""
 
     def __init__(self, slots: Slots, max_bytes: int) -> None:
         self._values = slots.values

@@ -41,12 +41,14 @@ _FRAME_HEADER_BYTES: Final = 24
 class WalKeeper:
     """Decides when a checkpoint of the write-ahead log (WAL) is due, and runs it.
 
-    The constructor takes these collaborators:
+    The constructor takes these parameters:
 
-     * `interrupt(older_than_s)` aborts this process's long reads.
-     * `background` is the thread that does most of a checkpoint's work without the write lock. If it is None, the whole
-       checkpoint runs under the write lock.
-     * `record_content` is called under the write lock once the whole WAL has been copied into the database file.
+    * `interrupt` is a function that aborts this process's reads that have been running for longer than a given number
+      of seconds.
+    * `background` is the thread that does most of a checkpoint's work without the write lock. If it is None, the whole
+      checkpoint runs under the write lock.
+    * `record_content` is a function that is called under the write lock once the whole WAL has been copied into the
+      database file.
     """
 
     def __init__(
@@ -74,7 +76,10 @@ class WalKeeper:
         self._was_busy = False
 
     def watch(self, connection: apsw.Connection) -> None:
-        """Install a hook that records the WAL's length after each commit, including the frames of other processes."""
+        """Install a hook on the connection that records the length of the write-ahead log after each commit.
+
+        That length also includes what other processes have written to the log.
+        """
         self._frame_bytes = int(connection.execute("PRAGMA page_size").get) + _FRAME_HEADER_BYTES
         connection.set_wal_hook(self._on_commit)
 
@@ -102,18 +107,24 @@ class WalKeeper:
         return Health(True)
 
     def check_size(self) -> None:
-        """Set `is_over_limit` according to the size of the WAL file. Call this before each group of writes.
+        """Update the flag `is_over_limit` from the size of the write-ahead log (WAL).
 
-        The method avoids stat() unless the WAL was near its limit at the last commit, or there has been no commit yet.
-        The reason is that since Linux 6.13, the first write after a stat() updates the file's timestamp. The next sync
-        must then write the inode too, which makes it a third slower.
+        Call this before each write group.
+
+        The method calls stat() on the WAL only if the WAL was near its limit at the last commit, or if there has been
+        no commit yet. It avoids the call because stat() slows down the next commit. Since Linux 6.13, the first write
+        after a stat() updates the file's timestamp. The next sync must then write the inode too, which makes the sync a
+        third slower.
         """
         limit_bytes = self._bounds.wal_limit_bytes
         is_near = self.is_over_limit or not 0 < self._used_bytes <= limit_bytes // 2
         self.is_over_limit = is_near and self.file_bytes() > limit_bytes
 
     def checkpoint(self, connection: apsw.Connection) -> None:
-        """Start a background checkpoint, or finish the checkpoint in this thread, whichever is due.
+        """Carry out the next step of a checkpoint of the write-ahead log.
+
+        Depending on which step is due, this either starts the checkpoint in the background thread or completes it in
+        the calling thread.
 
         Call this under the write lock, outside a transaction. Errors are counted rather than raised, and the work is
         retried later.

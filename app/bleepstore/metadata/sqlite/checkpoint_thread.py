@@ -1,8 +1,8 @@
 """Background checkpoints, which run in their own thread, on their own connection, and without the write lock.
 
-Writers continue in the meantime, so a background checkpoint never reaches the end of the WAL. That takes a second
-checkpoint under the write lock (checkpoint.py), after which the WAL restarts from its beginning. The background
-checkpoint leaves so little work that the lock is held only briefly.
+Writers keep appending to the WAL in the meantime, so a background checkpoint never reaches the end of the WAL. A second
+checkpoint, under the write lock, copies the remainder (checkpoint.py), after which the WAL restarts from its beginning.
+The background checkpoint leaves so little work for the second one that the lock is held only briefly.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class CheckpointThread:
         self.is_begun = True
 
     def is_done(self) -> bool:
-        """Return whether the background checkpoint has finished, in which case `end` will not block."""
+        """Return whether the background checkpoint has finished, in which case calling `end()` will not block."""
         return not self._outcomes.empty()
 
     def end(self) -> None:
@@ -57,7 +57,7 @@ class CheckpointThread:
             raise error
 
     def wait(self) -> BaseException | None:
-        """Wait for the checkpoint, and return its error instead of raising it."""
+        """Wait for the background checkpoint to finish. Return its exception instead of raising it, or None on success."""
         assert self.is_begun
         self.is_begun = False
         return self._outcomes.get()
@@ -98,7 +98,8 @@ class CheckpointThread:
 def _checkpoint(connection: apsw.Connection) -> None:
     """Run a PASSIVE checkpoint. Raises: BusyError if another process is running a checkpoint.
 
-    SQLite also reports busy while a commit updates the WAL header. That takes only a moment, so this function retries.
+    SQLite also reports that it is busy while a commit updates the WAL header. That update takes only a moment, so this
+    function retries before it raises the error.
     """
     for retries_left in reversed(range(BUSY_NAPS + 1)):
         try:

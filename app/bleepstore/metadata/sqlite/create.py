@@ -1,4 +1,7 @@
-"""Runs the migration at start-up, recovers from a full disk, and explains SQLite's errors to the operator."""
+"""Creates or migrates the SQLite database at start-up.
+
+This module also frees space if the disk is full at that point, and turns SQLite's errors into advice for the operator.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +20,10 @@ UNUSABLE = (apsw.NotADBError, apsw.CorruptError, apsw.IOError, apsw.CantOpenErro
 
 
 def create_or_migrate(path: str, ballast: str) -> None:
-    """Create or migrate the database. If the disk is full, delete the ballast file to make room, and try again.
+    """Create or migrate the database. Raises: SchemaMismatch, ServiceUnavailable.
 
-    `ballast` is the path of that file. Raises: SchemaMismatch, ServiceUnavailable.
+    `ballast` is the path of the ballast file, which reserves disk space for emergencies. If the disk is full, that file
+    is deleted to make room, and the operation is tried once more.
     """
     try:
         try:
@@ -39,7 +43,10 @@ def create_or_migrate(path: str, ballast: str) -> None:
 
 
 def unusable(path: str, error: apsw.Error) -> ServiceUnavailable:
-    """Convert one of the UNUSABLE errors into an error that tells the operator what to do."""
+    """Convert an SQLite error that makes the database unusable into an error that tells the operator what to do.
+
+    `error` must have one of the types listed in UNUSABLE.
+    """
     if isinstance(error, apsw.NotADBError | apsw.CorruptError):
         return ServiceUnavailable(
             f"{path} is damaged, or is not a database ({error}). Check the path, or restore a backup into an empty directory."

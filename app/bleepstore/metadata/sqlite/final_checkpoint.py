@@ -16,10 +16,12 @@ from bleepstore.metadata.sqlite.state import StateFile
 
 
 def settle(path: str, max_s: float) -> None:
-    """Copy the log into the database file and remove the log, within `max_s`. The database must not be open elsewhere.
+    """Copy the write-ahead log into the database file, and then remove the log.
 
-    After an error, the log stays in place. Raises: ForeignLog if the log belongs to another file; SchemaMismatch;
-    apsw.Error; OSError.
+    The database must not be open anywhere else. The copy is interrupted if it takes more than `max_s` seconds. After an
+    error, the log stays in place.
+
+    Raises: ForeignLog if the log belongs to another database file; SchemaMismatch; apsw.Error; OSError.
     """
     state = StateFile(path)
     try:

@@ -18,8 +18,8 @@ VACUUM_ABOVE_SHARE: Final = 0.2  # vacuum only if more than this share of the pa
 class Housekeeping:
     """Restores the ballast file and returns free database pages to the file system.
 
-    The work is normally due every EVERY_S. While disk space is short or a vacuum is in progress, it is due after every
-    group of writes. Call the methods under the write lock, outside a transaction.
+    The work is normally due every EVERY_S seconds. While disk space is short or a vacuum is in progress, it is due
+    after every group commit. The caller must hold the write lock, and must not be in a transaction.
     """
 
     def __init__(self, space: DiskSpace, clock_s: Callable[[], float] = time.monotonic) -> None:
@@ -32,8 +32,8 @@ class Housekeeping:
     def shortage(self) -> str | None:
         """Return the reason for rejecting writes that need disk space, or None if there is enough space.
 
-        If the ballast file was deleted, this tries to recreate it. Such writes are rejected until that succeeds,
-        because without the ballast, deletes would fail the next time that the disk is full.
+        The ballast file reserves space so that deletes still work when the disk is full. If that file has been deleted,
+        this method tries to recreate it. Until that succeeds, writes that need disk space are rejected.
         """
         shortage = self._space.shortage()
         if shortage is None and not self._space.has_ballast() and not self._space.restore_ballast():

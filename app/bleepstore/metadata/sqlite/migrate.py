@@ -77,7 +77,7 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile) -
 
 
 def _begin_epoch(connection: apsw.Connection, state: StateFile) -> None:
-    """Give the database a new random id (its epoch), and record its content in the state file.
+    """Give the database a new random id (its epoch), and record its id, schema and sequence number in the state file.
 
     wal_check.py uses that record to detect that the database file has been replaced. If the disk is full or another
     program is reading the database, no record is written, and the server runs without this protection.
@@ -90,9 +90,10 @@ def _begin_epoch(connection: apsw.Connection, state: StateFile) -> None:
 
 
 def _request_check_if_needed(path: str, state: StateFile) -> None:
-    """Mark the database as needing an integrity check, unless the last server shut down cleanly.
+    """Schedule an integrity check of the database, unless the last server shut down cleanly.
 
-    The mark is stored in the state file. `MetadataStore.recheck` runs the check before the next search for orphans.
+    This only records in the state file that a check is due. `MetadataStore.recheck` runs the check later, before the
+    next search for orphaned blobs.
     """
     is_new = not os.path.exists(path)
     was_clean_shutdown = state.read(StateRecord.CONTENT) is not None and not sqlite_files.has_log(path)
@@ -103,7 +104,11 @@ def _request_check_if_needed(path: str, state: StateFile) -> None:
 
 
 def end_leases(path: str) -> None:
-    """Delete all leases. No other process uses the data during start-up, so their holders are gone."""
+    """Delete all leases from the database at start-up.
+
+    No other process can be using the database at that point, so any remaining lease belongs to a process that has
+    exited.
+    """
     connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)
     try:
         connection.set_busy_timeout(5_000)

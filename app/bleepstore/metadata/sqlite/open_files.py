@@ -40,10 +40,13 @@ class FilesReplaced(ServiceUnavailable):
 
 
 class OpenFiles:
-    """Checks the database files that one process has open.
+    """Detects whether the database files that this process has open are deleted, replaced or overwritten.
 
-    Call `enter`, open the database, and call `record_files`. From then on, call `check` in the writer's thread. To
-    finish, call `leave`, close the database, and call `close`.
+    Use it in this order:
+
+     1. Call `enter`, open the database, and call `record_files`.
+     2. While the database is open, call `check` from the writer's thread.
+     3. Call `leave`, close the database, and call `close`.
     """
 
     def __init__(self, path: str, clock_s: Callable[[], float] = time.monotonic) -> None:
@@ -81,10 +84,12 @@ class OpenFiles:
         wal_check.require_own_log(self._path, self.state)
 
     def record_files(self) -> None:
-        """Establish which files `check` should expect. Call it after opening the database.
+        """Determine which files `check` will expect to find at the database's paths.
 
-        The first process writes the identities of its open files to the state file. Later processes read them from
-        there.
+        Call it after opening the database.
+
+        The first process to open the database writes the identities of the files that it has opened to the state file.
+        Later processes read those identities from the state file, so all processes expect the same files.
         """
         recorded = None if self._is_first else self.state.read(StateRecord.FILES)
         expected = recorded or {suffix: identity_or_missing(name) for suffix, name in self._names.items()}
@@ -113,15 +118,17 @@ class OpenFiles:
     def can_save_deleted_log(self) -> bool:
         """Return whether the commits in a deleted write-ahead log can still be copied into the database file.
 
-        That is possible if only SQLite's log files were deleted, because this process still has them open.
+        This process still has the deleted log open, so it can still read the commits. They can be saved as long as
+        SQLite's log files are the only files that were deleted.
         """
         return self._watch.is_log_deleted() and self._watch.can_save_log()
 
     def leave(self) -> None:
-        """Unlock the state file. Call it before closing the database.
+        """Release this process's lock on the state file. Call it before closing the database.
 
-        SQLite deletes the write-ahead log when the last process closes the database. Unlocking first means that a
-        process that starts at this moment records the files afresh, instead of expecting the deleted log.
+        The order matters because SQLite deletes the write-ahead log when the last process closes the database. If the
+        lock were still held, a process that started at that moment would trust the list of files in the state file, and
+        would expect the deleted log. Without the lock, the new process writes a new list.
         """
         fcntl.flock(self.state.fd, fcntl.LOCK_UN)
 

@@ -66,7 +66,10 @@ class Reader:
         self._cache: PointCache | None = None
 
     def open(self, cache: PointCache | None = None) -> None:
-        """Open a connection for point reads now, so that none has to be opened on the hub later."""
+        """Open a connection for point reads (lookups of a few rows) in advance.
+
+        Point reads run on the gevent hub, which would be blocked if a connection had to be opened there.
+        """
         self.points.give_back(self.points.borrow())
         self._cache = cache
 
@@ -104,7 +107,7 @@ class Reader:
         return found
 
     def rows(self, sql: str, params: Params) -> list[Any]:
-        """Run a statement that reads only a few rows in the calling thread, and return them."""
+        """Run a statement and return its rows. It runs in the calling thread, so it must read only a few rows."""
         return self._point(_fetch, sql, params)
 
     def kept(self, id_: int, generation: int) -> Bucket | None:
@@ -150,7 +153,11 @@ class Reader:
         return rows
 
     def listed_rows(self, sql: str, params: Params) -> Sequence[Any]:
-        """Like `scan_rows`, but for a listing statement, which runs in the calling thread if it is short."""
+        """Run a listing statement and return its raw rows.
+
+        A short listing runs in the calling thread. Any other is passed to `scan_rows`, which uses the thread pool for
+        scans.
+        """
         try:
             found = self._short_scans.rows(sql, params)
         except (apsw.Error, UnicodeDecodeError) as error:

@@ -39,7 +39,11 @@ def renew_if_written_elsewhere(path: str, state: StateFile) -> None:
 
 
 def renew_checksums_on_request(path: str) -> None:
-    """Renew the checksums if any are wrong. Used when the operator confirms that another program wrote the file."""
+    """Recompute the database's page checksums if any of them is wrong.
+
+    Writes by another program can leave wrong checksums. This function is used when the operator confirms that such a
+    program wrote the file.
+    """
     state = StateFile(path)
     try:
         if not _checksums_match(path):
@@ -74,8 +78,9 @@ def renew(path: str, state: StateFile) -> None:
 def _was_written_elsewhere(path: str, state: StateFile) -> bool:
     """Return whether another program seems to have written or replaced the database file.
 
-    The sign is that there is no write-ahead log, and yet the file's content differs from the record in the state file.
-    Either another program has copied the log into the file, or the file was replaced by a copy.
+    The state file holds a record of the database's content. If the database has no write-ahead log, its content should
+    match that record. A mismatch means that another program has checkpointed the log into the file, or that the file
+    was replaced by a copy.
     """
     recorded = state.read(StateRecord.CONTENT)
     if not os.path.exists(path) or not recorded or sqlite_files.has_log(path):

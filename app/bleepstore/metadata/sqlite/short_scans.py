@@ -1,7 +1,8 @@
-"""Runs short scans in the calling thread, where they take less time than a round trip to the scan pool.
+"""Runs short listing queries (scans) in the calling thread, which is faster than handing them to the scan pool.
 
-The length of a scan is not known in advance. A scan that exceeds the limits is aborted and rerun in the scan pool. For
-LONG_FOR_S afterwards, scans with the same statement, bucket and prefix go straight to the pool.
+The length of a scan is not known in advance. A scan that exceeds the limits STEPS_MAX or PAGES_MAX is therefore
+aborted, and is run again in the scan pool. For the next LONG_FOR_S seconds, scans with the same statement, bucket and
+prefix go straight to the pool.
 """
 
 from __future__ import annotations
@@ -23,7 +24,10 @@ LONG_SCANS_MAX: Final = 1_024
 
 
 class ShortScans:
-    """Runs short listings in the calling thread, on connections borrowed from the pool for point reads."""
+    """Runs short listing queries directly in the calling thread, instead of handing them to the scan pool.
+
+    Each query borrows a connection from the pool that normally serves single-row lookups.
+    """
 
     def __init__(self, readers: Readers, clock_s: Callable[[], float] = time.monotonic) -> None:
         self._readers = readers

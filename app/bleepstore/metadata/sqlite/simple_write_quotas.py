@@ -1,4 +1,7 @@
-"""Usage and limits of buckets and users during one transaction of simple writes (simple_writes.py)."""
+"""Enforces bucket and user quotas for simple writes (simple_writes.py).
+
+During a transaction, it tracks in memory how much each bucket and user has stored, and compares that with their limits.
+"""
 
 from __future__ import annotations
 

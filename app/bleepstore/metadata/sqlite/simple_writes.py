@@ -67,9 +67,10 @@ class _Bucket(Account):
 
 
 class SimpleWriter:
-    """Executes the simple writes of one transaction.
+    """Executes the simple writes (unconditional, unversioned puts and deletes) of one transaction.
 
-    It keeps the sequence number and the changes in usage in memory until `settle` writes them to the database.
+    Each write advances the store's sequence number and changes the usage counters. This class accumulates those updates
+    in memory, until the method `settle` writes them to the database.
     """
 
     def __init__(self, connection: apsw.Connection, sequence: int, now_ms: int, *, is_logging: bool) -> None:
@@ -81,7 +82,10 @@ class SimpleWriter:
         self._users: dict[str, Account] = {}
 
     def settle(self) -> None:
-        """Write the last sequence number and the changes in usage. Call this before COMMIT and before any mutation."""
+        """Save the latest sequence number and the usage changes, which simple writes have accumulated in memory.
+
+        Call this before COMMIT, and before an ordinary write (a mutation) runs in the same transaction.
+        """
         if self._sequence != self._settled:
             self._execute(_SAVE_SEQUENCE, (self._sequence,))
             self._settled = self._sequence
@@ -105,10 +109,13 @@ class SimpleWriter:
         self._clear_accounts()
 
     def publish(self, new: NewVersion, columns: Bound, op_id: str) -> Published | Exception | None:
-        """Publish a version. Return the result or the S3 error, or None if this is not a simple write.
+        """Try to publish a version as a simple write, the shortcut for unconditional, unversioned writes.
 
-        Nothing has changed if an error or None is returned. If an exception is raised, the transaction must not be
-        committed. `columns` is the result of `params.columns_of(new)`.
+        Return the result on success, an S3 error if the write is rejected, or None if the write does not qualify for
+        the shortcut. In the last two cases, nothing has changed. If this method raises an exception instead, the write
+        may be half done, and the transaction must not be committed.
+
+        The parameter `columns` is the result of `params.columns_of(new)`.
         """
         bucket = self._bucket(new.bucket)
         if bucket is None:

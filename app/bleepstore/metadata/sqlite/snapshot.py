@@ -3,9 +3,10 @@
 The copy is made page by page in one read transaction, so it is a consistent snapshot. Unchanged pages have the same
 offsets in every copy.
 
-Writers continue in the meantime, but SQLite cannot restart its write-ahead log until the read transaction ends, and the
-writer rejects requests when the log becomes too long. So if the log grows faster than the copy advances, the copy
-periodically takes the write lock, for at most LOCK_MAX_S. This slows writers down, but rejects none of their requests.
+While that read transaction is open, SQLite cannot restart its write-ahead log, so every write makes the log longer. If
+the log became too long, write requests would be rejected. To prevent this, the copying code periodically takes the
+write lock when the log grows faster than the copy advances. It holds the lock for at most LOCK_MAX_S seconds at a time.
+This slows writers down, but rejects none of their requests.
 """
 
 from __future__ import annotations
@@ -221,10 +222,12 @@ class _Log:
 
 
 def restore(path: str, pieces: Iterable[bytes], edit_notes: EditNotes) -> None:
-    """Restore a copy to `path`, atomically and durably. No database may exist there yet.
+    """Restore a snapshot of the database to `path`, atomically and durably. No database may exist there yet.
 
-    Leases are dropped, because their holders are gone. `edit_notes` is described in `MetadataStore.restore`. Raises:
-    SchemaMismatch if a newer release made the copy; ServiceUnavailable.
+    The snapshot's leases are dropped, because the processes that held them are gone. The callback `edit_notes` receives
+    the snapshot's system properties, and returns the properties that the restored store should have.
+
+    Raises: SchemaMismatch if a newer release made the snapshot; ServiceUnavailable.
     """
     for each in (path, f"{path}-wal", f"{path}-journal"):
         if os.path.lexists(each):

@@ -26,9 +26,10 @@ _WAL_LIMIT_MIN_BYTES: Final = 8 * MIB
 
 @dataclass(frozen=True, slots=True)
 class Bounds:
-    """The reserve, the ballast size and the WAL limits for a disk of a given size.
+    """The space limits for a disk of a given size: the free-space reserve, the ballast file's size and the WAL's sizes.
 
-    The default reserve is at least twice the WAL's limit, except on disks below 64 MiB.
+    With the default reserve, the write-ahead log (WAL) is limited to at most half of the reserve. Disks smaller than 64
+    MiB are an exception.
     """
 
     reserve_bytes: int

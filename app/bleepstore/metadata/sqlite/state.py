@@ -29,9 +29,10 @@ class StateRecord(IntEnum):
 
 
 class StateFile:
-    """One process's handle on the state file, which the constructor opens (it may raise OSError).
+    """Reads and writes the records in a database's state file, `<database>.state`.
 
-    Callers may take file locks on the descriptor `fd`.
+    The constructor opens the file, and may raise OSError. Callers may take file locks on the open file descriptor,
+    which is the attribute `fd`.
     """
 
     def __init__(self, path: str) -> None:
@@ -45,7 +46,7 @@ class StateFile:
         return found if isinstance(found, dict) else None
 
     def write(self, record: StateRecord, content: dict[str, Any] | None) -> None:
-        """Replace a record; None empties it."""
+        """Overwrite one record of the state file with `content`, or clear the record if `content` is None."""
         text = b"" if content is None else json.dumps(content, separators=(",", ":")).encode()
         assert len(text) < RECORD_BYTES
         try:

@@ -254,7 +254,10 @@ class SqliteStore(SqlStore):
         return {name: os.stat(path).st_size if os.path.exists(path) else 0 for name, path in paths.items()}
 
     def copy(self, path: str, progress: Callable[[float], object]) -> SqliteCopy:
-        """See `MetadataStore.copy`. The engine need not be open."""
+        """Write a consistent snapshot of the database to the new file `path`, as `MetadataStore.copy` specifies.
+
+        This works even if the engine is not open.
+        """
         from bleepstore.metadata.sqlite import snapshot  # only backups need it
 
         bounds = DiskSpace(self.path, self._reserve_bytes).bounds
@@ -281,7 +284,10 @@ def _enter(path: str) -> OpenFiles:
 
 
 def _open_slots(path: str, space: DiskSpace) -> Slots:
-    """Open the file of generation counters. On a full disk, delete the ballast to make room, so that deletes work.
+    """Open the shared file of generation counters, which processes use to check that cached reads are still valid.
+
+    If the file cannot be created because the disk is full, delete the ballast (a file that reserves disk space) and try
+    again. The engine can then still open, so that clients can delete objects.
 
     Raises: ServiceUnavailable.
     """

@@ -47,10 +47,11 @@ def content_of(connection: apsw.Connection) -> Content:
 
 
 def record_content(state: StateFile, connection: apsw.Connection) -> None:
-    """Record the database file's epoch, schema number and sequence in the state file.
+    """Save the values that identify the database file (epoch, schema number and sequence) in the state file.
 
-    The values are read through `connection`, which also sees commits that are only in the write-ahead log. So call this
-    only after a complete checkpoint, while no other process writes, when the file itself contains every commit.
+    Call this only after a complete checkpoint, and while no other process is writing. The values are read through
+    `connection`, which also sees commits that are only in the write-ahead log. At any other time, they might therefore
+    not match the database file itself.
     """
     state.write(StateRecord.CONTENT, content_of(connection)._asdict())
 
@@ -62,11 +63,11 @@ def open_without_log(path: str, vfs: str | None = None) -> apsw.Connection:
 
 
 def difference(path: str, state: StateFile) -> str | None:
-    """Describe how the database file differs from the state file's record. Return None if no difference is found.
+    """Check that the database file is the one that the state file describes. Return how it differs, or None.
 
-    This reads the file without its write-ahead log. A file that cannot be opened, or is not a database, counts as
-    different. Other read errors do not, because they also occur while a checkpoint is changing the file, or after a
-    crash has interrupted a checkpoint.
+    The database file is read without its write-ahead log. If it cannot be opened, or is not a database, that is
+    reported as a difference. For any other read error the result is None, because the correct file can also cause such
+    errors: during a checkpoint, or after a crash has interrupted a checkpoint.
     """
     recorded = state.read(StateRecord.CONTENT)
     try:

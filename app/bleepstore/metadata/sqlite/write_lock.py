@@ -17,7 +17,10 @@ from bleepstore.util import file_modes, procinfo
 
 
 class FairWriteLock:
-    """One process's handle on the write lock. Create it after the fork. The lock is released if the process dies."""
+    """One process's handle on the database's write lock, which all writing processes share.
+
+    Create the handle after the fork. If the process dies while it holds the lock, the lock is released.
+    """
 
     def __init__(self, path: str) -> None:
         self._next = file_modes.open_file(f"{path}.next", os.O_RDWR)

@@ -138,7 +138,7 @@ class Writer:
         return self._thread.submit_all(requests, self._wait_max_s)
 
     def probe(self, request: Request, wait_max_s: float) -> Health:
-        """Submit a request and report whether writes work now. Takes at most `wait_max_s`."""
+        """Test whether writes work at the moment, by submitting `request`. Waits at most `wait_max_s` seconds."""
         try:
             is_done = self._thread.probe(request, wait_max_s)
         except S3Error as error:
@@ -315,7 +315,10 @@ class Writer:
     def _commit(
         self, connection: apsw.Connection, tickets: list[Ticket], outcomes: list[object], *, may_retry: bool
     ) -> list[Ticket]:
-        """Commit, and set the outcomes of the executed requests. Return the tickets that have not been executed."""
+        """Commit the open transaction, and store each executed request's result or error in its ticket.
+
+        Return the tickets of the requests that have not been executed yet.
+        """
         done, rest = tickets[: len(outcomes)], tickets[len(outcomes) :]
         slots = _slots_of(done, outcomes)
         if self._slots.values[IDENTITIES_SLOT] & 1:
@@ -354,10 +357,13 @@ class Writer:
         return rest
 
     def _sync_and_check(self, connection: apsw.Connection, done: list[Ticket]) -> None:
-        """Before a commit is acknowledged, sync it if necessary and check that the database files are in place.
+        """Sync a commit to disk if necessary, and check that the database files have not been deleted or replaced.
 
-        With `synchronous = NORMAL`, SQLite does not sync commits. A commit is then synced here if one of its mutations
-        has `frees` set, because callers delete blobs after such a commit.
+        This runs before the commit is acknowledged.
+
+        With `synchronous = NORMAL`, SQLite does not sync commits. However, callers delete blobs after certain commits,
+        so those commits must be durable. This method therefore syncs a commit that contains such a mutation, which is
+        marked by its `frees` flag.
 
         Raises: FilesReplaced, apsw.Error.
         """
@@ -367,10 +373,13 @@ class Writer:
             self._files.check()
 
     def _start_over(self, tickets: list[Ticket], error: Exception, may_retry: bool) -> list[Ticket]:
-        """Handle a transaction that failed without changing anything. Return the tickets that still have no outcome.
+        """Handle a transaction that failed without changing anything, by retrying or rejecting its requests.
 
-        If the disk is full, delete the ballast file and retry the transaction once, so that its deletes can succeed.
-        After any other error, reject all requests.
+        If the disk is full, free some space by deleting the ballast file, which reserves space for this case. Then
+        retry the transaction once, so that any delete requests in it can succeed. After any other error, reject all the
+        requests.
+
+        Return the tickets of the requests that still have no outcome.
         """
         self._last_failure = f"a transaction failed: {error}"
         self._discard_connection()
@@ -442,8 +451,10 @@ def _fail_as_unknown(done: list[Ticket], rest: list[Ticket], error: Exception) -
     """Fail a group of requests after a commit whose outcome is unknown. Return an empty list, as no tickets remain.
 
     The requests in `done` were part of the commit, and fail with OutcomeUnknown. Those in `rest` were never executed,
-    and are rejected. The generation counters stay odd, so all processes bypass their caches for the affected keys and
-    buckets.
+    and are rejected.
+
+    The generation counters of the affected keys and buckets are left odd, which means "commit in progress". All
+    processes therefore bypass their caches for those keys and buckets.
     """
     fail(done, outcome_unknown(error))
     fail(rest, rejection_for(error))
@@ -451,7 +462,10 @@ def _fail_as_unknown(done: list[Ticket], rest: list[Ticket], error: Exception) -
 
 
 def _slots_of(tickets: list[Ticket], outcomes: list[object]) -> list[int]:
-    """Return the generation counters that the successful requests must advance (metadata/sql/generations.py)."""
+    """Return the indexes of the generation counters for the data that the successful requests have changed.
+
+    Advancing these counters invalidates the cached reads of that data in all processes (metadata/sql/generations.py).
+    """
     found = [
         ticket.item.slot()
         for ticket, outcome in zip(tickets, outcomes, strict=True)

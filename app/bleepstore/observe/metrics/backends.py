@@ -17,7 +17,11 @@ _OUTCOMES = {
 
 
 class BackendMetrics:
-    """Counts the requests to one storage backend. Thread-safe. `op` must come from a small, fixed set."""
+    """Counts the requests to one storage backend. Thread-safe.
+
+    The methods use their argument `op`, the name of the operation, as a metric label. Its values must therefore come
+    from a small, fixed set.
+    """
 
     def __init__(self, cells: Callable[[], MmapValues], name: str) -> None:
         """Create the metrics for the backend called `name`.

@@ -1,8 +1,8 @@
-"""Chooses which S3 buckets get their own value of the `bucket` metric label: the first ones to receive requests.
+"""Chooses which S3 buckets get their own value of the `bucket` metric label.
 
-The number of label values is limited, and all workers must choose the same buckets. Each worker therefore appends the
-bucket names that it sees to a shared file, one per line, and uses the first distinct names in that file, up to the
-limit. No lock is needed, because the kernel orders the appends.
+The number of label values is limited, so only the first buckets to receive requests get one. All workers must choose
+the same buckets. Each worker therefore appends the bucket names that it sees to a shared file, one per line, and uses
+the first distinct names in that file, up to the limit. No lock is needed, because the kernel orders the appends.
 """
 
 from __future__ import annotations
@@ -14,7 +14,10 @@ OTHER_BUCKETS: Final = "__other__"  # no bucket can have this name
 
 
 class BucketLabels:
-    """Maps bucket names to at most `labels_max` labels. `path` is the shared file, or None for a single process."""
+    """Maps bucket names to values of the `bucket` metric label. At most `labels_max` buckets get their own value.
+
+    `path` is the file in which the workers record the chosen buckets, or None if there is only one process.
+    """
 
     def __init__(self, path: str | None, labels_max: int) -> None:
         self._file = -1

@@ -1,14 +1,16 @@
 """Counts each response from the response cache with a single addition, before the response is sent.
 
-A cached response takes only about 20 us of CPU time, so even an addition to mapped memory (0.13 us) is noticeable. The
-request count and the total duration are therefore packed into one floating-point number. Each request adds 1 to the
-integer part, and its scaled duration to the fractional part. Bytes are not counted separately: all responses in a
-record have the same size, so the total is the count times that size.
+A cached response takes only about 20 us of CPU time, so even one addition to a counter in mapped memory (0.13 us) is
+noticeable. The request count and the total duration are therefore packed into one floating-point number. Each request
+adds 1 to the integer part, and its scaled duration to the fractional part.
 
-The packed number must be emptied before its fractional part reaches 1 or loses precision. `settle`, which runs a few
-times a second, moves its content to separate count and seconds values. Such a *settlement* takes several steps, and
-between any two, another process may read the record or a signal may kill this process. To stay consistent, a record has
-these values:
+There is one *record* of counters for each combination of metric labels and response size. Bytes are therefore not
+counted separately: their total is the record's count times its response size.
+
+The packed number must be emptied before its fractional part reaches 1 or loses precision. The method `settle`, which
+runs a few times a second, moves the number's content to separate values for the count and the seconds. Such a
+*settlement* takes several steps. Between any two steps, another process may read the record, or a signal may kill this
+process. So that it is consistent at every step, a record has these values:
 
     0 ended         number of finished settlements; equal to `begun` unless one is in progress
     1 packed        requests + their seconds x PACKED_PER_S, since the last settlement
@@ -51,10 +53,13 @@ class CachedResponseCounts:
         self._offsets: dict[Key, int] = {}
 
     def offset(self, *key: str | int) -> int | None:
-        """Return the offset of the packed counter for `key`, which consists of the labels and the response's size.
+        """Return the offset in mapped memory of the counter for one kind of cached response.
 
-        To count a response that took at most QUICK_S, add `1 + seconds * PACKED_PER_S` to the value at that offset.
-        Return None if `key` is new and there are already RECORDS_MAX records.
+        The parameter `key` consists of the metric labels and the response's size. Return None if the key is new and
+        there are already RECORDS_MAX counter records.
+
+        The counter packs the number of responses and their total duration into one value. To count a response that took
+        at most QUICK_S seconds, add `1 + seconds * PACKED_PER_S` to that value.
         """
         found = self._offsets.get(key)
         if found is None and len(self._offsets) < RECORDS_MAX:
@@ -75,7 +80,11 @@ class CachedResponseCounts:
         self._finish(base)
 
     def _repair(self, base: int) -> None:
-        """Finish unpacking a record's counter, if the previous worker was killed in the middle of `_settle`."""
+        """Finish an interrupted `_settle` of the counter record at offset `base`.
+
+        A worker can be killed while `_settle` is moving the record's packed counter to the separate count and seconds
+        values. The worker that next uses the record completes that move.
+        """
         if self._values[base + ENDED] != self._values[base + BEGUN]:
             self._finish(base)
 

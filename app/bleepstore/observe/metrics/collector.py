@@ -23,9 +23,10 @@ _LIVE = frozenset(family.name for family in LIVE_GAUGES)
 
 
 class CountedCollector:
-    """Collects the metrics that the workers count, summed over all workers. Every worker gets the same result.
+    """Collects the counted metrics of all workers and sums them, so a scrape gets the same result from any worker.
 
-    The parameter `own` holds this process's counters. It is used only if there is no shared metrics directory.
+    The counters are normally read from the workers' files in the shared metrics directory. If there is no such
+    directory, only this process's counters (the parameter `own`) are reported.
     """
 
     def __init__(self, own: MmapValues) -> None:

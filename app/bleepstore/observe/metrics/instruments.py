@@ -58,9 +58,9 @@ def _key(family: Family, labels: tuple[str, ...]) -> Key:
 
 
 class Series:
-    """Caches the functions that update one metric family. There is one function for each combination of label values.
+    """Creates and caches the functions that update one metric family, one for each combination of label values.
 
-    Each function is created on first use, which is after the fork.
+    A function is not created until it is first used, so it is always created after the process has forked.
     """
 
     def __init__(self, cells: Callable[[], MmapValues], make: Callable[..., Add], family: Family) -> None:
@@ -120,7 +120,10 @@ class BackgroundMetrics:
         self._runs(self._task, "failed")(1)
 
     def did(self, action: str, count: int) -> None:
-        """Record that the task performed `action` `count` times. `action` must come from a small, fixed set."""
+        """Add `count` to the counter of one kind of work that the background task does.
+
+        The parameter `action` names that kind of work, and must come from a small, fixed set of names.
+        """
         self._actions(self._task, action)(count)
 
 
@@ -135,9 +138,10 @@ class Vitals:
         sleep: Callable[[float], object],
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        """Create the sampler. `queue_depth` returns the number of writes waiting for the metadata engine.
+        """Create the sampler. The function `queue_depth` returns the number of writes waiting for the metadata engine.
 
-        The function `settle` is called after each sample, to unpack the counters of cached responses.
+        The function `settle` is called after each sample. The metrics of cached responses are kept in a packed form,
+        and that function unpacks them before they lose precision.
         """
         self._values = cells.values
         self._lag = cells.offset((families.HUB_LAG.name,), HUB_LAG_WIDTH)
@@ -154,7 +158,10 @@ class Vitals:
             self.sample()
 
     def sample(self) -> None:
-        """Sleep once, and record how late the hub woke this greenlet."""
+        """Take one sample: sleep for a fixed interval, and record how much later than requested this greenlet woke up.
+
+        That delay is the lag of the gevent hub. The number of queued metadata writes is recorded too.
+        """
         began_s = self._monotonic()
         self._sleep(VITALS_EVERY_S)
         now_s = self._monotonic()
@@ -179,7 +186,8 @@ def lag_at(now_s: float, lag_s: float, written_s: float) -> float:
 def reset_live(cells: MmapValues) -> None:
     """Reset the gauges that show a worker's current state, such as its requests in flight.
 
-    A new worker takes over its predecessor's counter file, so these gauges still hold the predecessor's values.
+    A new worker takes over the counter file of the worker that it replaces. Without the reset, these gauges would keep
+    showing the old worker's values.
     """
     for family in LIVE_GAUGES:
         width = HUB_LAG_WIDTH if family is families.HUB_LAG else 1

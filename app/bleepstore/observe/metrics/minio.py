@@ -175,9 +175,10 @@ def _with_api(labels: Labels) -> Labels:
 
 
 def _only(label: str, first: str, samples: Iterable[tuple[Labels, float]]) -> list[tuple[Labels, float]]:
-    """Keep the values of the samples whose HTTP status begins with a digit in `first`, and set the others to 0.
+    """Filter samples by HTTP status class, by setting the values of all other samples to 0.
 
-    `label` is the name of the label that holds the status. The other samples are zeroed rather than dropped, so that an
+    The parameter `label` names the label that holds the status. The parameter `first` lists the first digits of the
+    statuses to keep, for example "45" for 4xx and 5xx. The other samples are zeroed rather than dropped, so that an
     operation that has never failed still has an error rate.
     """
     return [(labels, value if labels[label][:1] in first else 0.0) for labels, value in samples]

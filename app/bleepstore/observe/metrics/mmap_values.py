@@ -34,14 +34,17 @@ _LOST: Final = "lost"
 
 
 class MmapValues:
-    """One process's metric records, in a file, or in anonymous memory if `path` is None.
+    """Stores one process's metric records in a memory-mapped file, or in anonymous memory if `path` is None.
 
-    An existing file keeps its values, so a new worker continues its predecessor's counts. Variables called `cells` hold
-    an instance of this class.
+    If the file already exists, its values are kept, so a new worker continues counting where the worker that it
+    replaces stopped. Elsewhere in the code, instances of this class are named `cells`.
     """
 
     def __init__(self, path: str | None = None) -> None:
-        """Open or create the records. Raises: OSError if there is no space for the file."""
+        """Open the file of metric records at `path`, or create it. If `path` is None, use anonymous memory instead.
+
+        Raises: OSError if there is no space for the file.
+        """
         self._lock = threading.Lock()
         self._file = -1
         self._allocated_bytes = 0
@@ -80,7 +83,10 @@ class MmapValues:
         return len(self._offsets)
 
     def read(self) -> Iterator[tuple[Key, list[float]]]:
-        """Yield the key and the values of each record, as counted by this process and its predecessors."""
+        """Yield the key and the values of each record.
+
+        The values include the counts of earlier workers that used the same file.
+        """
         for key, offset, width in _records(self.values, self._memory):
             yield key, list(self.values[offset : offset + width])
 

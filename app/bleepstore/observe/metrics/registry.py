@@ -41,11 +41,18 @@ _log = logging.getLogger("bleepstore.observe")
 
 
 class NoMetrics:
-    """Replaces `Metrics` when `observability.metrics` is off. Nothing is counted or imported."""
+    """A stand-in for `Metrics` that is used when the setting `observability.metrics` is off.
+
+    Nothing is counted, and the Prometheus libraries are not imported.
+    """
 
 
 class Metrics:
-    """The server's metrics registry. Created before the fork. Each process sets up its counters on `open` or first use."""
+    """The server's metrics registry.
+
+    The registry is created before the worker processes are forked. Each process then sets up its own counters, when it
+    calls `open` or first uses them.
+    """
 
     def __init__(self, bucket_labels_max: int = BUCKET_LABELS_MAX) -> None:
         self._bucket_labels_max = bucket_labels_max
@@ -80,7 +87,11 @@ class Metrics:
         self._limited(limit)(1)
 
     def identity_changed(self, action: str, outcome: str) -> None:
-        """Count an IAM change. `action` must be a constant, never client input. `outcome` is "changed" or "refused"."""
+        """Count an IAM change.
+
+        Both arguments become metric labels, so `action` must be a constant and never client input. The value of
+        `outcome` is "changed" or "refused".
+        """
         self._identity_changes(action, outcome)(1)
 
     def backend(self, name: str) -> BackendMetrics:
@@ -94,7 +105,10 @@ class Metrics:
         return BackgroundMetrics(self.cells, task)
 
     def vitals(self, queue_depth: Callable[[], int], sleep: Callable[[float], object]) -> Vitals:
-        """Return a sampler for this process's event loop lag and queued metadata writes. Call this after the fork."""
+        """Return a sampler that measures this process's event loop lag and its number of queued metadata writes.
+
+        Call this after the fork.
+        """
         return Vitals(self.cells(), queue_depth, self.requests.settle, sleep)
 
     # -- where counts are kept -----------------------------------------------------------------------------------
@@ -142,12 +156,12 @@ class Metrics:
     ) -> tuple[bytes, str]:
         """Return the rendered metrics of all workers, and their content type.
 
-        The format is Prometheus text, or OpenMetrics if the Accept header `accept` requests it. `view` is an optional
-        function that takes all collectors and returns a single collector to render in their place. The MinIO pages use
-        it.
+        The format is Prometheus text, or OpenMetrics if the request's Accept header (`accept`) asks for it. The
+        parameter `view` is an optional function that takes all collectors and returns a single collector to render in
+        their place. The MinIO-compatible metrics endpoints use it.
 
-        prometheus_flask_exporter negotiates the format and renders it. Its Flask request hooks are not used, because
-        they would miss requests that bypass Flask and would use paths as labels.
+        The library prometheus_flask_exporter is used only to negotiate the format and to render it. Its Flask request
+        hooks are not used, because they would miss requests that bypass Flask and would use paths as labels.
         """
         from prometheus_client import CollectorRegistry
         from prometheus_flask_exporter import PrometheusMetrics

@@ -1,8 +1,8 @@
 """Builds the request metric families at scrape time, from the records that requests.py keeps.
 
-Each worker may have thousands of records, one for each combination of S3 bucket, status and size. Every record holds
-the many values of a histogram. To keep a scrape cheap, the histograms are first summed by operation, method and path,
-which have few combinations.
+Each worker may have thousands of records, one for each combination of S3 bucket, status and size. Each record holds a
+whole histogram, so reporting the records separately would make a scrape expensive. The histograms are therefore first
+summed by operation, method and path, because these labels have few combinations.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ _SLOW_DOWN: Final = SlowDown.code
 class Histograms:
     """The duration and size histograms for one combination of operation, method and path.
 
-    Each histogram consists of the count in each bucket and the sum of the observed values.
+    Each histogram is stored as a list of counts, one for each range of values, and the sum of all observed values.
     """
 
     __slots__ = ("durations", "first", "first_seconds", "received", "received_bytes", "seconds", "sent", "sent_bytes")
@@ -53,7 +53,11 @@ class Histograms:
         self.seconds = self.first_seconds = self.received_bytes = self.sent_bytes = 0.0
 
     def add_cached(self, count: float, seconds: float, size_bytes: int) -> None:
-        """Add cached responses. They all have the same size, fall in the first duration bucket and are not streamed."""
+        """Add `count` responses that were served from the response cache to the histograms.
+
+        Each of these responses has the size `size_bytes` and was sent in one chunk. All are counted in the shortest
+        range of the duration histogram.
+        """
         self.durations[0] += count
         self.first[0] += count
         self.seconds += seconds
@@ -63,7 +67,10 @@ class Histograms:
         self.sent_bytes += count * size_bytes
 
     def add_whole(self, values: Values, count: float, received_class: int, sent_class: int) -> None:
-        """Add responses that were sent in one chunk. Their time to first byte equals their duration."""
+        """Add responses that were sent in one chunk to the histograms.
+
+        For such a response, the time to first byte equals the total duration.
+        """
         durations = values[:DURATIONS]
         self.durations = list(map(add, self.durations, durations))
         self.first = list(map(add, self.first, durations))
@@ -91,7 +98,10 @@ class RequestSamples:
         self._histograms: dict[Key, Histograms] = defaultdict(Histograms)  # by operation, method and path
 
     def add(self, key: Key, values: Values) -> bool:
-        """Add a record from any worker. Return False if it is not a request record."""
+        """Add one record from a worker's counter file to the totals.
+
+        If the record does not count requests, ignore it and return False.
+        """
         kind = key[0]
         if kind == WHOLE:
             count = sum(values[:DURATIONS])

@@ -62,7 +62,7 @@ RecordKey = tuple[
 
 
 class Request(Protocol):
-    """The fields of a request that the metrics need when its response starts."""
+    """The properties of a request that the metrics read when the server starts to send the response."""
 
     method: str
     operation: str
@@ -76,9 +76,10 @@ class Request(Protocol):
 
 
 class RequestCounts:
-    """The request counts of one process. Use it only on the gevent hub.
+    """Counts the requests that one process handles. Use it only on the gevent hub.
 
-    It is created before the fork, and opens its memory-mapped values on the first request.
+    The instance is created before the workers are forked. Each worker opens the memory-mapped counters only when it
+    counts its first request.
     """
 
     _cells: MmapValues
@@ -116,11 +117,14 @@ class RequestCounts:
             self._count_object(request.object_bytes)
 
     def cached_offset(self, request: Request, sent_bytes: int) -> int:
-        """Return the offset of the counter for a cached 200 response. Use it each time the response is served again.
+        """Return the offset of the counter for a cached 200 response, for the caller to keep with the cached response.
 
-        Normally the caller counts the response by adding to the value at that offset (see cached_responses.py). It must
-        call `again` instead in two cases: if the offset is negative, which means that no such counter was available, or
-        if the response took longer than QUICK_S.
+        Each time the response is served from the cache, the caller normally counts it by adding directly to the value
+        at that offset (see cached_responses.py). In two cases, the caller must pass the offset to the method `again`
+        instead:
+
+         * The offset is negative, which means that no counter for direct addition was available.
+         * The response took longer than QUICK_S seconds.
         """
         offset = self._offset(request, 0, sent_bytes)
         quick = self._repeats.offset(*self._labels_of(request), sent_bytes)
@@ -134,9 +138,10 @@ class RequestCounts:
         self._add(offset, seconds, sent_bytes)
 
     def settle(self) -> None:
-        """Unpack the counters of cached responses before they lose precision (cached_responses.py).
+        """Move the packed counters of cached responses into separate totals. Called a few times a second.
 
-        Called a few times a second.
+        Each such counter packs a request count and a total duration into one floating-point number, which loses
+        precision if it grows too large (cached_responses.py).
         """
         if self._is_open:
             self._repeats.settle()
@@ -167,7 +172,7 @@ class RequestCounts:
         values[offset + OUT_BYTES] += sent_bytes
 
     def _offset(self, request: Request, received_bytes: int, sent_bytes: int) -> int:
-        """Return the record offset for a response that is sent in one chunk."""
+        """Return the offset of the record that counts this request, if its response is sent in one chunk."""
         received = bisect_left(SIZE_BUCKETS_BYTES, received_bytes) if received_bytes else 0
         return self._find_record(request, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes), received)
 
@@ -195,7 +200,8 @@ class RequestCounts:
     def service(self, method: str, path: str, status: int, seconds: float, sent_bytes: int) -> None:
         """Count a request to one of the server's own endpoints, just before its response is sent in one chunk.
 
-        `path` must come from a bounded set. Scrapes are not counted, because they would dominate on an idle server.
+        `path` becomes a metric label, so it must come from a bounded set of values. Requests for the metrics themselves
+        are not counted, because on an idle server they would outnumber all other requests.
         """
         if path.startswith(_SCRAPES):
             return

@@ -78,7 +78,7 @@ def largest_and_rest(usage: Usage) -> Iterator[BucketUsage]:
 
 
 def disks_of(config: Config) -> dict[str, str]:
-    """Return the data directories of a configuration, as the `disks` argument of `Sources`."""
+    """Return the configured data directories by metric label, in the format that `Sources.disks` expects."""
     from bleepstore.config.backend_checks import config_of
 
     found = {"metadata": os.path.dirname(config.metadata.path)} if config.metadata.path else {}

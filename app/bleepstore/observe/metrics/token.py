@@ -1,4 +1,4 @@
-"""Access control for the metrics endpoints: open to everyone, or restricted by observability.metrics_token."""
+"""Controls access to the metrics endpoints. They are open to everyone unless `observability.metrics_token` is set."""
 
 from __future__ import annotations
 

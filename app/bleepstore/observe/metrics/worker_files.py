@@ -41,7 +41,7 @@ class LiveWorker(NamedTuple):
 
 
 def directory() -> str | None:
-    """Return the directory of this server's counter files, or None if no master has created one."""
+    """Return the directory of this server's counter files, or None if the master process has not created it."""
     return os.environ.get(DIRECTORY_VARIABLE)
 
 
@@ -130,9 +130,10 @@ def _is_created_by_us(metrics_dir: str | None) -> bool:
 
 
 def _parent_directory() -> str:
-    """Return the directory in which to create the metrics directory: /dev/shm if it is writable.
+    """Return the directory in which to create the metrics directory. This is /dev/shm if it is writable.
 
-    Memory is preferred because, on a disk, the kernel would write the counter files back every few seconds.
+    /dev/shm is preferred because it is in memory. On a disk, the kernel would write the counter files out every few
+    seconds.
     """
     return "/dev/shm" if os.access("/dev/shm", os.W_OK | os.X_OK) else tempfile.gettempdir()  # noqa: S108  # by mkdtemp
 

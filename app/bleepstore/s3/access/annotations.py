@@ -20,10 +20,12 @@ DIRECTIVE: Final = "x-amz-object-annotation-directive"
 def with_annotations(
     request: S3Request, bucket: Bucket, source: Version, new: NewObject, source_key: bytes | None
 ) -> NewObject:
-    """Return the object `new` with the copy source's annotations added, unless the request excludes annotations.
+    """Return the new object of a copy (`new`) with the source's annotations added, unless the request excludes them.
 
-    `bucket` is the source's bucket and `source_key` is the data key that encrypts the source.
-    Raises: InvalidArgument (unknown directive), InvalidRequest (an SSE-C copy cannot have annotations), AccessDenied.
+    The parameter `bucket` is the source's bucket, and `source_key` is the data key that encrypts the source.
+
+    Raises: InvalidArgument if the annotation directive header has an unknown value, InvalidRequest if the copy is
+    encrypted with SSE-C and so cannot have annotations, AccessDenied.
     """
     directive = request.headers.get(DIRECTIVE, "COPY")
     if directive.upper() not in ("COPY", "EXCLUDE"):
@@ -57,7 +59,10 @@ def require_movable(request: S3Request, source: Version) -> None:
 
 
 def _may_copy(request: S3Request, bucket: Bucket, source: Version, version_id: str | None) -> bool:
-    """Return whether the caller may both read the source's annotations and add them to the new object."""
+    """Return whether the caller may copy the annotations of the object `source` to the new object.
+
+    The caller needs permission both to read the source's annotations and to add annotations to the new object.
+    """
     principal, about = request.principal, PolicyContext(request)
     source_context = access.ContextOverride(about, {"s3:versionid": None if version_id is None else (version_id,)})
     return access.permits(

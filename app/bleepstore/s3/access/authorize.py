@@ -71,7 +71,10 @@ class PolicyContext:
 
 
 def look_up_target(request: S3Request) -> Lookup | None:
-    """Look up the bucket and object version that the routing rule asks for. Raises: InvalidArgument, NoSuchBucket."""
+    """Look up the request's bucket and object version, as far as the operation needs them (`request.rule.needs`).
+
+    Return None if the operation needs neither. Raises: InvalidArgument (a malformed version id), NoSuchBucket.
+    """
     needs, target = request.rule.needs, request.target
     version_id = request.version_id
     if target.key is not None and version_id is not None and not is_version_id(version_id):
@@ -127,7 +130,8 @@ def authorise(request: S3Request) -> None:
 def _is_owner(expected: str, bucket: Bucket) -> bool:
     """Return whether `expected`, the value of an expected-bucket-owner header, identifies the bucket's owner.
 
-    The value may be the owner's canonical id, or the single account id that STS reports to every user.
+    Two values are accepted: the owner's canonical id, and ACCOUNT_ID. The server has only that one AWS account id, and
+    STS reports it to every user, so it matches every bucket.
     """
     return expected in (bucket.owner_id, ACCOUNT_ID)
 
@@ -218,8 +222,8 @@ def _check_bucket_headers(request: S3Request) -> None:
 def require_for_new_bucket(request: S3Request, action: str) -> None:
     """Check that the caller may perform `action` on the bucket that they are creating. Raises: AccessDenied.
 
-    Only IAM identities (users and roles) are checked. A caller who is an account, such as the root user, has every
-    permission on a bucket that they create.
+    The check applies only to IAM identities (users and roles). A caller who acts as the account itself, such as the
+    root user, has every permission on a bucket that they create.
     """
     principal = request.principal
     if not request.enforces_access or principal.member is None:
@@ -389,7 +393,8 @@ def _may_read(request: S3Request, action: str, bucket: Bucket, source: Version, 
 def may(request: S3Request, action: str, key: str | None = None, version: Version | None = None) -> bool:
     """Return whether the caller may perform `action` on the request's bucket, or on the object `key` in that bucket.
 
-    Views use this for actions other than the request's own. Pass `version` if the action is on an existing object.
+    The pipeline has already authorised the request's main action. A view calls this function to check an additional
+    permission. Pass `version` if the action is on an existing object.
     """
     return not request.enforces_access or access.permits(
         request.principal, action, request.bucket, version, key, PolicyContext(request)
@@ -399,8 +404,9 @@ def may(request: S3Request, action: str, key: str | None = None, version: Versio
 def may_on_keys(request: S3Request, action: str, late: tuple[str, ...] = ()) -> Callable[[str, Values], bool]:
     """Return a function that checks whether the caller may perform `action` on an object key in the request's bucket.
 
-    Use this instead of `may` to check many object keys. `late` lists the condition keys whose values differ between
-    objects. See `access.permits_on_keys`.
+    To check many objects, use this instead of `may`, because everything that is the same for all objects is evaluated
+    only once. The parameter `late` lists the policy condition keys whose values differ between objects, and which must
+    therefore be evaluated for each object. See `access.permits_on_keys`.
     """
     if not request.enforces_access:
         return lambda _key, _values: True

@@ -18,7 +18,10 @@ from bleepstore.s3.request import S3Request
 def replace(request: S3Request, new: Tags) -> None:
     """Replace all of the bucket's tags with `new`.
 
-    Policy conditions see only the tags that are added, changed or removed. Raises: the errors of `change`.
+    When the change is authorised, policy conditions are tested only against the tags that it adds, changes or removes.
+    Tags that stay the same are ignored.
+
+    Raises: the same errors as the function `change`.
     """
 
     def edit(old: Tags) -> Tags:

@@ -22,7 +22,9 @@ def write_condition(request: S3Request) -> Condition | None:
 
 
 def delete_condition(request: S3Request) -> Condition | None:
-    """Return the delete's precondition, which applies to the requested version or to the current one.
+    """Parse and authorise the precondition of a delete request, and return it.
+
+    The precondition applies to the version that the request names, or to the current version if it names none.
 
     Raises: AccessDenied, and the errors of `conditions.delete_condition`.
     """
@@ -62,9 +64,10 @@ def may_compare_version(request: S3Request, key: str, version_id: str) -> bool:
 
 
 def _permit(request: S3Request, condition: Condition | None) -> None:
-    """Check that the caller may use If-Unmodified-Since, or If-None-Match with ETags. Raises: AccessDenied.
+    """Raise AccessDenied if a precondition would reveal an ETag or date that the caller may not read.
 
-    The pipeline has already authorised the other preconditions: If-Match, and the size and date headers of a delete.
+    Only two preconditions are checked here: If-Unmodified-Since, and If-None-Match with ETags. The pipeline has already
+    authorised the others, which are If-Match and the size and date headers of a delete.
     """
     if condition is None or not (condition.if_none_match or condition.if_unmodified_since_s is not None):
         return

@@ -64,7 +64,10 @@ def _key_arn(key_id: str, region: str) -> str:
 
 
 def _values(request: S3Request, region: str, context: dict[str, str], object_arn: str) -> Values:
-    """Return the policy condition values of the request, plus the values that AWS KMS adds when S3 calls it."""
+    """Return the condition key values for evaluating a `kms:` action against the caller's policies.
+
+    These are the values of the S3 request, plus the values that AWS KMS adds when S3 calls it.
+    """
     added = {
         "aws:viaawsservice": ("true",),
         "kms:viaservice": (f"s3.{region}.amazonaws.com",),

@@ -24,10 +24,12 @@ _DELIVERY: Final = "logging.s3.amazonaws.com"
 def permit(request: S3Request, target: Bucket, example: Version) -> None:
     """Check that the caller may direct access logs to the bucket `target`. Raises: AccessDenied.
 
-    `example` is a sample log object. The check passes in either of these cases:
+    The parameter `example` is a sample of the log objects that would be written. The check passes in either of these
+    cases:
 
-    * The caller is allowed to write that object to `target`.
-    * `target` allows AWS's log delivery service to write, and the log objects have no ACL (TargetGrants).
+    * The caller is allowed to write the sample object to the target bucket.
+    * The target bucket allows AWS's log delivery service to write, and the logging configuration gives the log objects
+      no ACL (it has no TargetGrants).
     """
     write = replace(
         request,

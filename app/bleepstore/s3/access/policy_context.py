@@ -111,7 +111,7 @@ def _tags_of_header(header: str) -> Tags:
 
 
 def _lock(request: S3Request) -> Lock:
-    """Return the lock that the request sets on an object."""
+    """Return the Object Lock settings (retention and legal hold) that the request asks to apply to an object."""
     try:
         return request.late_lock or lock_in_headers(request.policy_headers) or Lock()
     except S3Error:
@@ -124,7 +124,7 @@ def _retained_until(request: S3Request) -> tuple[str, ...] | None:
 
 
 def _remaining_days(request: S3Request) -> tuple[str, ...] | None:
-    """Return the number of days for which the object will be retained, rounded up."""
+    """Return the number of days, rounded up, from now until the retention date that the request sets."""
     until_ms = _lock(request).until_ms
     return None if until_ms is None else (str(-(-(until_ms - request.store.now_ms()) // 86_400_000)),)
 
@@ -181,7 +181,10 @@ def _is_service(request: S3Request) -> tuple[str, ...] | None:
 
 
 def _region(request: S3Request) -> tuple[str, ...] | None:
-    """Return the server's region, or the bucket's if the server has none."""
+    """Return the value of the condition key aws:RequestedRegion.
+
+    This is the server's region. If the server has no region, it is the bucket's region.
+    """
     return _one(request.store.region or (None if request.looked_up is None else request.bucket.region))
 
 
@@ -213,7 +216,7 @@ def _signature_version(request: S3Request) -> tuple[str, ...] | None:
 
 
 def _signature_age(request: S3Request) -> tuple[str, ...] | None:
-    """Return the age of a presigned URL's signature in milliseconds."""
+    """Return the value of the condition key s3:signatureAge: the milliseconds since a presigned URL was signed."""
     date = request.query.get("X-Amz-Date")
     moment = None if date is None else read_timestamp(date)
     return None if moment is None else (str(max(0, int((time.time() - moment) * 1000))),)
@@ -240,15 +243,19 @@ def _metadata_directive(request: S3Request) -> tuple[str, ...] | None:
 
 
 def _master_key(request: S3Request) -> tuple[str, ...] | None:
-    """Return the KMS key id in a write's headers. An empty header counts as absent, because the view ignores it."""
+    """Return the KMS key id that the headers of a write request specify, for use in policy conditions.
+
+    An empty header counts as absent, because the view that handles the request also ignores it.
+    """
     return _one(request.policy_headers.get("x-amz-server-side-encryption-aws-kms-key-id") or None)
 
 
 def _parameter(*names: str) -> Callable[[S3Request], tuple[str, ...] | None]:
-    """Return a function that reads the value of a condition key from one of the query parameters `names`.
+    """Return a function that reads the value of a policy condition key from a request's query string.
 
-    The function uses the first of these parameters that the request has and that its operation defines. GET and HEAD
-    requests ignore undefined parameters, so a client must not be able to satisfy a policy condition by adding one.
+    The function returns the first of the query parameters `names` that is present and that the request's operation
+    accepts. Parameters that the operation does not accept are skipped, because GET and HEAD requests silently ignore
+    them. A client could otherwise satisfy a policy condition by adding a parameter that has no effect.
     """
 
     def read(request: S3Request) -> tuple[str, ...] | None:

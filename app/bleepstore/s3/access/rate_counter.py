@@ -54,9 +54,10 @@ class RateCounter:
         return max(0.0, self._times[self._find(hash(name))] - now_s - self._ahead_max_s)
 
     def _find(self, hashed: int) -> int:
-        """Return the index of the slot for a name's hash.
+        """Return the index of the slot that belongs to a user or address, given the hash of its name.
 
-        If the name has no slot yet, it takes over the slot that has been idle longest among its NEIGHBOURS candidates.
+        The hash selects NEIGHBOURS consecutive slots to search. If none of them belongs to this name yet, the slot that
+        has been idle longest is reset and assigned to it.
         """
         if self._hashes[hashed & _MASK] == hashed:
             return hashed & _MASK

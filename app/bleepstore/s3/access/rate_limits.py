@@ -40,12 +40,12 @@ _GUESSES: Final = frozenset({"unknown_key", "wrong_signature", "invalid_token"})
 class RequestLimits:
     """Limits the requests per second of each user and each client address. A limit of 0 means unlimited.
 
-    Create the instance before the workers are forked. When a request is rejected, `on_rejection` is called with "user"
-    or "address".
+    The counters are in shared memory, so create the instance before the workers are forked. When a request is rejected,
+    the callback `on_rejection` is called with the limit that was exceeded: "user" or "address".
 
     Serving a cached response takes only a few microseconds, so updating shared memory for each one would add noticeable
-    overhead. For cached responses, a worker therefore reserves a hundredth of the limit at a time and counts it down
-    locally.
+    overhead. For cached responses, a worker therefore reserves a hundredth of the allowed requests at a time, and
+    counts them down in its own memory.
     """
 
     def __init__(self, user_per_s: int, address_per_s: int, on_rejection: Callback) -> None:
@@ -129,7 +129,8 @@ class FailureLimit:
     def judge(self, error: S3Error, address: str) -> S3Error:
         """Count `error` if it is an authentication failure, and return the error to send to the client.
 
-        The result is SlowDown if the address has had too many failures, and otherwise `error` itself.
+        If the client's address has had too many authentication failures, return SlowDown. Otherwise return `error`
+        itself.
         """
         reason = REASONS.get(error.code)
         if reason is None:
@@ -148,9 +149,10 @@ class FailureLimit:
 
 
 def _store_reservation(shares: dict[str, int], holder: str, taken: int) -> bool:
-    """Use one of `taken` newly reserved requests, and store the remainder in `shares` under `holder`.
+    """Store a new reservation of `taken` requests from a rate limit, and return whether the current request is allowed.
 
-    Return False if `taken` is 0, which means that the limit has been reached.
+    The current request uses one of the reserved requests. The rest are stored in `shares[holder]` for later requests.
+    If `taken` is 0, the limit has been reached, and the result is False.
     """
     if taken > 1:
         if len(shares) >= SHARES_MAX:

@@ -117,10 +117,11 @@ def _encryptions(request: S3Request, stored: Version | Upload) -> list[Items]:
 
 
 def _retentions(request: S3Request, stored: Version | Upload) -> list[Items]:
-    """Return the alternative sets of headers that would give a new object the Object Lock retention of `stored`.
+    """Return each set of PutObject headers that would give a new object the same Object Lock retention as `stored`.
 
-    The empty set is one alternative if the bucket's default retention has the same mode and lasts at least as long. It
-    is the only one if `stored` has no retention, or if its retention has expired.
+    * If `stored` has no retention, or its retention has expired, no headers are needed. The only set is the empty set.
+    * Otherwise, one set states the retention's mode and end date. The empty set is returned as well if the bucket's
+      default retention has the same mode and lasts at least as long.
     """
     lock, now_ms = stored.lock or Lock(), request.store.now_ms()
     if lock.mode is None or lock.until_ms is None or not lock.retains(now_ms):

@@ -57,7 +57,10 @@ class Wire(Protocol):
         """Return the next bytes, or b"" at the end of the body. Raises: RequestTimeout, IncompleteBody."""
 
     def wait(self) -> bool:
-        """Wait on the gevent hub until bytes arrive. Return False at the end of the body. Raises: as `receive`."""
+        """Wait on the gevent hub until more of the body arrives. Return False at the end of the body.
+
+        Raises: the same errors as `receive`.
+        """
 
     def read_into(self, room: memoryview) -> int | None:
         """Copy the bytes that have already arrived into the buffer `room`, and return how many were copied.
@@ -180,7 +183,7 @@ class RequestPayload:
         return self.received_bytes == self._wire.length
 
     def wait(self) -> bool:
-        """Wait for more bytes. Return False at the end of the body. Raises: as `receive`."""
+        """Wait for more bytes. Return False at the end of the body. Raises: the same errors as `receive`."""
         if self.is_absent:
             raise MissingContentLength
         self._is_ended = not self._wire.wait()

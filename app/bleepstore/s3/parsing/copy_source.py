@@ -1,4 +1,4 @@
-"""The x-amz-copy-source header, which names the object and version that CopyObject and UploadPartCopy read."""
+"""Parses the x-amz-copy-source header, which names the source object and version of CopyObject and UploadPartCopy."""
 
 from __future__ import annotations
 

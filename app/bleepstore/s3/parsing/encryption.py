@@ -117,7 +117,10 @@ def encryption_headers(request: S3Request, described: Encryption | None) -> list
 
 
 def written_headers(request: S3Request, stored: Version | Upload) -> list[tuple[str, str]]:
-    """Return the encryption headers for the response to a write that adds to an existing object or upload."""
+    """Return the response headers that describe the encryption of an existing object or upload (`stored`).
+
+    They are sent by operations that add to the object or upload, such as an append or UploadPart.
+    """
     return [*encryption_headers(request, stored.encryption), *bucket_key_in(stored.attributes.headers)]
 
 

@@ -23,7 +23,10 @@ CHUNK_MAX_BYTES = 1 << 16
 
 
 class UnhashedBodies:
-    """Receives bodies before their requests are authenticated. Each worker has one instance."""
+    """Buffers request bodies that must be hashed before the request's signature can be verified.
+
+    Each worker has one instance.
+    """
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
@@ -31,7 +34,9 @@ class UnhashedBodies:
 
     @contextmanager
     def received(self, wire: Wire) -> Iterator[tuple[Wire, str]]:
-        """Receive a whole body into memory, and yield a `Wire` that replays it and the body's SHA-256 in hexadecimal.
+        """Receive a whole request body into memory and hash it.
+
+        Yield a pair: a `Wire` from which the body can be read again, and the body's SHA-256 in hexadecimal.
 
         Raises: PayloadHashMissing (the body is too large), SlowDown (too many bodies are being buffered),
         RequestTimeout, and the errors of `Wire.receive`.

@@ -34,15 +34,15 @@ class Incoming(NamedTuple):
 class Routed(NamedTuple):
     """A parsed request and the routing rule that it matched.
 
-    `form` is the key under which the response is cached for its object. It is set only for plain reads, which request a
-    whole object or its tags without any options. The values are:
+    The field `form` is the cache key that selects one of an object's cached responses. It is set only for plain reads,
+    which request a whole object or its tags without any options. The values are:
 
     * "GET" or "HEAD" for the object
     * "GET ENABLED" or "HEAD ENABLED" if the client also requests the checksum
     * "GET tagging" for the tags
 
-    `proof` is the parsed signature, if it could be derived from an earlier request. `services` is set for APIs other
-    than S3, and lists the service names that the signature may use.
+    The field `proof` is the parsed signature, if it could be derived from an earlier request. The field `services` is
+    set only for APIs other than S3, and lists the service names that the signature may use.
     """
 
     target: Target
@@ -54,9 +54,10 @@ class Routed(NamedTuple):
 
 
 class TemplateRouter:
-    """Routes a read quickly by using an earlier read as a template.
+    """Routes a GET or HEAD request quickly, by reusing the routing of an earlier, nearly identical request.
 
-    The two requests may differ only in their path and query, x-amz-date, SDK invocation id and signature.
+    The new request may differ from the earlier one only in its path, query, x-amz-date header, SDK invocation id and
+    signature.
     """
 
     __slots__ = ("_object", "_read_target", "_route", "_signed")
@@ -67,10 +68,11 @@ class TemplateRouter:
         route: Callable[[str], Routed | None],
         read_target: Callable[[str], tuple[Target, Query]],
     ) -> None:
-        """Create a router from the signature template of an earlier read.
+        """Create a router from the signature template of an earlier GET or HEAD request.
 
-        The parameters `route` and `read_target` are `Pipeline.route` and `parse_target`, with the method and headers of
-        that read already bound.
+        The parameter `route` is the function `Pipeline.route`, and the parameter `read_target` is the function
+        `parse_target`. Both are passed with the earlier request's method and headers already bound, so they take only
+        the request target.
         """
         self._signed = signed
         self._route = route
@@ -78,10 +80,13 @@ class TemplateRouter:
         self._object = route("/bucket/key")  # supplies `rule` and `form` for every object read without a query
 
     def route(self, target: str, timestamp: str, invocation_id: str, signature: str) -> Routed | None:
-        """Return the routed request, or None if it needs a full parse. The path in `target` must be canonical.
+        """Route a request that matches the template. Return None if the request needs a full parse instead.
 
-        The result normally includes the parsed signature. A sample of requests omits it, so that they go through full
-        authentication and its duration can be measured.
+        The path in `target` must be canonical.
+
+        The result normally includes the parsed signature. For a sample of the requests, the signature is left out on
+        purpose. Those requests then go through full authentication, so that the time that authentication takes can be
+        measured.
         """
         path, _, raw_query = target.partition("?")
         query = query_signed_in_header(raw_query) if raw_query else ""
@@ -123,10 +128,10 @@ def form_of(rule: Rule, query: Query, headers: Headers) -> str | None:
 
 
 class OtherApi(Protocol):
-    """The routing and error format of an API other than S3 that is served on the S3 port."""
+    """The interface of an API that shares the S3 port: it routes its own requests and renders its own errors."""
 
     def route(self, incoming: Incoming) -> Routed:
-        """Parse the request and choose its rule. Raises: S3Error."""
+        """Parse the request, and select the routing rule for its operation. Raises: S3Error."""
 
     def rejection(self, error: S3Error, incoming: Incoming, request_id: str) -> S3Response: ...
 
@@ -134,8 +139,8 @@ class OtherApi(Protocol):
 class Api(NamedTuple):
     """An API other than S3 that is served on the S3 port.
 
-    The function `matches` recognises the API's requests. `wire` routes them and renders their errors, and is usually a
-    lazily imported module.
+    The field `matches` is a function that returns whether a request is meant for this API. The field `wire` is the
+    object that routes those requests and renders their errors. That object is usually a lazily imported module.
     """
 
     matches: Callable[[Incoming], bool]

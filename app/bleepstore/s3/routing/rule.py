@@ -15,7 +15,7 @@ class Level(enum.StrEnum):
 
 
 class Needs(enum.StrEnum):
-    """The data that the pipeline looks up before it authorises a request."""
+    """Specifies which metadata the pipeline must look up for an operation before it authorises the request."""
 
     NOTHING = "nothing"
     BUCKET = "bucket"
@@ -25,15 +25,16 @@ class Needs(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """The routing rule for one S3 operation.
+    """The routing rule for one S3 operation. The less obvious fields are:
 
     * `action`: the IAM action that the caller needs.
     * `version_action`: the IAM action that is needed instead if the request has a `versionId`.
     * `copies`: if true, the rule matches only requests with x-amz-copy-source, and takes precedence for them.
-    * `query`: a (name, value) parameter that the request must have.
+    * `query`: the name and value of a query parameter that the request must have.
     * `parameters`: the query parameters that the operation accepts in addition to its sub-resource.
-    * `listing`: a (parameter, action) pair. A request without that parameter is a listing, and needs that action.
-    * `judges`: if true, the pipeline skips authorisation, because the view does it.
+    * `listing`: for a route that either returns one item or lists all items, a pair of the query parameter that names
+      the item and the IAM action for listing. A request without that parameter needs the action for listing.
+    * `judges`: if true, the pipeline does not authorise the request, because the view does so itself.
     """
 
     operation: str

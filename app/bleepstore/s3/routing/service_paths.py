@@ -56,8 +56,9 @@ def is_service(method: str, path: str, *, is_signed: bool, host: str, domains: S
 def asks_service(environ: dict[str, Any], domains: Sequence[str]) -> bool:
     """Return whether a WSGI request is for a service path, such as /health or /metrics, rather than for S3.
 
-    On the S3 port, a signed request for such a path addresses a bucket of that name. A bearer token does not count as a
-    signature, because S3 does not use bearer tokens.
+    A bucket can have the same name as a service path. On the S3 port, a signed request for such a path is therefore
+    treated as an S3 request for the bucket. A bearer token does not count as a signature, because S3 does not use
+    bearer tokens.
     """
     if environ.get(LISTENER):
         return True

@@ -22,10 +22,13 @@ _ESCAPE = re.compile(rb"%([0-9A-Fa-f]{2})")
 
 
 def parse_target(raw: str, host: str, domains: Sequence[str]) -> tuple[Target, Query]:
-    """Return the target and the parameters of a request, from the request line's target and the Host header.
+    """Parse a request's URL and Host header into its `Target` (bucket and key) and its query parameters.
 
-    `raw` is decoded as latin-1. `domains` are in lower case and without a leading dot.
-    Raises: InvalidURI if the path or a parameter is not percent-encoded UTF-8, or if a key has no bucket before it.
+    The parameter `raw` is the target from the HTTP request line, decoded as latin-1. The parameter `domains` lists the
+    base domains for virtual-hosted-style requests, in lower case and without a leading dot.
+
+    Raises: InvalidURI if the path or a query parameter is not percent-encoded UTF-8, or if the path has an object key
+    but no bucket name.
     """
     raw_path, _, raw_query = _origin_form(raw).partition("?")
     bucket = bucket_of_host(host, domains)

@@ -136,7 +136,7 @@ def _offset(request: S3Request) -> int:
 
 
 def _reject_changes(request: S3Request, version: Version) -> None:
-    """Reject headers that would change the existing object's properties.
+    """Reject an append request whose headers would change the existing object's properties.
 
     Raises: InvalidRequest, EncryptionTypeMismatch.
     """

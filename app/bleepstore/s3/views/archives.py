@@ -96,7 +96,10 @@ class _ObjectMapper:
 
 
 def _check_file(file: TarEntry, name: str) -> None:
-    """Reject an entry that cannot become an object, with advice on repacking. Raises: InvalidRequest, InvalidURI."""
+    """Check that an archive entry can become an object. Raises: InvalidRequest, InvalidURI.
+
+    If the entry's file type or the encoding of its name is the problem, the error explains how to repack the archive.
+    """
     if not (file.is_folder or file.is_regular or file.same_as is not None):
         raise InvalidRequest(
             f"{shown(name)} in the archive is a symbolic link, a device or a sparse file, which cannot become an object. "

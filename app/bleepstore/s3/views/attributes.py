@@ -1,4 +1,4 @@
-"""GetObjectAttributes."""
+"""The view for GetObjectAttributes, which returns an object's ETag, checksum, parts, storage class and size."""
 
 from __future__ import annotations
 

@@ -106,8 +106,9 @@ def _is_same_object(request: S3Request, found: Lookup, source: Version) -> bool:
 def _changes_object(request: S3Request, source: Version) -> bool:
     """Return whether a copy of an object onto itself changes its storage class, website redirect or encryption.
 
-    Default encryption can count as a change even if the request has no encryption headers. A default on the bucket
-    always counts, as at AWS. The server-wide default counts only if the source is not already encrypted with SSE-S3.
+    Even if the request has no encryption headers, default encryption can count as a change. If the bucket has a default
+    encryption configuration, the copy always counts as a change, as at AWS. If only the server encrypts by default, the
+    copy counts as a change unless the source is already encrypted with SSE-S3.
     """
     if request.headers.beginning_with(_CHANGING_HEADERS) or encryption.DOCUMENT in request.bucket.documents:
         return True

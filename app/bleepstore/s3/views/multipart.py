@@ -191,11 +191,12 @@ def _upload_id(request: S3Request) -> str:
 def _upload(request: S3Request) -> Upload:
     """Return the multipart upload that the request names, after checking that the caller may use it.
 
-    The upload may already be completed. The caller must be its initiator or the bucket owner, or the bucket policy must
-    allow the caller the action.
+    The upload may already be completed. The caller may use it if they are its initiator or the bucket owner, or if the
+    bucket policy allows them the request's action.
 
-    Raises: AccessDenied, NoSuchUpload. If the upload does not exist, the caller gets NoSuchUpload only if they could
-    have started it or may access every upload. Other callers get AccessDenied.
+    Raises: AccessDenied, NoSuchUpload. If the upload does not exist, NoSuchUpload is raised only for a caller who could
+    have started such an upload or who may access every upload. Other callers get AccessDenied.
+
     Source: "Multipart upload API and permissions", AWS S3 user guide.
     """
     try:

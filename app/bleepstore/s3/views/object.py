@@ -1,4 +1,4 @@
-"""PutObject, GetObject, HeadObject, DeleteObject."""
+"""The views for the basic operations on one object: PutObject, GetObject, HeadObject and DeleteObject."""
 
 from __future__ import annotations
 

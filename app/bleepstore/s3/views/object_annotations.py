@@ -142,10 +142,10 @@ def _read(request: S3Request) -> bytes:
 
 
 def _check_etag(request: S3Request, version: Version) -> None:
-    """Check x-amz-object-if-match against the version's ETag. Raises: PreconditionFailed.
+    """Raise PreconditionFailed if the x-amz-object-if-match header does not match the version's ETag.
 
-    The check cannot go stale: the annotation change is applied to this version, even if another request replaces the
-    object in the meantime.
+    Another request may replace the object after this check. That is harmless, because the annotation change is still
+    applied to the version that was checked.
     """
     wanted = request.headers.get(_IF_MATCH)
     if wanted is not None and (tags := parse_etags(wanted)) != ANY and version.etag not in tags:

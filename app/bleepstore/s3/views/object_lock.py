@@ -1,4 +1,7 @@
-"""GetObjectLockConfiguration, PutObjectLockConfiguration, and the retention and legal hold of a version."""
+"""The views for Object Lock: they get and set a bucket's lock configuration, and a version's retention and legal hold.
+
+The operations on the bucket are GetObjectLockConfiguration and PutObjectLockConfiguration.
+"""
 
 from __future__ import annotations
 

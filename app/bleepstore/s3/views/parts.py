@@ -9,7 +9,7 @@ NUMBER_MAX = 2_147_483_647
 
 
 def part_number(text: str) -> int:
-    """Return a part number from 1 to 10,000. Raises: InvalidArgument."""
+    """Parse a part number. Raises: InvalidArgument unless it is an integer from 1 to 10,000."""
     if text.isascii() and text.isdigit() and len(text) <= 6 and 1 <= int(text) <= PART_NUMBER_MAX:
         return int(text)
     raise InvalidArgument(

@@ -1,4 +1,4 @@
-"""RestoreObject."""
+"""The S3 operation RestoreObject."""
 
 from __future__ import annotations
 

@@ -54,7 +54,10 @@ def lacks(error: type[S3Error]) -> View:
 
 
 def _lists(root: str) -> View:
-    """Return a view that responds with an empty list, or with NoSuchConfiguration if the request has an `id`."""
+    """Return a view for a kind of bucket configuration that is listed or fetched by `id`, and is never stored here.
+
+    The view responds to a list request with an empty list, and to a request for one `id` with NoSuchConfiguration.
+    """
 
     def list_or_get(request: S3Request) -> S3Response:
         if "id" in request.query:
@@ -151,7 +154,10 @@ def _bucket_parameters(method: str, subresource: str) -> tuple[str, ...]:
 
 
 def of_buckets(bp: S3Blueprint, *rows: Row) -> None:
-    """Register each row as a bucket operation on the blueprint."""
+    """Register bucket operations on the blueprint.
+
+    Each row describes one operation: its HTTP method, sub-resource, name, IAM action and view.
+    """
     for method, subresource, operation, action, view in rows:
         bp.operation(
             method, BUCKET, name=operation, action=f"s3:{action}", subresource=subresource,

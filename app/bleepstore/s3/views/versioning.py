@@ -1,4 +1,4 @@
-"""GetBucketVersioning, PutBucketVersioning."""
+"""The views for GetBucketVersioning and PutBucketVersioning."""
 
 from __future__ import annotations
 

@@ -35,9 +35,11 @@ _NOT_ALLOWED = (
 def respond(
     store: Store, target: Target, headers: Headers, on_bucket: Callable[[Bucket], None], origins: tuple[str, ...] = ()
 ) -> S3Response:
-    """Respond to an OPTIONS request, which needs no signature. `on_bucket` is called with the bucket if it exists.
+    """Respond to a CORS preflight (OPTIONS) request, which needs no signature.
 
-    `origins` are the origins that the server allows if the bucket has no CORS rules.
+    If the requested bucket exists, the callback `on_bucket` is called with it. The parameter `origins` lists the
+    origins that the server allows if the bucket has no CORS rules.
+
     Raises: BadRequest (not a preflight request), AccessForbidden (no rule allows the request).
     """
     origin, method = headers.get("origin"), headers.get(REQUEST_METHOD)

@@ -58,10 +58,10 @@ _log = logging.getLogger("bleepstore.s3")
 
 @dataclass(frozen=True, slots=True)
 class _Visit:
-    """One request to a website.
+    """One request to a bucket's website.
 
-    `visited.key` is the object key from the URL path. A key that is empty or ends with a slash refers to an index
-    document.
+    The field `visited` is the requested URL, and `visited.key` is the object key from its path. A key that is empty or
+    ends with a slash refers to an index document.
     """
 
     raw_target: str
@@ -74,7 +74,10 @@ class _Visit:
 
 
 class Websites:
-    """Serves every bucket that has a website configuration. The arguments are as for `Pipeline`."""
+    """Serves static websites from the buckets that have a website configuration.
+
+    The constructor's arguments have the same meaning as those of `Pipeline`.
+    """
 
     def __init__(self, store: Store, settings: Settings, record: Recorder, counts: Counts | None = None) -> None:
         self._store = store

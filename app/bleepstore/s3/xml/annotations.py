@@ -1,4 +1,4 @@
-"""Render the responses of PutObjectAnnotation and ListObjectAnnotations."""
+"""Renders the XML responses of PutObjectAnnotation and ListObjectAnnotations."""
 
 from __future__ import annotations
 

@@ -11,22 +11,25 @@ from bleepstore.s3.xml.tree import parse
 
 
 def read_payer(body: bytes) -> str:
-    """Return "Requester" or "BucketOwner". Raises: MalformedXML."""
+    """Read RequestPaymentConfiguration and return its Payer, "Requester" or "BucketOwner". Raises: MalformedXML."""
     return _word(body, "RequestPaymentConfiguration", "Payer", ("Requester", "BucketOwner"))
 
 
 def read_acceleration(body: bytes) -> str:
-    """Return "Enabled" or "Suspended". Raises: MalformedXML."""
+    """Read AccelerateConfiguration and return its Status, "Enabled" or "Suspended". Raises: MalformedXML."""
     return _word(body, "AccelerateConfiguration", "Status", ("Enabled", "Suspended"))
 
 
 def read_abac_status(body: bytes) -> str:
-    """Return "Enabled" or "Disabled". Raises: MalformedXML."""
+    """Read AbacStatus and return its Status, "Enabled" or "Disabled". Raises: MalformedXML."""
     return _word(body, "AbacStatus", "Status", ("Enabled", "Disabled"))
 
 
 def read_mfa_delete(body: bytes) -> str | None:
-    """Return the MfaDelete value, if any, of a VersioningConfiguration that `read_versioning` has accepted."""
+    """Return the MfaDelete value of a VersioningConfiguration document, or None if it has none.
+
+    The document must already have been validated by `read_versioning`.
+    """
     root = parse(body, "VersioningConfiguration", CONFIGURATION_MAX_BYTES)
     return root.word("MfaDelete") or root.word("MFADelete") or None
 

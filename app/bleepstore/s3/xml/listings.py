@@ -255,8 +255,9 @@ def _entries(
 ) -> list[str]:
     """Render each listing entry as an XML element called `name`.
 
-    `identities` and `owners` each supply one string of rendered XML per entry. Both strings are added at the end of the
-    entry's element.
+    The parameters `identities` and `owners` each supply one string of ready-made XML per entry: the VersionId and
+    IsLatest elements, and the Owner element. Either string may be empty. Both are added at the end of the entry's
+    element.
     """
     keys = key_texts([row.key for row in entries], encode)
     dates = iso_dates([row.modified_ms for row in entries])

@@ -13,7 +13,7 @@ NUMBER_DIGITS_MAX = 9
 
 
 def read_object_lock(body: bytes) -> Configuration:
-    """Read ObjectLockConfiguration. Raises: MalformedXML, S3NotImplemented."""
+    """Parse an ObjectLockConfiguration XML document. Raises: MalformedXML, S3NotImplemented."""
     root = parse(body, "ObjectLockConfiguration", CONFIGURATION_MAX_BYTES)
     if root.word("ObjectLockEnabled") != "Enabled":
         raise MalformedXML
@@ -48,7 +48,7 @@ def _number(text: str | None) -> int | None:
 
 
 def read_retention(body: bytes) -> tuple[str | None, str | None]:
-    """Read Retention and return its mode and date, or (None, None) if it is empty.
+    """Parse a Retention XML document, and return its mode and date, or (None, None) if the document is empty.
 
     Raises: MalformedXML, S3NotImplemented.
     """
@@ -61,7 +61,7 @@ def read_retention(body: bytes) -> tuple[str | None, str | None]:
 
 
 def read_legal_hold(body: bytes) -> bool:
-    """Read LegalHold, and return whether it is on. Raises: MalformedXML."""
+    """Parse a LegalHold XML document, and return whether it turns the legal hold on. Raises: MalformedXML."""
     status = parse(body, "LegalHold", CONFIGURATION_MAX_BYTES).word("Status")
     if status not in ("ON", "OFF"):
         raise MalformedXML

@@ -76,7 +76,10 @@ class Element:
         return child
 
     def word(self, name: str) -> str | None:
-        """Return the stripped text of the only child of that name, or None if there is no such child."""
+        """Return the text of the child element `name`, without surrounding white space, or None if it is missing.
+
+        Raises: MalformedXML if there are several such children.
+        """
         child = self.child(name)
         return None if child is None else child.text.strip()
 
@@ -216,7 +219,7 @@ class _Builder:
         self.events += 1
 
     def close(self) -> None:
-        """Do nothing. lxml requires this method, but the result is taken from `root`."""
+        """Do nothing. lxml requires this method, but the parsed tree is read from the attribute `root` instead."""
 
 
 def _local(name: str) -> str:

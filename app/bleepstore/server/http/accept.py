@@ -31,10 +31,12 @@ _log = logging.getLogger("bleepstore.server")
 
 
 class Acceptor:
-    """Accepts connections from one listener whenever the event loop reports it readable.
+    """Accepts connections from one listening socket whenever the event loop reports it readable.
 
-    `sock` is the listening gevent socket and `listener` is its name (see server/listeners.py). `is_ahead` returns
-    whether this worker has more connections than another worker, which should then accept first.
+    `sock` is the gevent socket, and `listener` is the listener's name (see server/listeners.py).
+
+    The callback `is_ahead` returns whether this worker has more connections than another worker. If so, this worker
+    pauses briefly, so that the less busy worker can accept the connection.
     """
 
     def __init__(
@@ -106,7 +108,8 @@ class Acceptor:
     def _resume(self) -> None:
         """Resume watching the listener after a pause.
 
-        If another worker has accepted all waiting connections in the meantime, the listener is not readable.
+        This does not accept a connection directly, because another worker may have accepted all waiting connections
+        during the pause. The event loop calls `_on_readable` only if a client is still waiting.
         """
         self._watcher.start(self._on_readable)
 

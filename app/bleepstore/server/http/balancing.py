@@ -26,7 +26,10 @@ class ConnectionBalancer:
             self._held[slot] = _FREE
 
     def take(self, taken: Iterable[int]) -> int:
-        """Reserve and return the lowest slot that is not in `taken`. Raises: ValueError if there is none."""
+        """Assign a new worker the lowest counter slot that no other worker uses, and return that slot.
+
+        The parameter `taken` lists the slots of the other workers. Raises: ValueError if no slot is free.
+        """
         slot = min(set(range(SLOTS_MAX)).difference(taken))
         self._held[slot] = 0
         return slot
@@ -38,9 +41,9 @@ class ConnectionBalancer:
         self._held[slot] = connections
 
     def is_ahead(self, slot: int) -> bool:
-        """Return whether the worker in `slot` has more connections than another worker.
+        """Return whether the worker in `slot` has noticeably more connections than some other worker.
 
-        A difference of up to one eighth is ignored.
+        Its count must exceed the other worker's count by more than one eighth.
         """
         held = self._held
         ours = held[slot]

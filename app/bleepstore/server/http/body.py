@@ -147,9 +147,10 @@ class BodyReader:
             return received or b""
 
     def _note(self, count: int | None) -> int | None:
-        """Record that `count` bytes were received, and return `count`.
+        """Record that `count` bytes of the body were received, and return `count`.
 
-        Raises: IncompleteBody if `count` is 0, which means that the input ended early; TooSlow.
+        Raises: IncompleteBody if `count` is 0, which means that the input ended early. TooSlow if the client has fallen
+        below the minimum transfer rate.
         """
         if count is None:
             return None
@@ -164,7 +165,11 @@ class BodyReader:
         return count
 
     def _wait_briefly(self) -> bool:
-        """If the client has been fast, block up to BRIEF_WAIT_MS for more input. Return whether any arrived."""
+        """Wait up to BRIEF_WAIT_MS milliseconds for more of the body, and return whether any bytes arrived.
+
+        Only a client that is sending quickly is waited for: at least FAST_BYTES must have been received since the last
+        such wait. Otherwise return False at once.
+        """
         if self._fast_bytes < FAST_BYTES:
             return False
         self._fast_bytes = 0
@@ -196,10 +201,10 @@ class BodyReader:
             raise
 
     def can_be_finished(self, rest_max_bytes: int) -> bool:
-        """Return whether the state of the body allows the connection to be reused.
+        """Return whether the request body can be disposed of without waiting, so that the connection can be reused.
 
-        Either the body has been read completely, or the unread remainder is at most `rest_max_bytes` and has already
-        arrived.
+        That is the case if the body has been read completely. It is also the case if the unread remainder is at most
+        `rest_max_bytes` long and has already arrived, so that `drop_rest` can discard it.
         """
         if self._failure is not None or self.awaits_continue:
             return False
@@ -208,7 +213,10 @@ class BodyReader:
         return self._chunks is None and self._rest <= rest_max_bytes and self._transport.fill_arrived(self._rest)
 
     def drop_rest(self) -> None:
-        """Discard the rest of the body, which `can_be_finished` has buffered."""
+        """Discard the unread remainder of the request body.
+
+        Call `can_be_finished` first, which reads that remainder into the connection's buffer.
+        """
         self._transport.take(self._rest)
         self._rest = 0
 

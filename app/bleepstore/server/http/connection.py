@@ -40,9 +40,12 @@ _log = logging.getLogger("bleepstore.server")
 
 
 class Connection:
-    """One client connection. `base_environ` comes from the listener, and `address` is the peer address from accept().
+    """Serves the requests of one client connection.
 
-    `idle_since` is the monotonic time at which the connection became idle, or None during a request.
+    The constructor takes the WSGI environ entries that all requests on the listener share (`base_environ`), and the
+    peer address that accept() returned (`address`).
+
+    The attribute `idle_since` is the monotonic time at which the connection became idle, or None during a request.
     """
 
     __slots__ = (
@@ -166,7 +169,7 @@ class Connection:
         return CachedHead(head, routed)
 
     def _begin(self) -> None:
-        """Serve the request whose first bytes are buffered."""
+        """Start serving the next request in a pooled greenlet. The request's first bytes must already be in the buffer."""
         self.idle_since = None
         self._service.greenlets.run(partial(self._serve, self._serve_one))
 
@@ -268,7 +271,10 @@ class Connection:
                 close()
 
     def _route(self, block: bytes, head: RequestHead, wire: BodyReader | NoBody) -> Routed | None:
-        """Return the route of an S3 request, or None if routing is left to the WSGI path."""
+        """Find the S3 operation that a request addresses, using the fast path's router.
+
+        Return None if there is no fast path or it does not route this request. The WSGI application then routes it.
+        """
         fast_path = self._service.fast_path
         routed = None if fast_path is None else fast_path.route(head.method, head.target, head.fields)
         if routed is not None and head.method in READING_METHODS and wire is NO_BODY:
@@ -338,8 +344,10 @@ class Connection:
     def _send_failure(self, error: Exception, head: RequestHead, response: Response, *, is_counted: bool) -> bool:
         """Send an error response for an application exception, unless part of another response was already sent.
 
-        Always return False, because the connection cannot be reused. `is_counted` is True if the S3 pipeline will
-        record this request in the metrics when the response body is closed, so that it must not be counted here.
+        Always return False, which tells the caller that the connection cannot be reused.
+
+        This method normally counts the failed request in the metrics. Pass `is_counted=True` if the S3 pipeline will
+        count it when the response body is closed, so that the request is not counted twice.
         """
         if not isinstance(error, S3Error):
             _log.error("request.failed", extra={"method": head.method}, exc_info=error)
@@ -353,9 +361,10 @@ class Connection:
     # -- the request head ----------------------------------------------------------------------------------------
 
     def _receive_head(self) -> bytes | None:
-        """Return the next request head without its final empty line, or None if the client sends no more requests.
+        """Receive the next request head (request line and headers), and return it without its final empty line.
 
-        The head stays in the buffer. Raises: S3Error.
+        Return None if the client sends no more requests. The returned bytes stay in the receive buffer, and the caller
+        must remove them. Raises: S3Error.
         """
         limits = self._service.limits
         if not self._transport.buffered and not self._await_request():

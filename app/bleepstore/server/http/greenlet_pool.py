@@ -20,7 +20,10 @@ _switch = greenlet.switch  # gevent's own switch checks for hooks that a pooled 
 
 
 class GreenletPool:
-    """One worker's pool of greenlets. `hub` is the gevent hub, to which each greenlet returns when it is done."""
+    """A pool of reusable greenlets in one worker process.
+
+    When a greenlet has finished its function, it switches back to the gevent hub (`hub`).
+    """
 
     def __init__(self, hub: Any) -> None:
         self._hub = hub
@@ -58,4 +61,4 @@ class GreenletPool:
 
 
 def _nothing() -> None:
-    """Do nothing. This is the value of `_first` while no greenlet is starting."""
+    """Do nothing. This is the placeholder in `GreenletPool._first` when no function is waiting for a new greenlet."""

@@ -27,7 +27,10 @@ WINDOW = 4_096  # the hit rate is evaluated again after this many misses
 
 
 class CachedHead(NamedTuple):
-    """A parsed request head. `routed` holds its route and parsed signature, or is None if the route is unknown."""
+    """A request line and headers in parsed form, as they are cached.
+
+    The field `routed` holds the request's route and parsed signature, or is None if the route is unknown.
+    """
 
     head: RequestHead
     routed: Routed | None

@@ -66,10 +66,10 @@ class HeadTemplate:
         self._constants = [section[each] for each in self._slices]
 
     def read(self, block: bytes) -> CachedHead | None:
-        """Parse a request by matching it against the template, and return the request head with its route.
+        """Parse a request by matching it against the template, and return its parsed headers together with its route.
 
-        Return None if the request does not match and needs a full parse. `block` is the raw request line and headers,
-        without the final empty line.
+        The parameter `block` is the raw request line and headers, without the final empty line. Return None if the
+        request does not match the template. The caller must then parse it in full.
         """
         line, _, section = block.decode("latin-1").partition("\r\n")
         if len(section) != self._length or [section[each] for each in self._slices] != self._constants:
@@ -125,9 +125,10 @@ class TemplateMatcher:
     def learn(
         self, block: bytes, head: RequestHead, routed: Routed, alike: Callable[[Routed, Headers], TemplateRouter | None]
     ) -> None:
-        """Count a request that did not match the template. If a replacement is due, build a new template from it.
+        """Record that a request did not match the template, and build a new template from that request if one is due.
 
-        `alike` is `FastPath.alike`, which returns the router for requests similar to this one.
+        A new template is due at the 1st, 2nd, 4th, 8th … mismatch. The parameter `alike` is the method
+        `FastPath.alike`, which returns a router for requests that are similar to this one.
         """
         if head.minor_version == 0 or "authorization" not in head.fields:
             return

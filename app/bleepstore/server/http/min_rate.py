@@ -25,11 +25,17 @@ class MinTransferRate:
         self._moved_bytes = 0
 
     def wait_s(self) -> float:
-        """Return the timeout, in seconds, for the next wait for the client. Report that wait to `note` afterwards."""
+        """Return how many seconds the caller may wait for the client before the transfer rate must be checked again.
+
+        After waiting, the caller must pass the time that it actually waited to `note`.
+        """
         return max(0.001, min(self._stall_s - self._silent_s, self._window_s - self._waited_s))
 
     def note(self, waited_s: float, moved_bytes: int) -> None:
-        """Record a finished wait and the number of bytes transferred, which may be 0. Raises: TooSlow."""
+        """Record that the server waited `waited_s` seconds for the client, and transferred `moved_bytes` (possibly 0).
+
+        Raises: TooSlow if the client has stalled for too long or has fallen below the minimum rate.
+        """
         self._silent_s = 0.0 if moved_bytes else self._silent_s + waited_s
         self._waited_s += waited_s
         self._moved_bytes += moved_bytes

@@ -16,7 +16,7 @@ from gevent.hub import Waiter
 
 
 class NextTick:
-    """The calls that are waiting for the next iteration of a worker's event loop. `hub` is the gevent hub."""
+    """Queues function calls, and runs them in the next iteration of a worker's event loop (the gevent hub, `hub`)."""
 
     def __init__(self, hub: Any) -> None:
         self._hub = hub
@@ -54,4 +54,8 @@ class NextTick:
 
 
 def _nothing() -> None:
-    """Do nothing. The idle watcher needs a callback, but it only has to be active."""
+    """Do nothing. This is the callback that gevent requires for the idle watcher.
+
+    The watcher has no work to do. It is started only because the event loop does not block while an idle watcher is
+    active.
+    """

@@ -157,7 +157,8 @@ def method_and_path(received: bytes) -> tuple[str, str]:
 def _check_form(method: str, target: str) -> None:
     """Check that the request target has one of the accepted forms (RFC 9112 section 3.2). Raises: InvalidURI.
 
-    These are origin-form ("/path?query"), absolute-form with http or https, and "*" for OPTIONS.
+    The accepted forms are a path ("/path?query", origin-form), a full http or https URL (absolute-form), and "*" in an
+    OPTIONS request.
     """
     if target.startswith("/") or (target == "*" and method == "OPTIONS"):
         return

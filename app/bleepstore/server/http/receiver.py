@@ -155,14 +155,15 @@ class Receiver:
     def wait_paced(self, pace: MinTransferRate, least_bytes: int) -> float:
         """Wait on the gevent hub until about `least_bytes` have arrived, or the input has ended. Raises: TooSlow.
 
-        The wait can end with fewer bytes in two cases:
+        The parameter `pace` enforces the client's minimum transfer rate. The wait can end with fewer than `least_bytes`
+        in two cases:
 
-         * The client is slow. The threshold is then lowered, because the kernel cannot buffer `least_bytes` for every
-           connection.
-         * The timeout from the rate check `pace` has expired, and at least one byte has arrived.
+         * The client is slow. The method then waits for a smaller amount, because the kernel cannot buffer
+           `least_bytes` for every connection.
+         * The longest wait that `pace` allows is over, and at least one byte has arrived.
 
-        Return the seconds of waiting that have not been reported to `pace` yet. The caller must report them together
-        with the bytes that it then reads.
+        Return the seconds of waiting that have not been reported to `pace` yet. The caller must report those seconds to
+        `pace`, together with the number of bytes that it then reads.
         """
         while True:
             began = monotonic()
@@ -214,7 +215,11 @@ class Receiver:
             raise Disconnected from error
 
     def take_arrived(self, max_bytes: int) -> bytes | None:
-        """Like `take_into`, but return the bytes, or b"" at the end of input."""
+        """Return up to `max_bytes` of the input that has already arrived, without waiting.
+
+        Return b"" at the end of input, or None if nothing has arrived. This is the variant of `take_into` that returns
+        bytes instead of filling a buffer.
+        """
         if self.buffered:
             return self.take(max_bytes)
         try:

@@ -132,7 +132,10 @@ class Response:
         body.sent = len(whole)
 
     def _send_span(self, span: FileSpan, body: Any) -> None:
-        """Send a range of a file. Updates `body.sent` while sending."""
+        """Send the headers, and then a byte range of a file (`span`) as the body.
+
+        The attribute `body.sent` is kept up to date with the number of body bytes sent so far.
+        """
         head = self._make_head(span.length)
         declared = self._declared
         if isinstance(body, SentBody):
@@ -211,7 +214,10 @@ class Response:
         return piece
 
     def _write_piece(self, piece: bytes) -> None:
-        """Implement WSGI's legacy `write` callable. The connection is closed after the response."""
+        """Send a chunk of the body. This is the legacy `write` callable that WSGI's `start_response` returns.
+
+        If an application sends its body this way, the connection is closed after the response.
+        """
         if not self._is_bodiless():
             self._send_first(piece)
 
@@ -251,7 +257,8 @@ class Response:
     def _make_own_head(self) -> bytes:
         """Serialise the status line and headers of a response from the S3 pipeline.
 
-        Unlike those of an arbitrary WSGI application, these headers include Content-Length and need no filtering.
+        This is simpler than `_make_head`, which must handle any WSGI application. The pipeline's headers already
+        include Content-Length, and none of them has to be filtered out.
         """
         lines = [_opening(self._status, int(time())), *map(": ".join, self._headers)]
         self._add_connection(lines)

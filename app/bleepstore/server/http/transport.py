@@ -27,7 +27,7 @@ _NETWORK_ERRORS = frozenset(
 
 
 class Transport(Receiver):
-    """Both directions of a client socket. Network failures are raised as `Disconnected`."""
+    """Sends and receives data on a client socket. Network failures are raised as `Disconnected`."""
 
     __slots__ = ("_next_tick", "_slice_left", "_unyielded")
 
@@ -88,10 +88,10 @@ class Transport(Receiver):
                 return sent
 
     def _send_slice(self, fd: int, offset: int, count: int) -> int:
-        """Send part of a file with sendfile, without blocking the gevent hub on disk I/O (I8).
+        """Send part of a file with sendfile, without blocking the gevent hub on disk I/O (invariant I8 in DESIGN.md).
 
-        The file is sent in slices of up to SENDFILE_SLICE_BYTES, and each slice is checked once against the page cache.
-        A cached slice is sent directly. An uncached slice is sent from a thread in the disk pool.
+        The file is sent in slices of up to SENDFILE_SLICE_BYTES. This method checks once per slice whether the slice is
+        in the page cache. A cached slice is sent directly. An uncached slice is sent from a thread in the disk pool.
         """
         if self._slice_left:
             count = min(count, self._slice_left)
@@ -105,7 +105,10 @@ class Transport(Receiver):
         return sent
 
     def _send_some(self, view: memoryview, flags: int, wait_s: float) -> int:
-        """Send some bytes and return how many, or 0 if the socket took none within `wait_s`."""
+        """Send as much of `view` as the socket accepts, and return the number of bytes sent.
+
+        Return 0 if the socket accepted nothing within `wait_s` seconds.
+        """
         self._sock.settimeout(wait_s)
         try:
             if self.is_secure:
@@ -119,8 +122,8 @@ class Transport(Receiver):
     def _wait_writable(self, pace: MinTransferRate) -> None:
         """Wait until the socket's send buffer has room again.
 
-        Room in the buffer means that earlier data was delivered, so it counts towards the client's minimum transfer
-        rate.
+        When room becomes available, the client must have received earlier data. This is recorded in `pace` as progress
+        towards the client's minimum transfer rate.
         """
         while True:
             began = monotonic()
@@ -133,7 +136,10 @@ class Transport(Receiver):
             return
 
     def _yield_if_due(self, sent: int) -> None:
-        """Let other connections run after every YIELD_AFTER_BYTES sent, so a fast client cannot monopolise the worker."""
+        """Let the worker's other connections run each time that another YIELD_AFTER_BYTES bytes have been sent.
+
+        Otherwise a fast client could monopolise the worker.
+        """
         self._unyielded += sent
         if self._unyielded >= YIELD_AFTER_BYTES:
             self._unyielded = 0
@@ -165,9 +171,10 @@ class Transport(Receiver):
 
 
 def _send_cold(socket_fd: int, fd: int, offset: int, count: int) -> int:
-    """Send file bytes that are not in the page cache. This blocks on the disk.
+    """Send bytes from a file that are not in the page cache. This blocks while the disk is read.
 
-    A one-byte read comes first. It starts the kernel's read-ahead, which continues while the first bytes are sent.
+    Before sending, this function reads a single byte of the file. That read starts the kernel's read-ahead, which
+    continues while the first bytes are sent.
     """
     os.preadv(fd, _PROBE, offset)
     return os.sendfile(socket_fd, fd, offset, count)

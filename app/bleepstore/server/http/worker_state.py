@@ -88,7 +88,10 @@ class Service:
             self.is_empty.set()
 
     def make_room(self) -> bool:
-        """Return whether another connection may be accepted. At the limit, first close the longest-idle connections."""
+        """Try to make room for a new connection, and return whether there is room.
+
+        If the connection limit has been reached, this closes the connections that have been idle longest.
+        """
         if len(self._connections) < self.limits.connections_max:
             return True
         since_max_s = monotonic() - self.limits.evictable_after_ms / 1_000

@@ -45,7 +45,10 @@ SLOWEST_PART_FACTOR = 2
 
 
 class AwsStorage(RemoteStorage):
-    """The `aws` backend. `clean_up` aborts multipart uploads that have received nothing for `abandoned_after_s`."""
+    """The `aws` backend, which stores blobs in a bucket of AWS S3 or an S3-compatible service.
+
+    Its method `clean_up` aborts multipart uploads that have received no part for `abandoned_after_s` seconds.
+    """
 
     name = "aws"
     keeps_mark = True

@@ -22,7 +22,11 @@ def md5_of(content: memoryview) -> bytes:
 
 
 def body_of(content: memoryview) -> bytes | PartBody:
-    """Return `content` as a request body. Content larger than BYTES_MAX is not copied."""
+    """Convert `content` to a request body for botocore.
+
+    Content of up to BYTES_MAX bytes is copied into a bytes object. Larger content is wrapped in a file-like view, to
+    avoid the copy.
+    """
     return bytes(content) if len(content) <= BYTES_MAX else PartBody(content)
 
 
@@ -37,9 +41,10 @@ class PartBody:
         return len(self._content)
 
     def read(self, count: int = -1) -> memoryview:
-        """Return the next chunk, which is at least PIECE_BYTES long unless it is the last.
+        """Return the next chunk of the body. Every chunk except the last is at least PIECE_BYTES long.
 
-        HTTP clients request 16 KiB at a time, and each chunk costs a system call.
+        The chunk may therefore be longer than `count`. HTTP clients request only 16 KiB at a time, and sending each
+        chunk costs a system call, so larger chunks are cheaper.
         """
         end = len(self._content) if count < 0 else self._at + max(count, PIECE_BYTES)
         piece = self._content[self._at : end]
@@ -77,9 +82,12 @@ class Etags:
         self._trusted: set[tuple[str, bool]] = set()
 
     def compare(self, response: Mapping[str, Any], expected: str) -> None:
-        """Check a response's ETag. Raises: UpstreamError.
+        """Check that the ETag in the service's response equals the `expected` one.
 
-        `expected` is the hexadecimal MD5, followed by "-n" for an object with n parts.
+        The expected ETag is the hexadecimal MD5, followed by "-n" for an object with n parts.
+
+        Raises: UpstreamError if the ETags differ, but only if this service has returned a matching ETag for the same
+        kind of upload before. See `Etags`.
         """
         category = str(response.get("ServerSideEncryption") or ""), "-" in expected
         if str(response.get("ETag", "")).strip('"').lower() == expected:
@@ -104,7 +112,10 @@ class AwsDownload(Download):
             raise UpstreamError(_RANGE_IGNORED)
 
     def read(self, count: int) -> bytes:
-        """Return bytes as soon as any have arrived, so that the caller can detect a service that is too slow."""
+        """Return up to `count` bytes of the download as soon as any have arrived, without waiting for the full count.
+
+        Returning early lets the caller detect a service that is sending too slowly.
+        """
         raw = self._body._raw_stream  # bypass botocore's wrapper, which blocks until it has `count` bytes
         piece: bytes = raw.read1(count)
         self._left_bytes -= len(piece)

@@ -25,7 +25,11 @@ METADATA_TIMEOUT_S: Final = 2  # botocore's default of one second is too short f
 
 
 class ChainCredentials(Credentials):  # type: ignore[misc]  # botocore brings no types
-    """Lazily resolved credentials, shared by all threads. Also serves as botocore's "credential_provider" component."""
+    """AWS credentials that are looked up on first use, and shared by all threads.
+
+    The object is also registered as a botocore session's "credential_provider" component. In that role it returns
+    itself when botocore asks for credentials.
+    """
 
     method = "found"
     account_id = None
@@ -56,9 +60,9 @@ class ChainCredentials(Credentials):  # type: ignore[misc]  # botocore brings no
         return self._source.obtain(self._fetch, None if _has_expired(self._found) else self._frozen)
 
     def replace(self) -> None:
-        """Drop credentials that the service has rejected, so that the next request resolves them again.
+        """Drop credentials that the service has rejected, so that the next request looks them up again.
 
-        This takes effect at most once every RETRY_DELAY_S.
+        The call is ignored if credentials were already dropped within the last RETRY_DELAY_S seconds.
         """
         now_s = self._monotonic()
         if now_s >= self._replace_from_s:

@@ -1,7 +1,8 @@
 """Trims botocore's S3 service model and endpoint data to the parts that this backend uses.
 
-The full S3 model and the endpoints of all services would take 11 MiB in every worker. A botocore session accepts a
-custom "data_loader". This loader reads the same files and trims them, and all clients in the process share the result.
+The full S3 model and the endpoints of all services would take 11 MiB in every worker. This module therefore provides a
+replacement for the "data_loader" component of a botocore session. The replacement reads botocore's usual data files and
+trims them. All clients in the process share the trimmed data.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ Model = dict[str, Any]
 
 @cache
 def lean_loader() -> Any:
-    """Return the loader to register in a session as its "data_loader"."""
+    """Return the shared loader that trims botocore's data files. Register it as a botocore session's "data_loader"."""
     return Loader(file_loader=_LeanFiles())
 
 
@@ -53,7 +54,7 @@ def lean_model(model: Model) -> Model:
 
 
 def lean_endpoints(endpoints: Model) -> Model:
-    """Return botocore's endpoint data, reduced to the entries for SERVICES in each AWS partition."""
+    """Return a copy of botocore's endpoint data in which each AWS partition has only the services listed in SERVICES."""
     partitions = [
         {**each, "services": {name: each["services"][name] for name in SERVICES if name in each["services"]}}
         for each in endpoints["partitions"]

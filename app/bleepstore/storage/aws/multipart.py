@@ -25,9 +25,10 @@ _SIZE_DIFFERS = Trouble(Kind.WRONG, "SizeDiffers")
 
 
 class AwsUpload(Upload):
-    """One multipart upload to S3. `target` holds the Bucket and Key arguments.
+    """One multipart upload to S3.
 
-    `client_to_join` returns the client for CompleteMultipartUpload, which may take minutes.
+    The parameter `target` holds the Bucket and Key arguments for the upload's requests. CompleteMultipartUpload may
+    take minutes, so it is sent with a separate client, which the callback `client_to_join` returns.
     """
 
     def __init__(self, client: Any, client_to_join: Callable[[], Any], target: dict[str, str], etags: Etags) -> None:
@@ -93,10 +94,10 @@ def abort(client: Any, upload: dict[str, str]) -> None:
 def abandoned(
     calls: Calls, client: Any, where: dict[str, str], is_ours: Callable[[str], bool], after_s: float
 ) -> Iterator[dict[str, str]]:
-    """Yield the multipart uploads that have received no part for `after_s`, according to the service's clock.
+    """Yield the multipart uploads that have received no part for `after_s` seconds, according to the service's clock.
 
-    The parameter `where` holds the Bucket and Prefix arguments of the listing. An upload is skipped if `is_ours`
-    returns False for its object key.
+    The parameter `where` holds the Bucket and Prefix arguments with which the uploads are listed. An upload is skipped
+    if the callback `is_ours` returns False for its object key.
     """
     for _ in range(LISTING_PAGES_MAX):
         page = calls.run("list", partial(client.list_multipart_uploads, **where))

@@ -41,7 +41,10 @@ class Stored(NamedTuple):
 
 
 class Bucket(Protocol):
-    """The part of GcpUpstream that an upload uses. Its methods raise the exceptions of Google's client library."""
+    """The interface of `GcpUpstream` that a resumable upload depends on.
+
+    Its methods raise the exceptions of Google's client library.
+    """
 
     session: GcpSession
 
@@ -95,7 +98,10 @@ class ResumableUpload(Upload):
     # -- one request ---------------------------------------------------------------------------------------------
 
     def _send(self, content: memoryview, position: int, is_last: bool) -> int:
-        """Send the rest of a part. Return the offset of the next byte that the service expects."""
+        """Send the bytes of the current part that the service has not received yet (`content`).
+
+        Return the offset in the blob of the next byte that the service expects.
+        """
         headers = {"Content-Range": f"bytes {position}-{self._end - 1}/{self._end if is_last else '*'}"}
         if is_last:
             headers["X-Goog-Hash"] = f"crc32c={self._crc32c}"

@@ -47,10 +47,11 @@ _REFERENCE = re.compile(r"[0-9a-f]{32}", re.ASCII)
 class LocalStorage(ObjectStorage):
     """The `local` backend, which stores each blob as a file.
 
-    `reserve_bytes`: writes are rejected if they would leave less free space than this. If None, the reserve depends on
-    the size of the file system.
+    The constructor's options include:
 
-    `writes_directly`: bypass the page cache if the file system supports direct I/O.
+    * `reserve_bytes`: a write is rejected if it would leave less free space than this. If the value is None, the
+      reserve depends on the size of the file system.
+    * `writes_directly`: if true, writes bypass the page cache, provided that the file system supports direct I/O.
     """
 
     name = "local"

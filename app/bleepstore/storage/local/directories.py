@@ -28,7 +28,10 @@ _GONE = "The storage directory is gone. Is its disk mounted?"
 
 
 class LocalDirectories:
-    """The directory tree of one local backend. Thread-safe. `sync_directory` makes a directory's entries durable."""
+    """Manages the directory tree of one local backend. Thread-safe.
+
+    The constructor's argument `sync_directory` is the function to call to make a directory's entries durable.
+    """
 
     def __init__(self, root: str, sync_directory: Callable[[str], None]) -> None:
         self.root = root
@@ -67,10 +70,10 @@ class LocalDirectories:
                 self._had_mark = os.path.exists(self.mark)
 
     def write_mark(self, mark: bytes, temporary_name: str) -> None:
-        """Write the ownership marker file in the directory `root`.
+        """Write the ownership marker file in the backend's root directory.
 
-        The directory may have been replaced since `open`, for example by a remount. The marker is then written to the
-        new directory.
+        The marker goes to whichever directory is currently at that path, even if the directory has been replaced since
+        `open` was called, for example by a remount.
 
         Raises: OSError, ServiceUnavailable.
         """

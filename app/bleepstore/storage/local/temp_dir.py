@@ -46,11 +46,11 @@ class ProcessTempDir:
         return self.another("") if current is None else current.path
 
     def another(self, lost: str) -> str:
-        """Replace the temporary directory `lost`, which has been removed, and return the path of the new directory.
+        """Create a new temporary directory because the one at the path `lost` has been removed. Return the new path.
 
-        If another thread has already replaced it, return the directory that the other thread created.
+        If another thread has already replaced the lost directory, return the path of that replacement.
 
-        Raises: the same as `path`.
+        Raises: OSError, ServiceUnavailable.
         """
         with self._lock:
             current = self._directory
@@ -88,7 +88,10 @@ class LockedDirectory:
         raise OSError(errno.EBUSY, os.strerror(errno.EBUSY))
 
     def close(self) -> None:
-        """Remove the directory and its temporary files, then release the lock. `remove_dead` deletes any leftovers."""
+        """Remove the directory and its temporary files, then release the directory's lock.
+
+        Errors during the removal are ignored, because a later call of `remove_dead` deletes whatever is left.
+        """
         try:
             with suppress(OSError):
                 _remove(self.path)

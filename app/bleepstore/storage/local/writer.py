@@ -22,7 +22,7 @@ PAGE_BYTES = 4_096
 
 
 class Directory(Protocol):
-    """The part of LocalStorage that a writer uses."""
+    """The attributes and methods of `LocalStorage` that a blob writer needs."""
 
     buffers: Buffers
     writes_directly: bool  # set to False when the file system rejects direct I/O
@@ -76,8 +76,10 @@ class LocalWriter(RoomWriter):
             self._flush(self._buffered_bytes)
 
     def pause(self) -> None:
-        """Release the buffer while the client is idle, if the buffer is empty or buffers are scarce.
+        """Free the write buffer for other writers, because the client is idle.
 
+        A buffer that holds bytes is flushed and released only if buffers are scarce. An empty buffer is always
+        released.
         Raises: SlowDown if the disk is full; ServiceUnavailable if the disk fails.
         """
         buffer = self._buffer

@@ -192,7 +192,10 @@ class MemoryStorage(ObjectStorage):
         self._saved_changes = changes
 
     def _unloaded_blobs(self) -> Iterator[Blob]:
-        """Yield the blobs in the snapshot file, for reads before `open`. Once they are loaded, yield nothing."""
+        """Yield the blobs in the snapshot file, so that they can be read before `open` has been called.
+
+        Yield nothing if the blobs have already been loaded into memory, or if no snapshot file is configured.
+        """
         return iter(()) if self._is_loaded or self._snapshot is None else self._snapshot.read()
 
     def _unloaded(self, wanted: BlobRef) -> tuple[Chunks, int] | None:

@@ -52,9 +52,9 @@ class Snapshot:
         self._opened: tuple[int, int] | None = None  # device and inode of the directory
 
     def open(self) -> None:
-        """Create the snapshot's directory if necessary. If it disappears after this call, it is not recreated.
+        """Create the snapshot's directory if it does not exist.
 
-        Raises: SlowDown, ServiceUnavailable.
+        If the directory disappears later, the other methods do not recreate it. Raises: SlowDown, ServiceUnavailable.
         """
         with as_s3_errors():
             file_modes.make_directories(self._directory)
@@ -65,12 +65,18 @@ class Snapshot:
         self._opened = None
 
     def is_current(self) -> bool:
-        """Return whether the directory is still the one that was opened. Raises: ServiceUnavailable."""
+        """Return whether the snapshot's directory has not been removed or replaced since `open` was called.
+
+        Raises: ServiceUnavailable.
+        """
         with as_s3_errors():
             return self._opened in (None, self._identity())
 
     def require(self) -> None:
-        """Raise PlaceGone if the directory has disappeared or been replaced. May also raise ServiceUnavailable."""
+        """Raise PlaceGone if the snapshot's directory has disappeared or been replaced since `open` was called.
+
+        Raises ServiceUnavailable if the directory cannot be checked.
+        """
         if not self.is_current():
             raise PlaceGone("The directory of the snapshot is gone. Is its disk mounted?")
 

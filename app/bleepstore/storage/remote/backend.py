@@ -36,10 +36,11 @@ _REFERENCE = re.compile(r"[0-9a-f]{32}", re.ASCII)
 
 
 class RemoteStorage(ObjectStorage):
-    """A backend that stores blobs in a network service, which it accesses through an `Upstream`.
+    """A backend that stores blobs in a network service, which it accesses through a client object (an `Upstream`).
 
-    The function `connect` creates the Upstream, and is called in each process after the fork. Every attempt at a
-    request is reported to the metrics recorder `watch`. That attribute may be set before `open`.
+    The constructor's parameter `connect` is a function that creates the client. It is called in each process after the
+    fork. Every attempt at a request is reported to the metrics recorder in the attribute `watch`, which the caller may
+    set before calling `open`.
     """
 
     shared = True
@@ -112,7 +113,7 @@ class RemoteStorage(ObjectStorage):
         return RemoteWriter(self.calls, self.upstream, self._memory, ref, self._name(ref), size_hint)
 
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
-        """Return the range as bytes if it fits in one chunk, or as an iterator otherwise.
+        """Read a byte range of a blob. Return bytes if the range fits in one chunk, or an iterator of chunks otherwise.
 
         Raises: BlobMissing, InternalError, SlowDown, ServiceUnavailable.
         """
@@ -154,7 +155,7 @@ class RemoteStorage(ObjectStorage):
     def clean_up(self) -> int:
         """Do nothing, because the service is assumed to expire abandoned uploads by itself.
 
-        A backend whose service does not must override this method and abort them.
+        If a service does not expire them, its backend must override this method to abort the abandoned uploads.
         """
         return 0
 

@@ -27,9 +27,11 @@ class RemoteBody:
     def __init__(
         self, calls: Calls, open_range: Callable[[int, int | None], Download], start: int, end: int | None
     ) -> None:
-        """Start downloading the bytes [start, end). `end` is greater than `start`, or None for the end of the blob.
+        """Start downloading the byte range [start, end) of a blob.
 
-        Raises: BlobMissing, InternalError, and the same as `Calls.run`.
+        The parameter `end` must be greater than `start`, or None to read to the end of the blob.
+
+        Raises: BlobMissing, InternalError if the blob is shorter than the range, and the errors of `Calls.run`.
         """
         self._calls = calls
         self._open_range = open_range

@@ -84,7 +84,10 @@ class ResponseDownload(Download):
         self.size_bytes = size_bytes
 
     def read(self, count: int) -> bytes:
-        """Return bytes as soon as any have arrived, so that the caller can detect a service that is too slow."""
+        """Read up to `count` bytes of the response body.
+
+        This returns as soon as any bytes have arrived, so that the caller can detect a service that is too slow.
+        """
         content: bytes = self._response.raw.read1(count, decode_content=False)
         return content
 

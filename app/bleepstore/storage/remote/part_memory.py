@@ -27,9 +27,10 @@ FREE_MAX = 2  # maximum number of unused full-size buffers kept for reuse
 
 class IdleWriter(Protocol):
     def spill(self) -> None:
-        """Move the buffered bytes to a file and release the buffer, unless the writer has become active again.
+        """Free memory for another writer: move the buffered bytes to a temporary file and release the buffer.
 
-        Raises: OSError.
+        The pool calls this on a writer that has marked itself idle. If the writer has resumed since then, the call does
+        nothing. Raises: OSError.
         """
 
 
@@ -96,7 +97,10 @@ class PartMemory:
         self._return(len(buffer))
 
     def lose(self, buffer: memoryview) -> None:
-        """Release a buffer without reusing it, because another thread may still be using it."""
+        """Return a buffer's share of the memory limit to the pool, but never hand out that buffer again.
+
+        Call this instead of `give_back` if another thread may still be using the buffer.
+        """
         self._return(len(buffer))
 
     def mark_idle(self, writer: IdleWriter) -> None:
@@ -133,6 +137,6 @@ class PartMemory:
 def mapped(size_bytes: int) -> memoryview:
     """Allocate a buffer with mmap, so that its memory returns to the operating system as soon as it is released.
 
-    This works regardless of which thread used the buffer.
+    Unlike memory from malloc, mapped memory is returned no matter which thread has used it.
     """
     return memoryview(mmap.mmap(-1, size_bytes, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS))

@@ -33,7 +33,11 @@ _log = logging.getLogger("bleepstore.storage")
 
 
 class Kind(enum.Enum):
-    """The category of a failed request. AWAY, THROTTLED, EXPIRED and WRONG may be transient, and are retried."""
+    """The category of a failed request to the storage service.
+
+    Failures of the kinds AWAY (unavailable), THROTTLED, EXPIRED (credentials) and WRONG (a checksum or length mismatch)
+    may be transient, so those requests are retried.
+    """
 
     THROTTLED = "throttled"  # the service is limiting the request rate
     FULL = "full"  # out of space, or over a quota
@@ -87,7 +91,10 @@ _KINDS_OF_STATUS = {408: Kind.AWAY, 416: Kind.SHORT, 429: Kind.THROTTLED, 507: K
 
 
 class UpstreamError(Exception):
-    """A failure that the adapter itself detects, such as a wrong checksum or a truncated body."""
+    """A failure that the backend's own code detects, rather than the vendor's client library.
+
+    Examples are a wrong checksum and a truncated body.
+    """
 
     def __init__(self, trouble: Trouble) -> None:
         super().__init__(str(trouble))
@@ -109,10 +116,10 @@ class Watch(Protocol):
 
 class NoWatch:
     def request(self, op: str, outcome: str, seconds: float) -> None:
-        """Do nothing."""
+        """Ignore the finished attempt, because `NoWatch` records no metrics."""
 
     def retry(self, op: str) -> None:
-        """Do nothing."""
+        """Ignore the retry, because `NoWatch` records no metrics."""
 
 
 class Calls:
@@ -189,10 +196,13 @@ class Calls:
 
 
 class Attempts:
-    """Counts the failed attempts of one request, and decides whether to retry. A download resets it for each chunk."""
+    """Counts the failed attempts of one request, and decides whether to retry.
+
+    A download calls `renew` before each chunk, so that every chunk gets the full number of attempts and a new deadline.
+    """
 
     def __init__(self, calls: Calls, op: str, attempts_max: int = ATTEMPTS_MAX, deadline_s: float = DEADLINE_S) -> None:
-        """Allow up to `attempts_max` attempts. No attempt begins later than `deadline_s` after the first one."""
+        """Allow up to `attempts_max` attempts, all of which must begin within `deadline_s` seconds of the first."""
         self._calls = calls
         self._op = op
         self._attempts_max = attempts_max

@@ -67,9 +67,10 @@ class Sender:
         self._next_part(content, is_last=is_last)()
 
     def send_in_background(self, content: memoryview, after: Callable[[], None]) -> None:
-        """Send the next part in a background thread, and call `after` when its buffer is no longer needed.
+        """Send `content` as the next part in a background thread.
 
-        Raises: EntityTooLarge.
+        The callback `after` is called when the thread no longer needs the buffer that holds `content`. Raises:
+        EntityTooLarge.
         """
         self._in_flight.append(_PartInFlight(self._next_part(content), after))
 
@@ -123,7 +124,10 @@ class Sender:
 
 
 class _PartInFlight:
-    """A part that a background thread is sending. `after` is called when the thread finishes, even on failure."""
+    """Sends one part in a background thread.
+
+    The callback `after` is called when the thread finishes, even if sending failed.
+    """
 
     def __init__(self, send: Callable[[], None], after: Callable[[], None]) -> None:
         self._error: Exception | None = None

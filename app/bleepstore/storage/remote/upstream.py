@@ -29,7 +29,10 @@ class Entry(NamedTuple):
 
 
 class Page(NamedTuple):
-    """One page of a listing. Pass `cursor` to `Upstream.page` to get the next page. On the last page, it is None."""
+    """One page of a listing.
+
+    To get the next page, pass the `cursor` field to `Upstream.page`. On the last page, `cursor` is None.
+    """
 
     entries: list[Entry]
     cursor: str | None
@@ -98,9 +101,10 @@ class Upstream(ABC):
         """Store an object in one request, with a checksum that the service verifies. Must be safe to retry."""
 
     def replace(self, name: str, content: memoryview) -> None:
-        """Store an object like `put`, but atomically replace an existing one.
+        """Store an object like `put`, but atomically replace any existing object of the same name.
 
-        Only a backend with `keeps_mark` needs this, because only the ownership marker is ever replaced (I1).
+        The ownership marker is the only object that is ever replaced (I1). An adapter therefore needs this method only
+        if its backend stores an ownership marker (the capability flag `keeps_mark`).
         """
         raise NotImplementedError
 

@@ -57,7 +57,8 @@ class RemoteWriter(RoomWriter):
     def room(self) -> memoryview:
         """Return a buffer for the blob's next bytes.
 
-        Bytes that the caller has already written to a buffer stay in place until that buffer is full.
+        The caller may fill a buffer in several steps. The writer does not move or overwrite the bytes from earlier
+        steps until the buffer is full, so another thread may keep reading them.
 
         Raises: SlowDown, ServiceUnavailable, InternalError, EntityTooLarge.
         """
@@ -77,7 +78,12 @@ class RemoteWriter(RoomWriter):
         self._buffered_bytes += count
 
     def pause(self) -> None:
-        """Release the buffer while the client is idle, or allow other writers to spill it to a file. Raises: SlowDown."""
+        """Make this writer's memory available to other writers while its client is idle. Raises: SlowDown.
+
+        If the buffer is empty, or the blob already uses temporary files, release the buffer at once, after writing any
+        bytes to those files. Otherwise keep the buffer, but let another writer that needs memory move its bytes to a
+        file.
+        """
         if self._buffer is None or not self._is_open:
             return
         if self._spilled is not None:
@@ -121,7 +127,10 @@ class RemoteWriter(RoomWriter):
             spilled.close()
 
     def _commit_parts(self) -> None:
-        """Send the remaining buffered bytes (at least 64 KiB), and complete the multipart upload."""
+        """Finish a blob that has several parts: send the bytes left in the buffer, and complete the multipart upload.
+
+        At least 64 KiB are left in the buffer at this point.
+        """
         buffer, at = self._buffer, 0
         assert buffer is not None, "it holds the bytes that followed the last full part"
         while at < self._buffered_bytes:
@@ -225,9 +234,10 @@ class RemoteWriter(RoomWriter):
     # -- files ---------------------------------------------------------------------------------------------------
 
     def spill(self) -> None:
-        """Move the buffered bytes to files and release the buffer, unless this writer has become active again.
+        """Free memory for another writer: move the buffered bytes to temporary files and release the buffer.
 
-        Raises: OSError.
+        The memory pool calls this on a writer that has marked itself idle. If the writer has resumed since then, the
+        call does nothing. Raises: OSError.
         """
         with self._lock:
             if self._is_idle and self._buffer is not None:
@@ -252,7 +262,10 @@ class RemoteWriter(RoomWriter):
         self._buffer, self._is_pooled, self._buffered_bytes = mapped(ROOM_BYTES), False, 0
 
     def _to_file(self, spilled: SpilledParts) -> None:
-        """Move the buffered bytes to the temporary files, and keep the empty buffer. Raises: SlowDown."""
+        """Append the buffered bytes to the blob's temporary files (`spilled`). Raises: SlowDown.
+
+        The writer keeps the emptied buffer for the next bytes.
+        """
         if self._buffer is not None:
             with as_slow_down():
                 spilled.append(self._buffer[: self._buffered_bytes])

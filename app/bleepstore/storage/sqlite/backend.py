@@ -216,11 +216,11 @@ class SqliteStorage(ObjectStorage):
             _insert_chunk(connection, blob_id, number, chunk)
 
     def finish(self, ref: BlobRef, blob_id: int | None, number: int, rest: memoryview, size_bytes: int) -> None:
-        """Store the last chunk, make all chunks durable, and make the blob visible (I2).
+        """Store a blob's last chunk, make all its chunks durable, and make the blob visible to readers (I2).
 
-        `blob_id` is None if no chunk has been stored yet.
+        The parameter `blob_id` is None if no chunk has been stored yet.
 
-        Raises: InternalError if another process has removed the blob because it believed that this process had died.
+        Raises: InternalError if another process assumed that this process had died, and removed the unfinished blob.
         """
         with self._database.writing(durable=True) as connection:
             now_ms = self._now_ms()

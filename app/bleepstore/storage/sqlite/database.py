@@ -187,7 +187,7 @@ class Database:
     def reading(self) -> Iterator[apsw.Connection]:
         """Yield a connection for a short read. Each statement sees everything that was committed before it.
 
-        Before `open` is called, this is equivalent to `reading_current_file`.
+        If `open` has not been called yet, the connection is a temporary, read-only one from `reading_current_file`.
         """
         writer = self._writer
         if writer is None:
@@ -252,7 +252,8 @@ class Database:
     def require(self) -> None:
         """Check that none of the open database files has been deleted or replaced.
 
-        Raises: PlaceGone if the main file has; ServiceUnavailable if only the -wal or -shm file has.
+        Raises: PlaceGone if the main file was deleted or replaced; ServiceUnavailable if only the -wal or -shm file
+        was.
         """
         if not self.is_current():
             raise PlaceGone(_GONE)
@@ -260,9 +261,10 @@ class Database:
             raise ServiceUnavailable(_WITHOUT_LOG)
 
     def _require_files(self, writer: apsw.Connection) -> None:
-        """Check the files like `require`. The caller must hold the write lock.
+        """Check that no open database file has been deleted or replaced. The caller must hold the write lock.
 
-        If the write-ahead log has been deleted, save its content in the database file before raising the error.
+        This raises the same errors as `require`. In addition, if the write-ahead log has been deleted, it first saves
+        the log's content in the database file.
         """
         try:
             self.require()
@@ -356,7 +358,10 @@ def as_s3_errors() -> Iterator[None]:
 
 
 def rows(connection: apsw.Connection, statement: str, values: Sequence[Any] = ()) -> list[Any]:
-    """Return all rows of a query at once, because an open cursor would pin an old snapshot."""
+    """Run a query and return all its rows at once.
+
+    A partly read cursor would keep its read transaction open, and so tie the connection to an old snapshot.
+    """
     return connection.execute(statement, values).fetchall()
 
 

@@ -13,7 +13,10 @@ class OpenFiles(FileWatch):
     """Watches a database's main, -wal and -shm files for deletion or replacement. Create it after opening them."""
 
     def __init__(self, path: str, monotonic: Callable[[], float] = time.monotonic) -> None:
-        """Record which files are at the three paths now. Raises: OSError."""
+        """Record the device and inode of the database file and its -wal and -shm files, for later checks to compare.
+
+        Raises: OSError.
+        """
         opened = {each: identity(each) for each in (path, *log_files(path))}
         directory = os.path.dirname(os.path.realpath(path))
         super().__init__(path, opened, [directory], monotonic, always_compared=[path])

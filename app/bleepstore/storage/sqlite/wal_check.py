@@ -1,11 +1,14 @@
 """Checks that the write-ahead log belongs to the storage database file (see util/sqlite_files.py).
 
-The database contains a counter that is incremented for each complete checkpoint. After the checkpoint, the counter is
-copied to a separate state file. If the database file alone, without its log, has a lower counter or a different id than
-the state file, then the database file has been replaced.
+The log does not belong to the file if the file has been replaced, for example by an older copy. To detect this, the
+database contains a random id and a counter that is incremented for each complete checkpoint. After the checkpoint, both
+are copied to a separate state file:
 
     objects.db          table `checkpoints`, one row: a random id of this file's history, and the counter
     objects.db.state    the same two values, as text
+
+The check reads the database file alone, without its log. If the file has a lower counter or a different id than the
+state file, it has been replaced.
 
 Older releases update neither the table nor the state file.
 """
@@ -57,9 +60,14 @@ class WalGuard:
             raise ServiceUnavailable(message)
 
     def begin(self) -> None:
-        """Check the write-ahead log like `require`, before the database is opened for writing.
+        """Check that the write-ahead log belongs to the database file.
 
-        If there is no log, update the state file to match the database file. Raises: the same as `require`.
+        Call this before opening the database for writing.
+
+        If there is no log, it is harmless if the database file has been replaced. The state file, which later checks
+        compare with, is then updated to match the database file.
+
+        Raises: the same errors as the method `require`, which performs the check.
         """
         self.require()
         if not self._has_log():
@@ -92,10 +100,12 @@ class WalGuard:
             return None
 
     def _write_state(self, position: Position | None) -> None:
-        """Write `position` to the state file. If `position` is None or the disk is full, delete the file instead.
+        """Save the database's history id and checkpoint counter (`position`) in the state file.
 
-        The file is not fsynced, because an outdated state file only makes the check of the write-ahead log less strict.
-        If there is no state file, every log is accepted.
+        If `position` is None or the disk is full, delete the state file instead. Without a state file, the check of the
+        write-ahead log accepts every log.
+
+        The file is not fsynced, because an outdated state file only makes that check less strict.
         """
         try:
             if position is not None:
