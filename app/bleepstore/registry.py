@@ -84,10 +84,14 @@ def object_storage(name: str, config: Config) -> ObjectStorage:
 
 
 def object_storages(config: Config, watch_for: WatchFor | None = None, guard: Guard | None = None) -> ObjectStorage:
-    """Build the main backend, combined with any named backends from `storage.backends`. Nothing is opened.
+    """Build one `ObjectStorage` from the main backend and any additional backends in `storage.backends`.
 
-    `watch_for(name)` returns the metrics recorder for a backend. `guard(name, backend)` wraps a backend in a guard that
-    checks that its storage location belongs to this store. Raises: ConfigError.
+    The backends are not opened. The two optional callbacks are called for each backend:
+
+     * `watch_for(name)` returns the backend's metrics recorder.
+     * `guard(name, backend)` returns a wrapper that checks that this store owns the backend's storage location.
+
+    Raises: ConfigError.
     """
 
     def wrapped(name: str, storage: ObjectStorage) -> ObjectStorage:

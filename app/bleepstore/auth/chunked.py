@@ -96,8 +96,8 @@ class _State(enum.Enum):
 class ChunkedDecoder:
     """An incremental decoder for one aws-chunked body.
 
-    `feed` may return a chunk's first bytes before the chunk has been verified, so callers must not publish anything
-    until `finish` has returned.
+    `feed()` may return a chunk's first bytes before the chunk has been verified. Callers must therefore not make the
+    uploaded data visible until `finish()` has returned.
     """
 
     def __init__(

@@ -23,7 +23,10 @@ class DisabledAuthenticator:
         self._principal = principal
 
     def authenticate(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Authenticated:
-        """Return the principal and how to read the body. Raises: InvalidArgument (invalid x-amz-content-sha256)."""
+        """Return the fixed principal of all requests, and the body's encoding as declared in x-amz-content-sha256.
+
+        Raises: InvalidArgument if that header is invalid.
+        """
         mode = read_mode(headers.get(HEADER, UNSIGNED_PAYLOAD).strip(" \t"))
         seed = UncheckedSigner() if mode.has_signatures else None
         in_query = bool(raw_query) and presigned_version(query_pairs(raw_query)) > 0
@@ -38,15 +41,21 @@ class DisabledAuthenticator:
         return self._principal
 
     def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> ParsedSignature | None:
-        """Return a reusable `ParsedSignature` that holds no signature and only describes how the body is framed.
+        """Return the result of parsing the request, in a form that the caller can reuse for identical requests.
 
-        Return None if the body has signed chunks. Raises: the same errors as `authenticate`.
+        Authentication is disabled, so the result holds no signature. It only describes how the body is encoded. Return
+        None if the body has signed chunks.
+
+        Raises: the same errors as `authenticate()`.
         """
         _, payload, seed, in_query = self.authenticate(method, raw_path, raw_query, headers)
         return ParsedSignature(None, b"", payload, -math.inf, math.inf, in_query) if seed is None else None
 
     def alike(self, _method: str, _headers: Mapping[str, str], _proof: ParsedSignature) -> None:
-        """Return None, because this authenticator checks no signatures and so has no use for a `SignatureTemplate`."""
+        """Return None, because there is no signature parsing to reuse for similar requests.
+
+        An authenticator that checks signatures returns a `SignatureTemplate` for that purpose.
+        """
 
     def verify(self, proof: ParsedSignature) -> Authenticated:
         return Authenticated(self._principal, proof.payload, None, proof.is_presigned)

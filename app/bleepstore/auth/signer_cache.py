@@ -1,8 +1,8 @@
 """Caches the parsing of Authorization headers that differ only in their signature.
 
-On a given day, a client signs almost all its requests with the same access key and the same list of headers. The work
-that depends only on the date, the key and that list is done once, for the first request. The time, credential and
-signature are still checked for every request.
+On a given day, a client signs almost all its requests with the same access key and the same list of signed headers. The
+server parses each combination of date, key and header list only once. It still checks the time, credential and
+signature of every request.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class SignedHeaders:
         self.lines = f"{lines}\n{';'.join(signed).replace('%', '%%')}\n"
 
     def covers(self, headers: Mapping[str, str]) -> bool:
-        """Return whether this list of signed headers includes every header in `headers` that must be signed.
+        """Return whether the signature covers every header in `headers` that must be signed.
 
         Header names that pass the check are cached, so that later requests are checked faster.
         """
@@ -88,11 +88,12 @@ class KnownSigner:
     def string_to_sign(
         self, method: str, path: str, query: str, headers: Mapping[str, str], timestamp: str, payload_hash: str
     ) -> bytes | None:
-        """Return the SigV4 "string to sign" for a request, built from precomputed templates.
+        """Return the SigV4 "string to sign" for a request, by filling its values into precomputed format strings.
 
-        Return None if the templates do not fit the request, for example because a signed header is missing or has extra
-        whitespace. The caller must then parse the request in full. The parameters `path` and `query` must already be in
-        canonical form.
+        Return None if the request needs more than that, for example because a signed header is missing or has extra
+        whitespace. The caller must then parse the request in full.
+
+        `path` and `query` must already be in canonical form.
         """
         signed = self._headers
         if not signed.covers(headers):
@@ -108,10 +109,10 @@ class KnownSigner:
 
 
 def known_signer(authorization: str, region: str) -> tuple[KnownSigner | None, str]:
-    """Return the cached `KnownSigner` for an Authorization header, and the signature in that header.
+    """Split an Authorization header into (signer, signature).
 
-    The signer is None if the header is invalid, has a layout that the cache does not handle, or names a region other
-    than `region`.
+    The signer is a cached `KnownSigner`, which holds the parsed credential and list of signed headers. It is None if
+    the header is invalid, has a layout that the cache does not handle, or names a region other than `region`.
     """
     before, signature = split_signature(authorization, "Signature=")
     return (_cached_signer(before, region), signature) if signature else (None, "")

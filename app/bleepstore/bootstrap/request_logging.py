@@ -41,7 +41,7 @@ def _recorder(log_request: RequestLog) -> Recorder:
 
 
 def _audited(record: Recorder, path: str) -> Recorder:
-    """Return a recorder that also writes to the audit log."""
+    """Wrap the callback `record` so that it also writes each finished request to the audit log at `path`."""
     from bleepstore.observe.audit import audit_log
 
     audit = audit_log(path)
@@ -68,7 +68,7 @@ def _audited(record: Recorder, path: str) -> Recorder:
 
 
 def _traced(record: Recorder, traces: Traces) -> Recorder:
-    """Return a recorder that also records a trace span."""
+    """Wrap the callback `record` so that it also records a trace span for each finished request."""
 
     def record_both(outcome: Outcome, seconds: float) -> None:
         record(outcome, seconds)

@@ -39,10 +39,10 @@ class Lifecycle:
         counters: Metrics | None = None,
         traces: Traces | None = None,
     ) -> None:
-        """Keep references to the worker's resources. They are not opened until `open` is called.
+        """Keep references to the worker's resources, without opening them.
 
-        The `open` method first opens the metadata and storage, and then calls the callback `prepare`, before the first
-        request is served. The parameter `counters` is None if metrics are disabled.
+        `prepare` is a callback that `open()` runs once the metadata and storage are open, before the first request is
+        served. `counters` is None if metrics are disabled.
         """
         self.store = store
         self.counters = counters
@@ -51,7 +51,9 @@ class Lifecycle:
         self.short_way = short_way  # the fast path, which serves data requests without WSGI
 
     def open(self) -> None:
-        """Open the metadata and the storage, and start background tasks such as the sweep. Call this after the fork.
+        """Open the metadata and storage, and start background tasks such as garbage collection.
+
+        Call this after forking.
 
         If a remote metadata server is unavailable, this method still succeeds, because an exception here would make
         Gunicorn stop the whole server.
@@ -92,7 +94,7 @@ class Lifecycle:
             runtime.spawn(_deliver_access_logs, self.store, self.store.access_logs, holder, watch)
 
     def leave(self) -> None:
-        """Flush buffered traces before the worker exits. This takes a few seconds at most, and callers may omit it."""
+        """Flush buffered traces before the worker exits. This takes a few seconds at most. Calling it is optional."""
         if self._traces is not None:
             from bleepstore import runtime
 
@@ -106,9 +108,9 @@ class Lifecycle:
 def _open_storage(store: Store) -> bool:
     """Open the storage backends. Return False if the metadata server is unavailable or busy.
 
-    Before a backend is opened, its ownership guard reads the metadata to verify that the storage location belongs to
-    this store. If the metadata cannot be read, the backend stays closed, and the guard tries again on the first request
-    that needs the backend.
+    Opening a backend needs the metadata, to verify that the backend's directory or bucket belongs to this store. If the
+    metadata cannot be read, the backend stays closed. The first request that needs the backend then tries to open it
+    again.
     """
     import os
     from logging import getLogger
@@ -129,9 +131,10 @@ def _open_storage(store: Store) -> bool:
 
 
 def _read_clock(store: Store) -> None:
-    """Read the store's own clock from the metadata before the worker serves its first request.
+    """Load the current time from the metadata before the worker serves its first request.
 
-    If the metadata is unavailable or busy, the error is ignored. The background tasks read the clock later.
+    The store keeps its own clock in the metadata, because a machine's wall clock can be wrong or jump. If the metadata
+    is unavailable or busy, the error is ignored, and the background tasks read that clock later.
     """
     from contextlib import suppress
 

@@ -1,6 +1,7 @@
-"""The `bleepstore` command. `commands` defines the parser and imports each command only when it runs.
+"""The `bleepstore` command. The module `commands` defines the parser and imports each subcommand only when it runs.
 
-May import `core` and everything below it, `bootstrap` to build a store, and `server` to start one.
+This package may import `core` and the layers below it. It may also import `bootstrap` to build a store, and `server` to
+start a server.
 """
 
 from bleepstore.cli.commands import main

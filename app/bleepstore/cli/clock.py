@@ -1,4 +1,7 @@
-"""`bleepstore clock`: compares the store's own clock with the wall clocks of the machines that use the store."""
+"""`bleepstore clock`: compares the store's clock with the wall clocks of the machines that use the store.
+
+The store keeps its own clock in the metadata, to decide when locks end and objects expire.
+"""
 
 from __future__ import annotations
 
@@ -16,10 +19,10 @@ if TYPE_CHECKING:
 
 
 def show(config: Config, *, accepts: bool) -> int:
-    """Print the time on the store's own clock and on the wall clock of each machine that uses the store.
+    """Print the time on the store's clock, which is kept in the metadata, and on each machine's wall clock.
 
-    Return 1 if any wall clock is far from the store's clock, otherwise 0. If `accepts` is true, first set the store's
-    clock to this machine's time.
+    If `accepts` is true, first set the store's clock to this machine's time. Return the exit status: 1 if any wall
+    clock differs from the store's clock by more than DIFFERENCE_MAX_MS, otherwise 0.
     """
     with opened(config) as store:
         clock = StoreClock(store)

@@ -349,7 +349,10 @@ def _add_server(parser: _Parser) -> None:
 
 
 class _ExplainSettings(argparse.Action):
-    """The `--help-settings` action: prints the help for all settings, which are too many for each command's help."""
+    """The argparse action for `--help-settings`, which prints the help for all settings.
+
+    The settings have their own flag because there are too many to list in each command's `--help`.
+    """
 
     def __call__(self, parser: _Parser, *_: object) -> None:
         print(_settings_parser(all_settings(), usage=argparse.SUPPRESS).format_help().strip())
@@ -404,7 +407,7 @@ def _overrides(options: argparse.Namespace) -> dict[str, str]:
 
 
 def _check_for_minio_data(config: Config) -> None:
-    """Raise ConfigError if the data directory holds only MinIO's data. Warn if it also holds a BleepStore store."""
+    """Raise ConfigError if the data directory holds only MinIO's data. Warn if it also holds BleepStore's data."""
     minio_data.check_minio_data(config.data_dir)
     if warning := minio_data.minio_data_warning(config.data_dir):
         print(f"bleepstore: {warning}", file=sys.stderr)

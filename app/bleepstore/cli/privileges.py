@@ -46,9 +46,12 @@ def load_and_drop(
 ) -> Loaded:
     """Load the configuration as root, prepare the data directory (`folder`), and drop privileges permanently.
 
-    `run_as` is the UID:GID to switch to. Some containers do not allow a process to change its user. This function may
-    then restart the command as that user instead, by running the set-user-ID program SETPRIV with the command line in
-    `arguments`. Raises: ConfigError.
+    `run_as` is the UID:GID to switch to.
+
+    Some containers do not allow a process to change its user. In that case, this function tries to restart the command
+    as the `run_as` user, through the set-user-ID program SETPRIV. `arguments` is the command line for that restart.
+
+    Raises: ConfigError.
     """
     wanted, folder = _parse(run_as), os.path.abspath(folder)
     if wanted.uid == 0:
@@ -127,10 +130,10 @@ def _stay_root(loaded: Loaded, wanted: Account, store: str, *, uses_data: bool) 
 
 
 def _warn_of_unwritable_paths(config: Config, store: str) -> None:
-    """Warn about each configured path for data or the audit log that the user cannot write to.
+    """Warn about each configured backend path or audit log path that the current user cannot write to.
 
-    The server would start even though these paths are unwritable. The data directory itself (`store`) needs no warning,
-    because the server checks it at startup.
+    The warning is needed because an unwritable path of this kind does not stop the server from starting. The data
+    directory (`store`) gets no warning, because the server checks that directory at startup.
     """
     is_denied = not os.access(nearest_existing(os.path.join(store, LOCK_NAME)), os.W_OK)
     others = (path for path in _written_paths(config) if not (is_denied and _is_below(path, store)))

@@ -115,8 +115,8 @@ def _adopt(config: Config, store: Store) -> bool:
 def sweep(config: Config, *, confirms_orphans: bool = False) -> int:
     """Run the sweep (garbage collection) once. Return 0 if it completed, or 1 if an error prevented part of it.
 
-    The sweep suspends its deletes when it finds too many orphans. If `confirms_orphans` is true, such deletes are
-    resumed before this run.
+    As a precaution, the sweep stops deleting orphans (blobs that have no metadata) when too many appear at once. With
+    `confirms_orphans`, the operator confirms that they may be deleted, which lifts that suspension before this run.
     """
     from bleepstore.core.gc.quarantine import confirm
     from bleepstore.core.gc.sweep import Sweeper

@@ -16,14 +16,14 @@ _HOSTNAME = re.compile(rf"{_LABEL}(\.{_LABEL})*")
 
 
 def hostname(text: str) -> str | None:
-    """Accept a host name, an IP address or an empty string."""
+    """Return an error message unless `text` is a host name, an IP address or empty."""
     if not text or _is_address(text) or (_HOSTNAME.fullmatch(text) and len(text) <= 253):
         return None
     return f"expected a host name or an IP address, not {text!r}"
 
 
 def domains(text: str) -> str | None:
-    """Accept a comma-separated list of host names or IP addresses."""
+    """Return an error message unless `text` is a comma-separated list of host names or IP addresses."""
     return next((complaint for name in text.split(",") if (complaint := hostname(name.strip(" .")))), None)
 
 
@@ -40,7 +40,7 @@ def signing_host(text: str) -> str | None:
 
 
 def bind(text: str) -> str | None:
-    """Accept a listen address (HOST:PORT or :PORT) or an empty string."""
+    """Return an error message unless `text` is a listen address (HOST:PORT or :PORT) or empty."""
     try:
         return hostname(host_and_port(text)[0]) if text else None
     except ValueError as error:
@@ -52,7 +52,7 @@ def bind_or_auto(text: str) -> str | None:
 
 
 def network(text: str) -> str | None:
-    """Accept an IP address or a network."""
+    """Return an error message unless `text` is an IP address or a network."""
     try:
         ipaddress.ip_network(text, strict=False)
     except ValueError:
@@ -61,7 +61,7 @@ def network(text: str) -> str | None:
 
 
 def printable(text: str) -> str | None:
-    """Accept a string that is safe to use in a credential scope or a header."""
+    """Return an error message unless `text` is safe to use in a SigV4 credential scope or an HTTP header."""
     if text.isascii() and " " not in text and len(text) <= CREDENTIAL_CHARS_MAX:
         return None
     return f"expected at most {CREDENTIAL_CHARS_MAX} ASCII characters without spaces"

@@ -44,7 +44,7 @@ class Backend:
     values: tuple[tuple[str, object], ...] = ()
 
     def __repr__(self) -> str:
-        """Describe the backend without `values`, which may contain secrets, because the result may be logged."""
+        """Describe the backend for logs. `values` is left out, because it may contain secrets."""
         return f"Backend(name={self.name!r}, kind={self.kind!r}, buckets={self.buckets!r}, location={self.location!r})"
 
 
@@ -52,8 +52,7 @@ class Backend:
 class Backends:
     """Parses `storage.backends` from a YAML mapping or a JSON string. Error messages never show secrets.
 
-    The field `settings` is a function that returns the settings that each named backend may set (see
-    `settings_of_entries`).
+    `settings()` returns the settings that are allowed in a backend's entry (see `settings_of_entries()`).
     """
 
     settings: Callable[[], Mapping[str, Setting]]
@@ -71,7 +70,10 @@ class Backends:
 
 
 def settings_of_entries(storage: Iterable[Setting]) -> dict[str, Setting]:
-    """Return the `storage` settings that a named backend may set, keyed by dotted name without "storage."."""
+    """Return the `storage` settings that are allowed in an entry of `storage.backends`.
+
+    Each is keyed by its dotted name without the "storage." prefix, such as "aws.bucket".
+    """
     return {each.path: each for each in storage if "." in each.path or each.path in _COMMON}
 
 

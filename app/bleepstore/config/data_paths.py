@@ -1,4 +1,4 @@
-"""Chooses the base directory for a configuration file's relative data paths and for the default data paths.
+"""Chooses the base directory for relative data paths, whether they are defaults or come from the configuration file.
 
 All data paths share one base directory, so that metadata and blobs stay together. The base is normally the directory of
 the configuration file, but earlier versions used the working directory. For compatibility:
@@ -69,10 +69,10 @@ def default_path_sources(config: Config, given: Mapping[str, Given], folders: Se
 
 
 def _in_use(config: Config, ours: Mapping[str, str], backends: Iterable[Backend]) -> Iterator[DataPath]:
-    """Yield the data paths that the configured engine and backends actually use.
+    """Yield the data paths that the configured metadata engine and storage backends actually use.
 
-    The parameter `ours` maps setting names to paths. The paths of the metadata engine and the main backend are taken
-    from it. Each named backend in `backends` has its path in its own settings.
+    The paths of the engine and of the main backend are looked up in the mapping `ours`, by setting name. The paths of
+    the additional backends come from `backends`.
     """
     storage = config.storage
     names = [METADATA_PATHS.get(config.metadata.engine, "")]
@@ -86,12 +86,12 @@ def _in_use(config: Config, ours: Mapping[str, str], backends: Iterable[Backend]
 
 
 def _folder(paths: list[DataPath], folders: SearchDirs, data_dir: str, *, reads_data: bool) -> str:
-    """Choose the base directory for relative data paths: the search directory under which data already exists.
+    """Return the base directory for relative data paths: the candidate in `folders` that already contains data.
 
-    If there is no data yet, choose the configuration file's directory. If that directory is read-only and `data_dir` is
-    set, choose `data_dir` instead.
+    If there is no data yet, return the configuration file's directory. If that directory is read-only and `data_dir` is
+    set, return `data_dir` instead.
 
-    Raises: ConfigError if several directories have data and `reads_data` is true.
+    Raises: ConfigError if several candidates contain data and `reads_data` is true.
     """
     at_home = {os.path.realpath(each.below(folders.home).path) for each in paths}
     filled = [folders.home] if any(each.below(folders.home).has_data() for each in paths) else []

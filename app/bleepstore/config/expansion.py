@@ -1,9 +1,10 @@
-"""Expands ${NAME} in the settings of a configuration file.
+"""Expands references to environment variables, written ${NAME}, in a configuration file.
 
-Earlier versions treated ${NAME} as literal text. Two rules keep the stores that they created working:
+Earlier releases treated ${NAME} as literal text. Two rules keep stores that were created with those releases working:
 
  * A data path is not expanded if a file or directory exists under the unexpanded name.
- * The keys that encrypt users' secrets are also kept in their unexpanded form, as fallbacks for decryption.
+ * The unexpanded text of an encryption key is kept as a fallback, because users' secrets may have been encrypted
+   with it.
 """
 
 from __future__ import annotations
@@ -26,9 +27,9 @@ class Expanded(NamedTuple):
     """The result of expanding ${NAME} references in the settings.
 
     * `given`: the settings after expansion.
-    * `kept_paths`: the data paths that were left unexpanded, because a file or directory exists under the literal name.
-    * `identity_keys`: the unexpanded values of the secrets listed in `_IDENTITY_KEYS`. A value is included only if the
-      expansion changed it.
+    * `kept_paths`: the data paths that were not expanded, because a file or directory exists under the literal name.
+    * `identity_keys`: the original text of each encryption key (`_IDENTITY_KEYS`) that the expansion changed. Earlier
+      releases used this text literally to encrypt users' secrets.
     """
 
     given: dict[str, Given]
@@ -39,9 +40,9 @@ class Expanded(NamedTuple):
 def expand(
     given: Mapping[str, Given], environ: Mapping[str, str], folders: SearchDirs | None, data_dir: str
 ) -> Expanded:
-    """Expand ${NAME} in the settings from the configuration file, skipping any that a variable or flag overrides.
+    """Expand ${NAME} in the settings that come from the configuration file. Raises: ConfigError.
 
-    Raises: ConfigError.
+    A setting is skipped if an environment variable or a command-line flag overrides it.
     """
     bases = [".", data_dir, *((folders.home, *folders.others) if folders else ())]
     kept: list[str] = []
@@ -72,6 +73,9 @@ def expand(
 
 
 def _is_overridden_by_file(name: str, given: Mapping[str, Given]) -> bool:
-    """Return whether a variable or flag sets `<name>_file`, which overrides the secret `name` in the configuration."""
+    """Return whether the secret setting `name` is overridden by its counterpart `<name>_file`.
+
+    That is the case if an environment variable or a command-line flag sets `<name>_file`.
+    """
     rival = given.get(f"{name}_file")
     return f"{name}_file" in SECRET_FILES and rival is not None and rival.rank > FILE and bool(rival.value)

@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 
 
 def check_new(config: Config, given: Mapping[str, Given]) -> None:
-    """Check the configuration if its store does not exist yet. Raises: ConfigError."""
+    """Raise ConfigError for configuration mistakes that are tolerated only in an existing store.
+
+    Do nothing if the store already exists.
+    """
     if config.metadata.path and os.path.exists(config.metadata.path):
         return
     _check_quotes(given)
@@ -56,9 +59,9 @@ def composed(name: str) -> str:
 
 
 def _check_quotes(given: Mapping[str, Given]) -> None:
-    """Reject credentials in BLEEPSTORE_ variables whose values are enclosed in quotes. Raises: ConfigError.
+    """Raise ConfigError if a credential in a BLEEPSTORE_* environment variable is enclosed in quotes.
 
-    The server cannot know whether clients will use such a value with or without the quotes.
+    The server cannot know whether clients will use the credential with or without the quotes.
     """
     for path in SHARED_CREDENTIALS:
         entry = given.get(path)
@@ -73,7 +76,7 @@ def _check_quotes(given: Mapping[str, Given]) -> None:
 def _check_endpoint(place: str, config: Config) -> None:
     """Reject an endpoint URL that ends with the bucket name. Raises: ConfigError.
 
-    With such a URL, blobs could be written and read but not listed, so the sweep would fail.
+    With such a URL, blobs could be written and read but not listed, so garbage collection would fail.
     """
     aws = config.storage.aws
     path = urlsplit(aws.endpoint_url).path.strip("/")

@@ -43,17 +43,16 @@ class FilePath(Text):
 class SearchDirs:
     """The directories against which the relative paths in a configuration file are resolved.
 
-    `home` is the primary directory, normally the one that contains the configuration file. If the file is a symbolic
-    link, `home` is the directory of the link and not of its target, because Kubernetes mounts files as links into a
-    directory whose name changes.
+    `home` is searched first, and is normally the directory that contains the configuration file. `others` holds the
+    fallbacks: the directory of the file's target if the file is a symbolic link, and the working directory. A link's
+    target is only a fallback because Kubernetes mounts files as links into a directory whose name changes.
 
-    In two cases the file has no usable directory, so `home` is the data directory if one is set, or otherwise the
-    working directory:
+    In two cases the configuration file has no usable directory:
 
      * The file is a pipe.
-     * The file is mounted into a container on its own, so its directory disappears with the container.
+     * Only the file is mounted into a container, so the directory around it disappears with the container.
 
-    `others` holds the fallbacks: the directory of the link's target, and the working directory.
+    `home` is then the data directory if one is set, and otherwise the working directory.
     """
 
     file: str
@@ -62,7 +61,7 @@ class SearchDirs:
 
     @classmethod
     def of(cls, file: str, data_dir: str = "", current: str | None = None) -> Self | None:
-        """Return the directories in which to look up the relative paths of the configuration file `file`.
+        """Return the directories against which relative paths in the configuration file `file` are resolved.
 
         Return None if `file` is "" or does not exist. If the parameter `current` is given, it is used in place of the
         process's working directory.
@@ -86,8 +85,8 @@ class SearchDirs:
     def resolve_path(self, path: str) -> str:
         """Return the absolute path of a file that the configuration names, such as a key or a certificate.
 
-        A relative path is resolved against the first search directory in which the file exists, or against the primary
-        directory (`home`) if it exists in none.
+        A relative path is tried in each search directory in turn, and the first existing file is chosen. If there is
+        none, the path is resolved against the first search directory, `home`.
         """
         if not is_relative(path):
             return path

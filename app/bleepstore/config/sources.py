@@ -87,10 +87,11 @@ def gather(
 
 
 def resolve(settings: Mapping[str, Setting], given: dict[str, Given]) -> dict[str, object]:
-    """Parse the given values and return them, keyed by setting. Raises: ConfigError.
+    """Parse the raw values in `given`, and return them by setting name. Raises: ConfigError.
 
-    Secrets are also read from their files here. For example, the file that `auth.secret_key_file` names supplies the
-    value of `auth.secret_key`. The source of the `_file` setting is then recorded in `given` as the secret's source.
+    This also reads secrets from their files. For example, if `auth.secret_key_file` is set, the content of that file
+    becomes the value of `auth.secret_key`. An entry for `auth.secret_key` is then added to `given`, to record where the
+    secret was configured.
     """
     values = {name: _parse(settings[name], entry) for name, entry in given.items()}
     for name in [name for name in values if name in SECRET_FILES]:
@@ -163,10 +164,10 @@ def _split(settings: Mapping[str, Setting]) -> list[list[str]]:
 def _from_environment(
     settings: Mapping[str, Setting], environ: Mapping[str, str], referred: set[str]
 ) -> dict[str, Given]:
-    """Return the settings given as BLEEPSTORE_ variables.
+    """Return the settings that are given as BLEEPSTORE_ environment variables.
 
-    A BLEEPSTORE_ variable that matches no setting is an error, unless it is in `referred`. That parameter holds the
-    variables that the configuration file uses as ${NAME}.
+    A BLEEPSTORE_ variable that matches no setting is an error. The variables in `referred` are exempt, because the
+    configuration file refers to them as ${NAME}.
     """
     by_variable = {setting.variable: setting for setting in settings.values()}
     given = {}

@@ -17,9 +17,11 @@ _SECRETS: Final = re.compile(r"(?<=//)[^/@]*@|(?<=password=)[^&\s]*|(?<=AccountK
 def access_log_spool_dir(config: Config) -> str | None:
     """Return the directory for spooled access log records, or None if the server keeps nothing on disk.
 
-    This is normally the data directory. A server that keeps no metadata or blobs in local files does not lock that
-    directory, so the servers of several stores may share it. Each such store therefore gets its own subdirectory, named
-    after a hash of its metadata engine's settings.
+    A server that keeps metadata or blobs in local files uses its data directory, which it has locked.
+
+    If both metadata and blobs are remote, the data directory is not locked, and servers of unrelated stores may share
+    it. To keep their records apart, each store then uses a subdirectory named after a hash of its metadata engine's
+    settings.
     """
     engine = config.metadata.engine
     if config.data_dir is not None or engine == "memory":

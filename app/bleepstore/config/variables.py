@@ -30,8 +30,9 @@ class Variables:
     def expand(self, value: object, key: str = "", keeps: Callable[[str, str], bool] = lambda *_: False) -> object:
         """Return `value` with ${NAME} expanded in all of its strings, including nested ones. Raises: ValueError.
 
-        `key` is the mapping key under which `value` appears. Mapping keys themselves are never expanded. A string is
-        also left unchanged if `keeps(key, string)` returns true.
+        The callback `keeps` can exempt a string from expansion by returning true. It receives the mapping key under
+        which the string appears, and the string. For `value` itself, that key is `key`. Mapping keys are never
+        expanded.
         """
         return _mapped(value, key, lambda key, text: text if keeps(key, text) else self.expand_text(text))
 

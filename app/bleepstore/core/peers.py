@@ -20,8 +20,8 @@ SILENCE_S: Final = 3 * TICK_S  # if the tick counter does not change for this lo
 class Peers:
     """A context manager that holds a lease in the metadata during startup, so that only one server starts at a time.
 
-    Servers that share their metadata must also share their storage. Without the lease, two servers that start a new
-    store at the same time could each claim a different disk as the store's storage.
+    Servers that share their metadata must also share their storage. Without the lease, two servers could initialise a
+    new store at the same time, and each could record its own disk as the place where the store's blobs are kept.
     """
 
     def __init__(self, metadata: MetadataStore, now_ms: Callable[[], int], sleep: Callable[[float], object]) -> None:
@@ -43,8 +43,8 @@ class Peers:
     def are_running(self) -> bool:
         """Return whether another running server uses the same metadata.
 
-        Running servers regularly increment the progress counter in the metadata, so this method waits to see whether
-        the counter changes. If no other server is running, the call takes SILENCE_S seconds.
+        Every running server regularly increments a counter in the metadata, like a heartbeat. This method waits for
+        that counter to change. If no other server is running, the call takes SILENCE_S seconds.
         """
         ticks = Ticks(self._metadata)
         before = ticks.read()
@@ -60,9 +60,9 @@ class Peers:
 
 
 def unshared_storage_error(place: StorageLocation, theirs: str) -> PlaceForeign:
-    """Return the error for a server whose storage location, `place`, is not shared with the running servers.
+    """Return the startup error for a server that shares other servers' metadata but not their storage.
 
-    `theirs` describes the location that the running servers use.
+    `place` is this server's storage location. `theirs` describes the location that the other servers use.
     """
     return PlaceForeign(
         "The storage is not the one that the other servers use.",

@@ -1,10 +1,11 @@
 """Chooses the storage backend for new data when several are configured. The first match wins:
 
 1. The backend that serves the object's storage class.
-2. The backend in the bucket's "storage" document ({"backend": name}), set by a location constraint or a bucket move.
+2. The backend that the bucket was assigned to, by its location constraint or by being moved. The assignment is stored
+   with the bucket as the configuration document "storage": {"backend": name}.
 3. The first backend, in configuration order, that has a pattern matching the bucket's name.
-4. The backend that is configured as the default.
-5. The main backend.
+4. The backend that is marked as the default.
+5. The main backend, which the setting `storage.backend` configures.
 """
 
 from __future__ import annotations
@@ -26,9 +27,9 @@ DOCUMENT = "storage"
 class Rule:
     """The settings that determine which data is stored on the backend called `name`.
 
-    `patterns` are shell patterns (*, ? and [seq]) that select buckets by name. `location` is the location constraint
-    that assigns a new bucket to the backend. An object is stored on the backend if its storage class equals `name` or
-    `storage_class`.
+    * `patterns` selects buckets by name, using shell patterns (*, ? and [seq]).
+    * `location` selects the buckets that are created with this LocationConstraint.
+    * `storage_class` selects the objects of this storage class. The backend's name also works as a storage class.
     """
 
     name: str

@@ -80,8 +80,8 @@ def no_identities() -> Identities:
 class Store:
     """The shared resources that every operation needs: the metadata engine, storage, clocks, master keys and limits.
 
-    Calling the field `identities` returns the `Identities` object, which looks up stored users, groups and roles. The
-    modules that implement that object are imported on the first call.
+    `identities()` returns the object that looks up stored users, groups and roles. It is a function so that the modules
+    behind it are imported only when they are first needed.
     """
 
     metadata: MetadataStore
@@ -119,5 +119,5 @@ class Store:
 
     @property
     def own_classes(self) -> Collection[str]:
-        """The storage classes that have their own backend."""
+        """The names of the S3 storage classes whose objects go to a dedicated backend instead of their bucket's."""
         return () if self.placement is None else self.placement.classes

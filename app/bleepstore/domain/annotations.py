@@ -57,9 +57,10 @@ class UnsupportedMediaType(S3Error):
 class Annotation(NamedTuple):
     """The metadata of an annotation. The payload is not included.
 
-    The fields `size_bytes`, `etag` and `checksum` describe the payload as the client sent it. An encrypted payload is
-    encrypted with the data key of the annotated object. In that case, the field `seal` holds the salt and the checksum
-    of the ciphertext.
+    The fields `size_bytes`, `etag` and `checksum` describe the payload as the client sent it, before any encryption.
+
+    If the payload is stored encrypted, it uses the data key of the annotated object. The field `seal` then holds the
+    encryption salt and the ciphertext's checksum.
     """
 
     name: str

@@ -12,13 +12,11 @@ from bleepstore.domain.types import Checksum, Condition, Manifest, Part
 class Append(NamedTuple):
     """A request to append a part to the current version of an object.
 
-    `seen` is the sequence number that the version had when it was read. The append fails if that number has changed.
-
-    `manifest` lists all parts of the object after the append, ending with `part`. `size_bytes`, `etag` and `checksum`
-    also describe the whole object after the append.
-
-    `retention` is the bucket's default retention for new versions. If `writer` is set, the whole object counts towards
-    that user's quota after the append.
+    * `seen` is the version's sequence number when the caller read it. The append fails if that number has changed.
+    * `manifest` lists all parts of the object after the append, ending with `part`.
+    * `size_bytes`, `etag` and `checksum` describe the whole object after the append.
+    * `retention` is the bucket's default Object Lock retention for new versions.
+    * `writer`, if set, is the user whose quota the whole object counts towards after the append.
     """
 
     bucket: str

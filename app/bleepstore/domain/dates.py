@@ -33,9 +33,10 @@ def iso_date(moment_ms: int) -> str:
 
 
 def iso_dates(moments_ms: Iterable[int]) -> list[str]:
-    """Format many times as `iso_date` does.
+    """Format many timestamps as ISO 8601 dates, with the same results as `iso_date()`.
 
-    The times in a listing fall on few distinct days but many distinct seconds, so only the date part is cached.
+    Only the formatted day is cached, not the time of day, because the timestamps in a listing share few days but have
+    many different seconds.
     """
     return [
         f"{_iso_day(moment_s // _DAY_S)}{_ISO_MINUTES[moment_s // 60 % 1_440]}{_ISO_SECONDS[moment_s % 60]}"

@@ -73,7 +73,10 @@ class EncryptionSpec(NamedTuple):
 
 
 class DataKey(NamedTuple):
-    """A plaintext data key, with the `Encryption` record that holds its wrapped form. Never store or log the key."""
+    """An object's encryption key in plaintext, which must never be stored or logged.
+
+    It is paired with the `Encryption` record that holds the same key in encrypted form.
+    """
 
     key: bytes
     encryption: Encryption

@@ -184,9 +184,9 @@ class AccessKey(IdentityRecord):
     `policy`, if not empty, restricts what the user may do with this key. `inherited` holds further restrictions,
     inherited from the credentials that created the key.
 
-    For compatibility with release 0.2, which cannot load a record with an unknown field, `inherited` is not stored as a
-    field of its own. If a key has inherited restrictions, the stored `policy` field holds a JSON list of all its
-    restrictions. Release 0.2 mistakes that list for the name of a missing policy, and so denies the key all access.
+    `inherited` is not stored as a field of its own, because release 0.2 cannot load a record with an unknown field.
+    Instead, a key with inherited restrictions stores all its restrictions in `policy`, as a JSON list. Release 0.2
+    reads that list as the name of a policy that does not exist, and so denies the key all access.
     """
 
     kind = Kind.KEY
@@ -219,15 +219,14 @@ class AccessKey(IdentityRecord):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UserSessions(IdentityRecord):
-    """The record that revokes a user's sessions (temporary credentials), or tracks the user across a rename.
+    """A per-user record that determines whether the user's sessions (temporary credentials) are still valid.
 
-    `name` is the user's unique id. Most users have no such record.
+    Most users have no such record. It is needed only after a user's sessions are revoked or the user is renamed. `name`
+    is the user's unique id. `renamed_to` is the user's current name, if the user has been renamed.
 
     A session is valid only while `revocation` has the same value as when the session started, so revoking does not
     depend on a clock. Each revocation sets a new random string. A counter would not be safe, because it could repeat a
     value after a backup is restored.
-
-    `renamed_to` is the user's current name, if the user has been renamed.
     """
 
     kind = Kind.SESSIONS

@@ -19,9 +19,10 @@ class OpenId(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The provider's default name in ARNs: `config_url` without its scheme and the well-known path.
+        """The provider's default name in ARNs, which is derived from `config_url`.
 
-        The issuer name that the provider itself reports may differ.
+        For example, "https://example.com/.well-known/openid-configuration" gives "example.com". The issuer name that
+        the provider itself reports may differ.
         """
         return self.config_url.partition("://")[2].removesuffix(WELL_KNOWN)
 

@@ -25,15 +25,15 @@ class Expected(NamedTuple):
 
 
 class Payload(Protocol):
-    """A request body, with one read interface for small bodies and one for large bodies.
+    """A request body, which can be read in two ways.
 
-    For a small body, `receive` waits for the network and returns raw bytes, and `decode` removes their framing.
+     * For a small body, `receive()` waits for the network and returns raw bytes. `decode()` then removes their
+       aws-chunked framing, if any.
+     * For a large body, `wait()` waits for the network in gevent's event loop. `read_into()` then copies the bytes that
+       have arrived, and may run in any thread.
 
-    For a large body, `wait` waits for the network on the gevent hub. `read_into` then copies the bytes that have
-    arrived, and may run in any thread.
-
-    Decode all received bytes before switching from one interface to the other. `size_bytes` is the declared size
-    without framing, or None if the client declared no size.
+    Decode all received bytes before switching from one way to the other. `size_bytes` is the declared size without
+    framing, or None if the client declared no size.
     """
 
     @property
@@ -79,9 +79,9 @@ class Payload(Protocol):
         """Whether `receive` has returned the whole declared body, so that the next call would return b""."""
 
     def finish(self) -> Mapping[str, str]:
-        """Return the trailers, with lower-case names. Call this at the end of the body.
+        """Return the HTTP trailers, with lower-case names. Call this at the end of the body.
 
-        Raises: IncompleteBody if any declared bytes are missing (I10).
+        Raises: IncompleteBody if the body is shorter than the client declared (invariant I10 in app/DESIGN.md).
         """
 
 

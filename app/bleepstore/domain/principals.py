@@ -55,19 +55,22 @@ class CallerIdentity(Protocol):
 
 
 class Origin(NamedTuple):
-    """Where a caller's credentials came from, and the restrictions that pass to credentials that the caller creates.
+    """The user behind a caller's credentials, and the restrictions that apply to any credentials the caller creates.
 
-    The fields are:
+    These fields identify the user:
 
-    * `user`, `user_id`: the user whose access key signed the request. For temporary credentials, this is the user whose
-      access key started the first session in the chain. Both are empty for users of an identity provider.
+    * `user`, `user_id`: the user whose access key signed the request. Temporary credentials are traced back, through
+      any intermediate sessions, to the user whose access key obtained the first session. Both fields are empty if the
+      caller signed in through an identity provider.
     * `revocation`: a random string that changes whenever that user's sessions are revoked.
-    * `limits`, `expires_ms`: the caller's restricting policies and expiry time. Every access key and session that the
-      caller creates inherits them.
+
+    These fields hold the restrictions:
+
+    * `limits`: the policies that restrict the caller's credentials. Every new access key and session inherits them.
     * `packed_limits`: the same policies as `limits`, in the form that is stored in a session token.
-    * `role_limits`: the session policies of a role session or of an identity provider's user. An access key that the
-      caller creates inherits them. If the caller assumes another role, the new session does not inherit them, as at
-      AWS.
+    * `expires_ms`: the expiry time of the caller's credentials. Every new access key and session inherits it.
+    * `role_limits`: the session policies of a caller who assumed a role or signed in through an identity provider. A
+      new access key inherits them. As at AWS, a session for another role does not.
     """
 
     user: str = ""
@@ -127,8 +130,8 @@ class Principal:
     def writer_id(self) -> str | None:
         """The id of the user whose quota is charged for the caller's writes, or None if the caller is anonymous.
 
-        If the caller's credentials can be traced to a user (`origin`), this is that user's unique id. Otherwise it is
-        the caller's canonical id.
+        This is `origin.user_id`, the user to whom the caller's credentials can be traced. If there is no such user, it
+        is the caller's canonical user id.
         """
         return self.origin.user_id or self.id or None
 

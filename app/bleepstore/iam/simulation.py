@@ -1,6 +1,6 @@
 """The IAM policy simulator: SimulatePrincipalPolicy and SimulateCustomPolicy.
 
-Bucket policies are not evaluated. AWS behaves in the same way if the request has no ResourcePolicy.
+Bucket policies are not evaluated. AWS does not evaluate them either, unless the request supplies a ResourcePolicy.
 """
 
 from __future__ import annotations

@@ -31,7 +31,7 @@ _log = logging.getLogger("bleepstore.identities")
 def may_assume(call: Call, role: Role, action: str, values: Keys) -> bool:
     """Return whether the caller may perform `action`, such as "sts:AssumeRole", on the role.
 
-    `values` are the values of condition keys, by lower-case name.
+    The mapping `values` gives the values of policy condition keys, by lower-case key name.
     """
     if not call.request.enforces_access:
         return True
@@ -53,8 +53,8 @@ def may_assume(call: Call, role: Role, action: str, values: Keys) -> bool:
 def may_federate(call: Call, role: Role, action: str, provider_names: frozenset[str], values: Keys) -> bool:
     """Return whether the role's trust policy lets an identity provider's users perform `action`.
 
-    The trust policy must name the provider explicitly. `provider_names` holds the provider's names, in the format of
-    `Principals.roles`.
+    The trust policy must name the provider explicitly, by one of the names in `provider_names`. Each name has the form
+    ":provider/NAME", as in `Principals.roles`.
     """
     account = call.identities.root
     member = IamIdentity("", account, IdentityPolicies(()), roles=provider_names)
@@ -87,8 +87,8 @@ def log_denial(call: Call, role: Role | None, action: str) -> None:
 def warn_of_useless_session(call: Call) -> None:
     """Log a warning if the caller's access key has a policy that allows only STS actions.
 
-    An access key's policy also restricts the sessions created with that key. The new session could therefore do nothing
-    except assume other roles.
+    When the caller assumes a role, that policy also restricts the temporary credentials that they receive. Those
+    credentials could therefore do nothing except assume other roles.
     """
     for limit in call.principal.origin.limits:
         if all(

@@ -32,10 +32,11 @@ NO_KEYS: Final[Keys] = {}
 
 
 def target(call: Call, of: type[R], keys: Keys = NO_KEYS) -> R:
-    """Return the user, group or role that the call names, after checking that the caller may perform the action on it.
+    """Return the user, group or role that an IAM request names, after authorising the request.
 
     A missing UserName defaults to the caller. The parameter `keys` holds the request's values for policy condition
     keys.
+
     Raises: AccessDenied, NoSuchEntity, ValidationError.
     """
     name = call.get(PARAMETERS[of]) or (_own_name(call) if of is User else call.need(PARAMETERS[of]))
@@ -73,7 +74,10 @@ def _own_name(call: Call) -> str:
 
 
 def new(call: Call, of: type[IdentityRecord], *, tags: Tags = (), boundary: str = "") -> tuple[str, str]:
-    """Authorise the creation of an identity, and return its name and path. Raises: AccessDenied, ValidationError."""
+    """Check that the caller may create the requested user, group or role, and return its name and IAM path.
+
+    Raises: AccessDenied, ValidationError.
+    """
     name, path = call.need(PARAMETERS[of]), call.get("Path", "/")
     keys = {BOUNDARY_KEY: (boundary,)} if boundary else {}
     call.require(call.action, f"{of.kind}{path}{name}", {**keys_of_tags(tags), **keys})

@@ -14,7 +14,7 @@ _log = logging.getLogger("bleepstore.keys")
 
 
 class Wrapped(NamedTuple):
-    """A wrapped data key as a string, and the name of the master key that wrapped it."""
+    """A data key that has been encrypted ("wrapped") with a master key, together with that master key's name."""
 
     text: str
     key_id: str
@@ -46,18 +46,21 @@ class MasterKeys(ABC):
         """
 
     def recognises(self, wrapped: Wrapped) -> bool:
-        """Return whether a wrapped data key has the format that this provider's `wrap` produces.
+        """Return whether a wrapped data key has the format that this provider's `wrap()` produces.
 
-        If in doubt, return True.
+        The key may come from another provider, if the object was written under an earlier configuration. The server
+        calls `unwrap()` only if this method returns True.
 
-        An object may have been written under an earlier configuration, with another provider. The server therefore
-        calls `unwrap` only for wrapped keys that this method accepts. This method must not block.
+        An implementation must not block, and should return True if it cannot tell.
         """
         return True
 
     @abstractmethod
     def unwrap(self, wrapped: Wrapped, context: str) -> bytes:
-        """Return the data key. Raises: KeyUnavailable, ServiceUnavailable, InternalError (damaged wrapped key)."""
+        """Decrypt a data key that `wrap()` encrypted, and return it.
+
+        Raises: KeyUnavailable, ServiceUnavailable, InternalError (the wrapped key is damaged).
+        """
 
 
 def unreachable(url: str, error: Exception) -> ServiceUnavailable:

@@ -1,4 +1,7 @@
-"""Master keys from the configuration. The first key wraps new data keys by default, and any key can unwrap."""
+"""The master keys from the configuration, which encrypt (wrap) and decrypt (unwrap) the objects' data keys.
+
+By default, new data keys are wrapped with the first master key. All master keys are available for unwrapping.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,10 @@ class KeyRing(MasterKeys):
         )
 
     def opened(self, wrapped: Wrapped, context: str) -> bytes | None:
-        """Unwrap a data key, or return None if no master key can. Every master key is tried, in case one was renamed."""
+        """Return the decrypted data key, or None if none of the master keys decrypts it.
+
+        Every master key is tried, because the right one may have been renamed in the configuration.
+        """
         for name in (wrapped.key_id, *self.names):
             data_key = self._opened_by(name, wrapped, context)
             if data_key is not None:
@@ -48,7 +54,7 @@ class KeyRing(MasterKeys):
         return None
 
     def is_wrapped_by_named_key(self, wrapped: Wrapped, context: str) -> bool:
-        """Return whether a data key was wrapped by the master key that is configured under the name `wrapped.key_id`."""
+        """Return whether the master key that is currently named `wrapped.key_id` can decrypt the data key `wrapped`."""
         return self._opened_by(wrapped.key_id, wrapped, context) is not None
 
     def _opened_by(self, name: str, wrapped: Wrapped, context: str) -> bytes | None:

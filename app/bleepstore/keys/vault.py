@@ -33,7 +33,11 @@ _NO_TOKEN: Final = "encryption.kms_token_file or VAULT_TOKEN must hold only Vaul
 
 
 class Transit(MasterKeys):
-    """A client for the transit engine. A key id is NAME, or MOUNT/NAME if the engine is not mounted at "transit"."""
+    """A client for Vault's transit secrets engine.
+
+    A key id is the name of a key in Vault. If the engine is mounted at a path other than "transit", the key id has the
+    form MOUNT/NAME.
+    """
 
     is_remote = True
 

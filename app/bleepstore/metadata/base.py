@@ -1,9 +1,10 @@
 """The interface that every metadata engine implements: `MetadataStore`, with its errors and limits.
 
 An engine stores buckets and their configuration documents, object versions, multipart uploads and their parts, garbage
-records, the change log and leases. These rules apply to all of its methods:
+records, the change log and leases. These rules apply to all of its methods (I3 to I9 are invariants in DESIGN.md):
 
-* Each method is one atomic step that checks its own preconditions (I3, I7). It is safe to repeat with the same `op_id`.
+* Each method is one atomic step that checks its own preconditions (I3, I7).
+* A call is safe to repeat with the same operation id (`op_id`).
 * If a method raises an S3 error, nothing has changed. The exception is `OutcomeUnknown`, which means that the change
   may have happened (I9).
 * Methods may block, but an engine that runs under gevent must not block the gevent hub (I8).
@@ -71,11 +72,10 @@ class MetadataStore(
     * `shared`: several processes may use the same data.
     * `inline_max_bytes`: the largest object body that can be stored in a row.
     * `is_volatile`: the rows are lost when the process ends.
-    * `keeps_notes`: the methods `note`, `put_note`, `progress` and `some_blobs` are implemented. Without them, the
-      store cannot check that it owns its storage locations.
-    * `doubts_copies`: the methods `move_blob` and `move_part` accept the argument `sure_until_s`. This matters when a
-      bucket is moved and several rows share a blob: with the argument, the blob can be copied once for all of them.
-      Without it, the blob is copied separately for each row.
+    * `keeps_notes`: the methods `note`, `put_note`, `progress` and `some_blobs` are implemented. The server needs them
+      to check that the files in a storage backend belong to this metadata.
+    * `doubts_copies`: the methods `move_blob` and `move_part` accept the argument `sure_until_s`. When a bucket moves
+      to another backend, this lets rows that share a blob also share its copy. Otherwise each row gets its own copy.
     * `locks`: the engine enforces Object Lock.
     * `is_remote`: the data is on a database server that may be temporarily unavailable. The method `migrate` needs that
       server to be available, but `open` does not.
@@ -149,8 +149,9 @@ class MetadataStore(
     def note(self, name: str) -> str | None:
         """Return the value of a system property, or None if it is unset.
 
-        A system property ("note") is a named string that the store keeps about itself. If the engine sets
-        `keeps_notes`, the property STORE_NOTE holds the store's unique id, and exists once the engine has been opened.
+        A system property ("note") is a named string in the metadata that describes the installation itself. For
+        example, STORE_NOTE holds the installation's unique id. An engine that sets `keeps_notes` always has that
+        property after `open()`.
         """
         return None
 
@@ -177,7 +178,10 @@ class MetadataStore(
 
     @abstractmethod
     def scan_versions(self, after_sequence: int, limit: int, *, inline: bool = False) -> Sequence[Version]:
-        """Return the versions of all buckets in sequence order, starting after `after_sequence`."""
+        """Return up to `limit` object versions from all buckets, ordered by sequence number.
+
+        Only versions whose sequence number is greater than `after_sequence` are returned.
+        """
 
     @abstractmethod
     def scan_parts(self, after: tuple[str, int], limit: int) -> Sequence[tuple[str, Part]]:
@@ -191,12 +195,15 @@ class MetadataStore(
         """Check the engine's data for consistency, and return one sentence for each problem found."""
 
     def recheck(self) -> Sequence[str]:
-        """Check the data for damage if the server has shut down uncleanly since the last check.
+        """Check the metadata for damage if the server has shut down uncleanly since the last check.
 
-        Return the problems as `verify` does. An empty result means that nothing is wrong or that no check is due.
+        Return one sentence for each problem. An empty result means that nothing is wrong or that no check is due.
 
-        Call this before searching for orphans: if damage has destroyed a row, its blob looks like an orphan. The check
-        takes minutes for millions of objects, so run it in a scan thread while the server keeps serving requests.
+        Call this before searching for unreferenced blobs to delete. If damage has destroyed an object's row, the
+        object's blob wrongly appears unreferenced.
+
+        The check takes minutes for millions of objects, so run it in a background thread while the server keeps serving
+        requests.
 
         Raises: ServiceUnavailable if the check was interrupted and must be repeated later.
         """
@@ -220,10 +227,10 @@ class MetadataStore(
 
     @abstractmethod
     def register_consumer(self, name: str) -> int:
-        """Register a reader of the change log, so that the engine retains changes until that reader acknowledges them.
+        """Register a consumer of the change log, and return the sequence number after which it should start reading.
 
-        Return the consumer's position: the sequence number after which it should start reading. A consumer that is
-        already registered keeps its position.
+        The engine retains changes until the consumer acknowledges them. A consumer that is already registered keeps its
+        position in the log.
         """
 
     @abstractmethod
@@ -254,11 +261,15 @@ class MetadataStore(
         raise ServiceUnavailable(f"The metadata engine {self.name} cannot be copied. {self.backup_advice}")
 
     def restore(self, pieces: Iterable[bytes], edit_notes: EditNotes = dict) -> None:
-        """Restore a snapshot made by `copy` into an empty engine, completely or not at all. Call this before `open`.
+        """Restore a snapshot made by `copy()` into an empty engine, completely or not at all.
+
+        Call this before `open()`.
 
         `pieces` yields the snapshot's bytes. The snapshot may come from this release or an older one. Leases are not
-        restored. The callback `edit_notes` receives the snapshot's system properties by name, and returns the
-        properties that the restored store should have.
+        restored.
+
+        The callback `edit_notes` can change the system properties, which are named strings such as the store's id. It
+        receives the snapshot's properties by name, and returns the properties that the restored store should have.
 
         Raises: ServiceUnavailable.
         """

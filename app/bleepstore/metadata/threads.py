@@ -1,4 +1,7 @@
-"""Runs the methods of blocking metadata engines in native threads, so that they do not block the gevent hub (I8)."""
+"""Runs the methods of blocking metadata engines in native threads, so that they do not block gevent's event loop.
+
+See invariant I8 in app/DESIGN.md.
+"""
 
 from __future__ import annotations
 
@@ -39,12 +42,14 @@ S = TypeVar("S", bound=type[MetadataStore])
 def in_threads(*, except_for: Collection[str] = ()) -> Callable[[S], S]:
     """Return a class decorator that makes a metadata engine's public methods run in a dedicated thread pool.
 
-    The decorator does not wrap the methods named in `except_for`. Nor does it wrap the default implementations that the
-    engine inherits from `MetadataStore`. Those only call other methods, several at a time, and each of these calls
-    already runs in the pool.
+    Two kinds of method are not wrapped:
 
-    If the caller is already in a native thread other than the gevent hub's, a wrapped method runs directly in the
-    caller's thread.
+     * The methods named in `except_for`.
+     * Default implementations inherited from `MetadataStore`. They only call other methods, several at a time, and
+       those methods are wrapped.
+
+    A wrapped method uses the pool only when it is called from the thread of gevent's event loop. In any other native
+    thread, it runs directly.
     """
 
     def decorated(engine: S) -> S:

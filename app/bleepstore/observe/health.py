@@ -97,12 +97,13 @@ class HealthChecks:
         return self._reports
 
     def _while_running(self, began_s: float) -> Mapping[str, Report]:
-        """Return the components' reports while another caller is running the checks.
+        """Return each component's health report without starting new checks, because a round of checks is in progress.
 
-        Normally these are the reports of the previous run. If there has been no previous run, wait for the current one.
+        The result depends on how long that round has been running:
 
-        Once the current run has lasted CHECK_MAX_S, report the component that it is stuck on as failed. Components that
-        have never been checked are then reported as failed too.
+        * For less than CHECK_MAX_S: return the latest reports. If this is the very first round, wait for it.
+        * For CHECK_MAX_S or longer: report a failure for the component that is being checked, and for every component
+          that has never been checked.
         """
         while self._began_s == began_s and self._clock() - began_s < CHECK_MAX_S:
             if self._finished_s is not None:

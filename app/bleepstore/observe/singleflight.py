@@ -19,10 +19,10 @@ CHEAP_S = 0.01
 
 
 class SingleFlight(Generic[T]):
-    """Runs one computation at a time per `kind`, and shares its result with all callers that arrive meanwhile.
+    """Runs one computation at a time per key (`kind`), and shares its result with all callers that arrive meanwhile.
 
     A caller may therefore get the result of a computation that began shortly before its own call. Use this class only
-    on the gevent hub, and with a small set of `kind` values.
+    from the gevent event loop's thread, and with a small set of keys.
     """
 
     def __init__(self) -> None:
@@ -78,10 +78,10 @@ def _outcome_of(call: _Call[T]) -> _Outcome[T] | None:
 
 
 class CachedReading(Generic[T]):
-    """A thread-safe wrapper around a function, which caches the function's result only if it was expensive to compute.
+    """A thread-safe cache for the result of one function. Results that were cheap to compute are not cached.
 
-    The result stays cached for 20 times (KEPT_FOR) the CPU time that the call took. Expensive calls therefore use at
-    most a twentieth of one CPU.
+    A result stays cached for KEPT_FOR (20) times as long as the CPU time that the call took. Expensive calls therefore
+    use at most a twentieth of one CPU.
     """
 
     def __init__(

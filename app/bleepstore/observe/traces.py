@@ -1,7 +1,8 @@
 """OpenTelemetry tracing, with one span per request. It is disabled unless a collector is configured.
 
-A span starts with the request head and ends with the last byte of the response. A `traceparent` header sets the span's
-parent and decides whether the span is sampled. Other spans are sampled at the rate `sample_ratio`.
+A span starts when the request's headers arrive and ends with the last byte of the response. If the request has a
+`traceparent` header, that header sets the span's parent and decides whether the span is sampled. Requests without the
+header are sampled at the rate `sample_ratio`.
 
 Spans wait in a bounded queue in the worker's memory until a thread exports them. If the collector is unavailable, spans
 are dropped and requests are unaffected.
@@ -54,7 +55,11 @@ class FinishedRequest(Protocol):
 
 
 class Traces:
-    """Records request spans. It can be created before the fork: each worker starts its export thread on first use."""
+    """Records an OpenTelemetry span for each request.
+
+    An instance can be created before the workers are forked, because each worker starts its own export thread on first
+    use.
+    """
 
     def __init__(self, endpoint: str, sample_ratio: float) -> None:
         """Export to `endpoint`, an OTLP/HTTP URL such as http://collector:4318/v1/traces.
@@ -109,7 +114,10 @@ class Traces:
         span.end(ended_ns)
 
     def close(self) -> None:
-        """Export the remaining spans. Do not call this on the hub: it blocks for seconds if the collector is down."""
+        """Export the remaining spans.
+
+        Do not call this on the event loop's thread, because it blocks for seconds if the collector is down.
+        """
         if self._provider is not None:
             self._provider.shutdown()
 

@@ -18,10 +18,10 @@ def _nothing() -> None:
 
 
 class Ticket(Generic[T, R]):
-    """A work item in a SerialThread's queue.
+    """A work item in a SerialThread's queue, with its result or error once it has been processed.
 
-    The submitter waits for the item to complete. A greenlet that waits is stored in `greenlet`, and a thread that waits
-    blocks on `lock`.
+    The submitter waits for the item to complete. If the submitter is a greenlet, it is stored in `greenlet` so that it
+    can be woken. If it is a thread, it blocks on `lock`.
     """
 
     __slots__ = ("deadline_s", "error", "greenlet", "is_done", "item", "lock", "result")
@@ -41,13 +41,13 @@ class QueueThread(ABC, Generic[T, R]):
 
     The thread never logs. It calls three callbacks for each batch, none of which may raise:
 
-     1. `prepare()` runs when work has arrived, before any ticket is taken from the queue. Long waits belong here,
-        because submitters that time out can still withdraw their tickets.
+     1. `prepare()` runs when work has arrived, before any ticket is taken from the queue. Do any long waiting here:
+        the tickets are still queued, so a submitter that times out can withdraw its ticket.
      2. `perform(tickets)` sets `result` or `error` on every ticket. The submitters are woken when it returns.
      3. `settle()` runs after the submitters have been woken.
 
-    Either the thread takes a ticket from the queue or the submitter withdraws it. The side that removes the ticket is
-    responsible for completing it.
+    Each ticket leaves the queue exactly once. If the thread takes the ticket, the thread must complete it. If the
+    submitter withdraws the ticket, the submitter must complete it.
     """
 
     def __init__(

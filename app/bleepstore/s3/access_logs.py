@@ -64,9 +64,9 @@ def describe(
     request: S3Request | None = None,
     protocols: Protocols = PLAIN[1],
 ) -> RequestLog | None:
-    """Return a `RequestLog`, which writes the access log record for a request to a bucket that has logging enabled.
+    """Return a `RequestLog`, the object that will write this request's record to the bucket's access log.
 
-    Return None if the server cannot store access logs.
+    The bucket must have logging enabled. Return None if the server cannot store access logs.
 
     The parameter `request` supplies details that are not in the headers. It is None if the request was rejected before
     it was fully parsed.
@@ -185,7 +185,7 @@ class Client(NamedTuple):
 
 
 def _record(bucket: Bucket, name: str, time_ms: int, client: Client, protocols: Protocols) -> Record:
-    """Return a record with the fields that all records of one request have in common."""
+    """Return an access log record for the operation `name`, with only the bucket, client and time filled in."""
     signature, authentication = _signature(client.headers, client.raw_target)
     return Record(
         bucket_owner=bucket.owner_id,
@@ -217,7 +217,11 @@ def log_deletions(request: S3Request, outcomes: Iterable[Deleted | NotDeleted]) 
 
 
 def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | None) -> Lookup:
-    """Call `authorize.look_up_source`, and log the read if the source bucket has access logging."""
+    """Look up the source object of a copy, and check that the caller may read it.
+
+    If the source bucket has access logging, also log the read. Otherwise this is the same as
+    `authorize.look_up_source`.
+    """
     try:
         found = authorize.look_up_source(request, bucket, key, version_id)
     except S3Error as error:
@@ -243,10 +247,10 @@ def _log_source(request: S3Request, found: Lookup, key: str, version_id: str | N
 
 
 def _additional_record(request: S3Request, bucket: Bucket, name: str) -> Record:
-    """Return a new access log record for one part of a request, with only the common fields filled in.
+    """Return an extra access log record for a request, with only the bucket, client and time details filled in.
 
-    Some requests produce records in addition to their main record. A copy has an additional record for reading its
-    source, and DeleteObjects has one for each object key.
+    Some requests produce records in addition to their main record. A copy has an extra record for reading its source,
+    and DeleteObjects has one for each object key.
     """
     path, query = request.target.raw_path, request.target.raw_query
     client = Client(request.remote_address, request.principal, request.request_id, request.headers, f"{path}?{query}")
@@ -316,7 +320,10 @@ def _object_size(outcome: HandledOutcome, request: S3Request | None) -> int | No
 
 
 def _needed_acl(request: S3Request) -> bool:
-    """Return whether access depended on an ACL, because neither ownership nor the bucket policy allowed it."""
+    """Return whether the request needed an ACL to be allowed.
+
+    It did if the caller owns neither the bucket nor the object, and the bucket policy does not allow the action.
+    """
     bucket, version, principal = request.bucket, request.version, request.principal
     owners = (bucket.owner_id, None if version is None else version.owner_id)
     if not request.enforces_access or principal.id in owners or access.is_enforced(bucket):

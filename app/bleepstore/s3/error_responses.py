@@ -70,10 +70,10 @@ class ErrorResponder:
         return render_error(error, incoming, outcome.request_id, region)
 
     def _region(self, error: S3Error, outcome: HandledOutcome, incoming: Incoming) -> str:
-        """Return the region to report in an error response, or "" if the request's bucket is not known to exist.
+        """Return the region that clients must sign for, to be included in an error response.
 
-        This is the region that clients must sign for. A client that is configured for the wrong region can therefore
-        learn the right one from any error response.
+        This lets a client that is configured for the wrong region learn the right one. Return "" if the request's
+        bucket is not known to exist.
         """
         if not outcome.bucket or isinstance(error, NoSuchBucket) or outcome.method == "OPTIONS":
             return ""
@@ -96,9 +96,10 @@ class ErrorResponder:
 
 
 def with_admin_hint(error: S3Error, incoming: Incoming) -> S3Error:
-    """If the request was probably meant for MinIO's admin API, return an error that explains how to sign it.
+    """Replace `error` with a helpful one if the request was probably meant for MinIO's admin API.
 
-    Otherwise return `error` unchanged.
+    An admin request that is signed with a region is mistaken for an S3 request to a bucket called "minio". The
+    replacement error tells the client to sign without a region. For other requests, return `error` unchanged.
     """
     if isinstance(error, _MISROUTED_ADMIN_ERRORS) and _targets_minio_admin(incoming):
         return InvalidRequest(NOT_SIGNED_FOR_MINIO_ADMIN)
@@ -124,9 +125,9 @@ def _targets_minio_admin(incoming: Incoming) -> bool:
 
 
 def record_signer(error: S3Error, outcome: Outcome) -> None:
-    """Record the access key ID for the logs if the request was rejected because its signature is wrong.
+    """If a request was rejected for a wrong signature, record its access key ID in `outcome` for the logs.
 
-    An ID that the server does not know is not recorded, because users sometimes send their secret key as the ID by
+    Only IDs that the server knows are recorded. An unknown ID could be a secret key that a user sent as the ID by
     mistake.
     """
     if isinstance(error, SignatureDoesNotMatch) and outcome.principal.is_anonymous:
@@ -134,7 +135,10 @@ def record_signer(error: S3Error, outcome: Outcome) -> None:
 
 
 def add_context(error: S3Error, headers: Headers, outcome: Outcome) -> None:
-    """Add the bucket, key or failed condition to an error's fields, unless they are already set."""
+    """Add details to the fields of an error's XML response, without overwriting fields that are already set.
+
+    Depending on the error, the detail is the missing bucket, the missing key, or the precondition header that failed.
+    """
     if isinstance(error, NoSuchBucket) and outcome.bucket:
         error.fields.setdefault("BucketName", outcome.bucket)
     elif isinstance(error, NoSuchKey | NoSuchVersion) and outcome.key:

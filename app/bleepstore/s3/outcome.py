@@ -23,7 +23,7 @@ PLAIN: Final = (Protocols("HTTP/1.0"), Protocols())  # without TLS; indexed by t
 
 
 def over_tls(version: str | None, cipher: tuple[str, str, int] | None) -> tuple[Protocols, Protocols]:
-    """Describe a TLS connection, by returning two `Protocols` values: for HTTP/1.0 requests and for HTTP/1.1 requests.
+    """Return two `Protocols` values for a TLS connection: one for its HTTP/1.0 requests and one for HTTP/1.1.
 
     The arguments are the results of `SSLSocket.version()` and `SSLSocket.cipher()`.
     """
@@ -42,7 +42,7 @@ class AccessLog(Protocol):
 
 @dataclass(slots=True)
 class Outcome:
-    """The result of a request. It is passed to the `Recorder` after the last byte is sent or sending fails."""
+    """The result of a request. It is passed to the `Recorder` once the response has been sent, or has failed to send."""
 
     request_id: str
     method: str
@@ -113,9 +113,10 @@ class RequestTracker:
             counts.begun()
 
     def begin(self, whole_bytes: int | None) -> None:
-        """Count the response. Call this just before sending its first byte.
+        """Record the start of the response in the metrics and the access log.
 
-        `whole_bytes` is the size of the body if it is sent at once, or None if it is streamed.
+        Call this just before sending the first byte. `whole_bytes` is the size of the body if it is sent in one piece,
+        or None if it is streamed.
         """
         if self.outcome.access_log is not None:
             self.outcome.access_log.begin(self.outcome, whole_bytes)

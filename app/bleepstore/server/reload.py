@@ -1,8 +1,8 @@
 """Handles SIGHUP: reloads the configuration and replaces the workers.
 
 A reload applies changes to users, keys and most other settings. Metadata and storage settings keep their startup
-values, because the data is recovered and locked only at startup. If the new configuration is unusable, the reason is
-logged and the workers keep the current configuration.
+values, because the server locks its data and runs crash recovery only at startup. If the new configuration is unusable,
+the reason is logged and the workers keep the current configuration.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The storage backend interface. A backend stores immutable blobs under unique references (I1) and knows nothing of S3.
+"""The storage backend interface. A backend stores immutable blobs under unique references and knows nothing of S3.
 
 Methods may block, and each may be called from several threads at once. The contract tests in tests/contract/ check
-every backend against this interface.
+every backend against this interface. Invariant I1 in DESIGN.md states the rule that blobs are immutable.
 
 Some class and method names use two short terms. A *place* is a storage location: the directory or bucket in which a
 backend keeps its blobs. A *mark* is the ownership marker: a small document in that location that identifies the
@@ -35,7 +35,9 @@ class PlaceGone(ServiceUnavailable):
 
 
 class PlaceUnavailable(ServiceUnavailable):
-    """Raised when a backend's storage location is missing, or its ownership marker names a different store.
+    """Raised when a backend's directory or bucket is missing, or belongs to a different metadata database.
+
+    The server recognises the second case by the ownership marker, a small document that is stored with the blobs.
 
     The message is sent to clients. `advice` is logged for the operator.
     """
@@ -61,10 +63,12 @@ class BlobWriter(ABC):
     def write(self, chunk: bytes | memoryview) -> None: ...
 
     def room(self) -> memoryview:
-        """Return a non-empty buffer for the blob's next bytes. Fill it from the start, then call `wrote`.
+        """Return a non-empty buffer for the blob's next bytes.
 
-        The caller may fill a buffer in several steps. Until the buffer is full, the bytes from earlier steps stay
-        unchanged, so another thread may keep reading them.
+        Fill it from the start, then pass the count to `wrote()`.
+
+        The caller need not fill the whole buffer: the next call returns the unused remainder. Bytes that were already
+        written stay unchanged until the whole buffer is full, so another thread may keep reading them until then.
 
         A backend that has its own write buffers overrides this method and returns one of them, which avoids a copy.
         """
@@ -74,20 +78,25 @@ class BlobWriter(ABC):
         return room
 
     def wrote(self, count: int) -> None:
-        """Append the first `count` bytes of the buffer that `room` last returned. Raises: the same as `write`."""
+        """Append to the blob the first `count` bytes of the buffer that `room()` last returned.
+
+        Raises: the same errors as `write()`.
+        """
         room = self.room()
         self.write(room[:count])
         self._room = room[count:]
 
     def pause(self) -> None:  # noqa: B027 - optional, for backends that hold memory
-        """Release memory that other writers may need. Called when the client has stopped sending for a while.
+        """Make this writer's buffer memory available to other uploads that may need it.
 
-        Raises: the same as `write`.
+        The server calls this when the client has stopped sending for a while. Raises: the same errors as `write()`.
         """
 
     @abstractmethod
     def commit(self) -> BlobRef:
-        """Make the blob durable (I2) and return its reference.
+        """Make the blob durable and return its reference.
+
+        The blob must be durable before it becomes visible to clients (invariant I2 in DESIGN.md).
 
         Call this at most once. Afterwards, `discard` is the only method that may be called.
         """
@@ -108,12 +117,15 @@ class BlobWriter(ABC):
 class RoomWriter(BlobWriter):
     """A base class for blob writers that have their own write buffers.
 
-    A subclass implements `room`, which returns such a buffer, and `wrote`. This class implements `write` by copying the
-    bytes into those buffers.
+    A subclass implements two methods: `room()` returns a buffer to fill, and `wrote()` appends the filled bytes to the
+    blob. This class implements `write()` on top of them.
     """
 
     def write(self, chunk: bytes | memoryview) -> None:
-        """Append `chunk` to the blob, by copying it into buffers from `room`. Raises: the same as `room` and `wrote`."""
+        """Append `chunk` to the blob, by copying it into the buffers that `room()` returns.
+
+        Raises: any error from `room()` or `wrote()`.
+        """
         left = memoryview(chunk)
         while left:
             room = self.room()
@@ -138,10 +150,10 @@ class ObjectStorage(ABC):
     * `verifies_reads`: whether the server verifies a blob against the digest in the metadata whenever it reads the
       whole blob. Set this if the data is stored outside the server's control, such as in a remote service.
     * `cleans_at_start`: whether the server calls `clean_up` at start-up. Set this to False if `clean_up` might have to
-      wait for a remote service. The sweep then removes unfinished blobs later.
-    * `keeps_mark`: whether the backend stores an ownership marker (`read_mark`, `write_mark`). Without a marker, the
-      server cannot tell one storage location from another. A backend that sets this must also support `read` and `scan`
-      before `open`.
+      wait for a remote service. The garbage collector then removes unfinished blobs later.
+    * `keeps_mark`: whether the backend stores an ownership marker (`read_mark`, `write_mark`), a small document that
+      identifies the metadata database that the blobs belong to. Without a marker, the server cannot tell one directory
+      or bucket from another. A backend that sets this must also support `read()` and `scan()` before `open()`.
     """
 
     name: str
@@ -164,11 +176,13 @@ class ObjectStorage(ABC):
 
     @abstractmethod
     def open(self) -> None:
-        """Prepare for use, and create the storage location if it is new. Called after the fork and after `close`.
+        """Prepare the backend for use, and create its storage location (a directory or bucket) if the location is new.
 
-        If the location disappears later, for example because its disk is unmounted, the backend must not recreate it or
-        treat it as empty. Every method then raises ServiceUnavailable, never BlobMissing. If the backend has to be
-        reopened to recover, it raises the subclass PlaceGone.
+        The server calls this after forking a worker, and again to reopen the backend after `close()`.
+
+        The location may disappear later, for example because its disk is unmounted. The backend must not recreate it or
+        treat it as empty. Instead, every method raises ServiceUnavailable, never BlobMissing. If the backend has to be
+        reopened to recover, it raises PlaceGone, a subclass of ServiceUnavailable.
         """
 
     @abstractmethod
@@ -199,10 +213,11 @@ class ObjectStorage(ABC):
         """Report, within a second, whether a write would succeed now."""
 
     def read_mark(self) -> bytes | None:
-        """Return the ownership marker, a small document that identifies the metadata that the blobs belong to.
+        """Return the ownership marker, a small document that identifies the metadata database that owns the blobs.
 
-        Returns None if the storage location is missing, empty or has no marker. This method works before `open`, and
-        creates nothing. It must not cache the marker, because another server may replace it.
+        Return None if the backend's directory or bucket is missing, is empty or has no marker. This method can be
+        called before `open()`, and creates nothing. It must not cache the marker, because another server may replace
+        it.
 
         The content is not validated. If an unrelated file has the marker's name, return the first MARK_MAX_BYTES of
         that file.
@@ -212,17 +227,20 @@ class ObjectStorage(ABC):
         return None
 
     def write_mark(self, mark: bytes) -> None:  # noqa: B027 - `keeps_mark` says whether this does anything
-        """Write the ownership marker (at most MARK_MAX_BYTES) durably and atomically.
+        """Write the ownership marker, a small document that identifies the metadata database that owns the blobs.
 
-        Before `open`, this creates the storage location if it is missing. After `open`, a missing location is not
-        recreated. Raises: ServiceUnavailable, SlowDown.
+        The write is durable and atomic. `mark` is at most MARK_MAX_BYTES long.
+
+        If the backend's directory or bucket is missing, this method creates it only when called before `open()`.
+
+        Raises: ServiceUnavailable, SlowDown.
         """
 
     def holder(self, ref: BlobRef) -> ObjectStorage:
         """Return the backend that stores the blob `ref`. This is `self`, unless `self` combines several backends.
 
-        If `ref` names a backend that is not configured, the result is an `Absent` placeholder. The returned backend
-        expects the full reference, including any `name:` prefix.
+        A reference can start with a backend's name, as in `name:reference`. Keep that prefix when passing `ref` to the
+        returned backend. If no backend of that name is configured, the result is an `Absent` placeholder.
         """
         return self if ":" not in ref else Absent(ref)
 
@@ -248,17 +266,19 @@ class ObjectStorage(ABC):
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
         """Return the bytes [start, start + length) of a blob, or all bytes from `start` if `length` is None.
 
-        Opens the blob before returning. If the result is an iterator, it yields chunks of at most CHUNK_MAX_BYTES. If
-        `keeps_mark` is set, this works before `open`.
+        The blob is opened before this method returns. If the result is an iterator, it yields chunks of at most
+        CHUNK_MAX_BYTES.
+
+        A backend that sets the attribute `keeps_mark` must support this method even before `open()` has been called.
 
         Raises: BlobMissing; InternalError if the range extends past the end of the blob.
         """
 
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
-        """Read like `read`, but return None if the read would block or take long, or if the blob is missing.
+        """Read like `read()`, but return None if the read would block or take long, or if the blob is missing.
 
-        The server tries this method first, directly on the gevent hub. Only if the result is None does it pay for a
-        thread switch to call `read`.
+        The server tries this method first, directly in the event loop (the gevent hub). If the result is None, the
+        server calls `read()` in another thread, which costs more.
         """
         return None
 
@@ -270,8 +290,10 @@ class ObjectStorage(ABC):
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
         """Yield every blob that was last written before `before_ms`, in no particular order.
 
-        May miss blobs that are added or deleted during the scan. If `keeps_mark` is set, this also works before `open`.
-        In that case it creates nothing, and yields nothing if the storage location is missing.
+        The scan may miss blobs that are added or deleted while it runs.
+
+        A backend that sets the attribute `keeps_mark` must support this method even before `open()` has been called. If
+        its directory or bucket is missing at that point, the scan yields nothing and does not create it.
         """
 
     @abstractmethod
@@ -283,7 +305,10 @@ class ObjectStorage(ABC):
 
 
 class Absent(ObjectStorage):
-    """A placeholder for a named backend that is not configured. It leaves that backend's blobs untouched."""
+    """A placeholder for a backend that a blob reference names, but that is missing from the configuration.
+
+    The placeholder never reads or deletes that backend's blobs.
+    """
 
     shared = True
     garbage_grace_s = 0
@@ -310,7 +335,8 @@ class Absent(ObjectStorage):
     def delete(self, ref: BlobRef) -> None:
         """Do nothing, because the backend that stores this blob is not configured.
 
-        The blob stays where it is. Once that backend is configured again, the sweep finds the blob as an orphan.
+        The blob stays where it is. Once that backend is configured again, the garbage collector scans it and finds that
+        nothing refers to the blob.
         """
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
@@ -324,7 +350,7 @@ class Absent(ObjectStorage):
 
 
 def name_in(ref: BlobRef) -> str:
-    """Return the name of the backend that stores a blob. A named backend's references look like `name:reference`."""
+    """Return the name of the backend that stores a blob: the prefix of `name:reference`, or MAIN if there is none."""
     name, colon, _ = ref.partition(":")
     return name if colon else MAIN
 

@@ -1,6 +1,8 @@
 """Combines the main backend (`storage.backend`) and the named backends (`storage.backends`) into one.
 
-A reference identifies its blob's backend: it is `name:reference` on a named backend, and has no colon on the main one.
+Each blob has a reference, a string that also shows which backend stores the blob. On a named backend, the reference
+starts with the backend's name and a colon. On the main backend, it contains no colon.
+
 Named backends can therefore be added without changing existing references. A backend can never be renamed, because its
 blobs would no longer be found.
 """
@@ -29,9 +31,10 @@ _log = getLogger("bleepstore.storage")
 
 
 class MultiBackend(ObjectStorage):
-    """Routes each call to the backend that the blob's reference names. New blobs go to the main backend.
+    """Combines several backends, and routes each call for a blob to the backend that stores the blob.
 
-    To write to a named backend, get it from `members`.
+    The blob's reference contains the name of that backend. New blobs go to the main backend. To write to another
+    backend, get it from `members()`.
     """
 
     def __init__(self, main: ObjectStorage, named: Mapping[str, ObjectStorage]) -> None:
@@ -70,7 +73,10 @@ class MultiBackend(ObjectStorage):
         return Health(ok=not failed, detail="; ".join(failed))
 
     def read_mark(self) -> bytes | None:
-        """Return the main backend's ownership marker. Each named backend has its own."""
+        """Return the main backend's ownership marker, which identifies the metadata that its blobs belong to.
+
+        Each of the other backends has its own marker.
+        """
         return self._main.read_mark()
 
     def write_mark(self, mark: bytes) -> None:
@@ -105,7 +111,10 @@ class MultiBackend(ObjectStorage):
         self.holder(ref).delete(ref)
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
-        """Scan all backends. If one fails, scan the rest and then raise the first error."""
+        """Yield the blobs of all backends that were last written before `before_ms`.
+
+        If one backend fails, scan the rest and then raise the first error.
+        """
         failure: Exception | None = None
         for each in self._members.values():
             try:
@@ -116,7 +125,10 @@ class MultiBackend(ObjectStorage):
             raise failure
 
     def clean_up(self) -> int:
-        """Clean up all backends. If one fails, clean up the rest and then raise the first error."""
+        """Remove the unfinished blobs that dead processes have left on any backend, and return their number.
+
+        If one backend fails, clean up the rest and then raise the first error.
+        """
         count, failure = 0, None
         for each in self._members.values():
             try:
@@ -129,7 +141,10 @@ class MultiBackend(ObjectStorage):
 
 
 class NamedBackend(ObjectStorage):
-    """Wraps a named backend: adds and strips the `name:` prefix of references, and retries a failed `open`."""
+    """Wraps one backend of `storage.backends`, so that its blob references carry the prefix `name:`.
+
+    If the backend fails to open, the wrapper tries again when the backend is needed.
+    """
 
     def __init__(self, name: str, below: ObjectStorage, *, monotonic: Callable[[], float] = time.monotonic) -> None:
         self.stand_before(below)
@@ -143,7 +158,7 @@ class NamedBackend(ObjectStorage):
         self._tried_s: float | None = None
 
     def open(self) -> None:
-        """Try to open the backend, but do not raise if that fails. Methods that need it open raise the error later."""
+        """Try to open the backend, without raising on failure. The error is raised later, when the backend is used."""
         with self._opening:
             self._try_to_open()
 
@@ -199,13 +214,12 @@ class NamedBackend(ObjectStorage):
         return BlobRef(ref.removeprefix(self._prefix))
 
     def _readable(self) -> ObjectStorage:
-        """Return the wrapped backend, ready for `read` or `scan`.
+        """Return the wrapped backend, ready for `read()` or `scan()`.
 
-        Normally this opens the backend if necessary, by calling `_opened`. However, a backend that stores an ownership
-        marker (`keeps_mark`) supports `read` and `scan` without being opened. Such a backend is returned unopened if
-        `open` has not been called yet.
+        The backend is opened first if necessary, with one exception. A backend that has `keeps_mark` set can be read
+        and scanned without being opened, so it is left unopened until `open()` is called.
 
-        Raises: the same errors as `_opened`.
+        Raises: ServiceUnavailable if the backend cannot be opened.
         """
         is_before_open = self.keeps_mark and not self._is_open and self._tried_s is None
         return self._below if is_before_open else self._opened()

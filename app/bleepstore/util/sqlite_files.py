@@ -4,7 +4,7 @@ The SQLite metadata engine and the SQLite storage backend both guard against two
 
 * **A log that belongs to another database file** (`foreign_log_message`). A killed server leaves its write-ahead log
   behind. If a backup is then copied over the database file, SQLite replays the old log onto the backup, and the result
-  is a mixture of both. To detect this, a state file records how far the database file had advanced at the last complete
+  is a mixture of both. To detect this, a separate state file describes the database file as of the last complete
   checkpoint. A database file that does not match the state file is not opened.
 * **A deleted or replaced file** (`FileWatch`). A process can keep writing to an open file after the file has been
   deleted or replaced, but those writes are gone at the next start.
@@ -59,8 +59,9 @@ def uri_without_log(database: str) -> str:
 def foreign_log_message(database: str, state_file: str, difference: Callable[[], str | None]) -> str | None:
     """Return an error message if the write-ahead log belongs to another database file, or None if it is safe to replay.
 
-    The function `difference` compares the database file with the state file. It returns a description of the mismatch,
-    or None if they match.
+    `state_file` describes the database file as of its last complete checkpoint. If the database file does not match
+    that description, it has been replaced. The callback `difference` makes the comparison, and returns a description of
+    the mismatch or None.
     """
     found = difference() if has_log(database) else None
     if found is None:
@@ -94,8 +95,9 @@ class FileWatch:
     another program must have replaced the file.
 
     Calling stat on every file in every check would be costly, because on newer kernels a stat of the write-ahead log
-    slows down its next sync. A check therefore normally inspects only the modification times of the files' directories.
-    When a directory has changed, the checks during the next TICK_MAX_S seconds also inspect the files themselves.
+    slows down its next sync. Deleting or replacing a file changes its directory's modification time, so a check
+    normally inspects only the directories. For TICK_MAX_S seconds after a directory has changed, checks also inspect
+    the files.
 
     Use the object in one thread at a time. If several threads use it concurrently, a change may be detected late.
     """
@@ -111,9 +113,10 @@ class FileWatch:
     ) -> None:
         """Start watching a database's files for deletion or replacement.
 
-        The parameter `opened` maps each file's path to the device and inode (see `identity`) that the file had when it
-        was opened. A check normally inspects the files only if one of the `directories` has changed, but it always
-        inspects the files listed in `always_compared`.
+        `opened` maps each file's path to the "device:inode" string that the file had when it was opened.
+
+        To stay cheap, `check()` inspects these files only after one of the `directories` has changed. The files in
+        `always_compared` are the exception, and are inspected every time.
         """
         self._log_files = log_files(database)
         self._opened = opened
@@ -144,7 +147,10 @@ class FileWatch:
         return changed
 
     def check_all(self) -> str | None:
-        """Like `check`, but compare every file whether or not a directory has changed."""
+        """Return the path of a file that was deleted or replaced since it was opened, or None.
+
+        Unlike `check()`, this inspects every file, even if no directory has changed.
+        """
         return self._first_changed(self._opened)
 
     def is_in_place(self, path: str) -> bool:
@@ -155,10 +161,11 @@ class FileWatch:
         return MISSING in map(identity_or_missing, self._log_files)
 
     def can_save_log(self) -> bool:
-        """Return whether it is safe to checkpoint the open write-ahead log, which may have been deleted.
+        """Return whether it is safe to checkpoint the write-ahead log through the open connection.
 
-        It is safe if every file is still in place, or if the only change is that the -wal or -shm file was deleted. It
-        is not safe if one of them was replaced, because another process may have written to the new file.
+        It is safe if the database's files are still the ones that were opened. It is also safe if only the -wal or -shm
+        file was deleted, because the connection can still read a deleted file. It is not safe if any file was replaced,
+        because another process may have written to the new file.
         """
         found = {path: identity_or_missing(path) for path in self._opened}
         return all(

@@ -86,7 +86,7 @@ class Call:
         return ROOT if name == self.identities.root.access_key else name
 
     def shown_name(self, name: str) -> str:
-        """Translate a user name to the name that MinIO's clients expect."""
+        """Translate a BleepStore user name for MinIO's clients, which identify the root user by the root access key."""
         return self.identities.root.access_key if name == ROOT else name
 
     # -- Parameters and body -------------------------------------------------------------------------------------
@@ -96,7 +96,7 @@ class Call:
         return self.request.query.get(name) or ""
 
     def need(self, name: str) -> str:
-        """Return a parameter. Raises: BadRequest if it is missing."""
+        """Return a required query parameter. Raises: BadRequest if it is missing or empty."""
         value = self.get(name)
         if not value:
             raise BadRequest(f"The parameter {name} is missing.")
@@ -111,7 +111,7 @@ class Call:
         return read_status(self.need("status"))
 
     def text(self) -> str:
-        """Decode the body, which may start with a byte order mark. Raises: BadRequest."""
+        """Return the request body as text. The body may start with a byte order mark. Raises: BadRequest."""
         return _text(read_all(self.request.payload, BODY_MAX_BYTES))
 
     def fields(self) -> Fields:
@@ -212,7 +212,7 @@ def json_response(value: object = None) -> S3Response:
 
 
 def no_content() -> S3Response:
-    """Return 204 No Content, which the clients expect for some changes."""
+    """Return 204 No Content, which MinIO's clients expect from some operations that make changes."""
     return S3Response(204)
 
 

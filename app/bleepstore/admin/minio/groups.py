@@ -11,10 +11,10 @@ from bleepstore.s3.request import S3Response
 
 
 def update(call: Call) -> S3Response:
-    """Add or remove group members.
+    """Add members to a group, remove members from it, or delete the group.
 
-    Adding members creates the group if necessary. A request to remove an empty list of members deletes the group
-    itself, which must have no members.
+    Adding members creates the group if necessary. A removal request that names no members means "delete the group", and
+    fails if the group still has members.
     """
     fields = call.fields()
     name, members = fields.text("group"), fields.texts("members")

@@ -41,10 +41,11 @@ def _allow(policies: Iterable[Policy], action: str, values: Values) -> bool:
 
 
 def _covers(statement: Statement, action: str, values: Values) -> bool:
-    """Return whether a statement applies to an admin action, given that its Action or NotAction element matches.
+    """Return whether a statement applies to an admin action.
 
-    The match may be accidental, as in a statement that was written for S3. In such doubtful cases, a Deny applies and
-    an Allow does not.
+    The caller has already checked that the statement's Action or NotAction element matches. That match may be
+    accidental, for example a wildcard in a statement that was written for S3. To be safe, a doubtful match counts for a
+    Deny statement but not for an Allow statement.
     """
     actions, resources = statement.actions, statement.resources
     is_named = not actions.negated and any(

@@ -1,11 +1,12 @@
-"""Authorises the IAM identities of the store's account: users, roles and access keys with policies of their own.
+"""Authorises requests from IAM identities: users, roles, and access keys that have policies of their own.
 
-An identity may perform an action if its policies allow the action and its account has permission for it too. If the
-account owns the bucket, the bucket policy can also grant the action directly to the identity. An explicit Deny
-overrides either kind of permission.
+Every identity belongs to an account. Each user defined in the server's configuration counts as a separate account. The
+rules are:
 
-Each user who is defined in the server's configuration counts as a separate account. In a bucket of another account, the
-action must be allowed both by the identity's policies and by the bucket's policy or ACL.
+ * An identity may perform an action if its policies allow the action and its account also has the permission.
+ * In a bucket of the identity's own account, the bucket policy can also grant the action directly to the identity.
+ * In another account's bucket, the identity's policies must allow the action. So must the bucket's policy or ACL.
+ * An explicit Deny overrides any Allow.
 
 Source: "Policy evaluation logic" and "Cross-account policy evaluation logic", AWS IAM user guide; specs/identities.md.
 """
@@ -28,8 +29,10 @@ from bleepstore.domain.types import Bucket, Version
 class IamIdentity:
     """An IAM identity and its permissions.
 
-    The field `account` is the root user of the identity's account. The field `values` holds the condition keys that the
-    identity adds to its requests, by lower-case name. A value of None means that the condition key is absent.
+    `account` is the root user of the identity's account.
+
+    `values` holds the policy condition keys that describe the identity in each of its requests. It maps the lower-case
+    name of a condition key to its values, or to None if the identity does not have that key.
     """
 
     arn: str
@@ -80,7 +83,10 @@ class IamIdentity:
     def permits_on_keys(
         self, principal: Principal, action: str, bucket: Bucket, context: RequestContext, late: tuple[str, ...] = ()
     ) -> Callable[[str, Values], bool]:
-        """Return a function that authorises `action` for any object key. See `resource.permits_on_keys`."""
+        """Return a function that checks whether this identity may perform `action` on a given object in `bucket`.
+
+        See `resource.permits_on_keys()` for the arguments.
+        """
         decide = self.own_policies.ruling(principal, action, resource.values_of(bucket, None, context), late)
         by_account = resource.permits_on_keys(
             self.account, action, self._bucket_for_account(principal, bucket), context, late
@@ -102,11 +108,10 @@ class IamIdentity:
     def permits_with_write(
         self, principal: Principal, action: str, write: str, bucket: Bucket, key: str, context: RequestContext
     ) -> bool:
-        """Return whether this identity may also set tags or an ACL while it writes an object.
+        """Return whether this identity may set tags or an ACL as part of writing an object.
 
-        The parameter `action` is the action that sets the tags or the ACL, and `write` is the action of the write
-        itself. This method is called by `resource.permits_with_write`, which has already checked that no policy denies
-        `action`.
+        `write` is the IAM action for the write itself, and `action` is the IAM action for setting the tags or the ACL.
+        The caller, `resource.permits_with_write()`, has already checked that no policy denies `action`.
         """
         if self.allows(principal, action, bucket, key, context):
             return True
@@ -118,7 +123,10 @@ class IamIdentity:
     def denies(
         self, principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext
     ) -> bool:
-        """Return whether the action is explicitly denied by the identity's policies or by a policy that restricts it."""
+        """Return whether any of the identity's policies explicitly denies the action.
+
+        This includes policies that only restrict the identity, such as a session policy.
+        """
         values = resource.values_of(bucket, None, context)
         return self.own_policies.deny(principal, action, _arn(bucket.name, key), values, context.late_keys())
 
@@ -154,11 +162,11 @@ class IamIdentity:
         return bucket.owner_id == principal.id or resource.might_permit(self.account, action, bucket)
 
     def _bucket_for_account(self, principal: Principal, bucket: Bucket) -> Bucket:
-        """Return the bucket as it should be seen when checking the permissions of the identity's account.
+        """Return `bucket`, with its bucket policy removed if the identity's account owns the bucket.
 
-        If the account owns the bucket, return it without its bucket policy, which has already been evaluated for the
-        identity. If another account owns the bucket, keep the policy. It may grant access to the identity's whole
-        account, in which case the identity's own policies decide.
+        The result is used to check the account's permissions, after the identity's own have been checked. In the
+        account's own bucket, the policy has already been evaluated for the identity. The policy of another account's
+        bucket is still needed, because it may grant access to the identity's account as a whole.
         """
         is_own = bucket.owner_id == principal.id
         return resource.without_policy(bucket) if is_own and resource.has_policy(bucket) else bucket

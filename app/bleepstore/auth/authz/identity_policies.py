@@ -1,4 +1,4 @@
-"""Evaluates an identity's own policies. `identity.py` combines the result with bucket policies.
+"""Evaluates the IAM policies that apply to a user or role. `identity.py` combines the result with bucket policies.
 
 Source: "Policy evaluation logic", AWS IAM user guide; specs/identities.md.
 """
@@ -54,8 +54,9 @@ class IdentityPolicies:
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> Decide:
         """Return a function that takes a resource's ARN and evaluates the identity's policies for `action` on it.
 
-        The parameter `late` lists the prefixes of the condition keys whose values depend on the resource or are not
-        known yet. The function `values` returns the request's value for any other condition key. See `PolicyEvaluator`.
+        `values` looks up the request's condition keys. Some keys cannot be looked up in advance, because their values
+        depend on the resource or are not known yet. `late` lists the prefixes of those keys. The returned function
+        takes a lookup for them as its second argument. See `PolicyEvaluator`.
         """
 
         rule = _YieldingRuling if self.is_long else _ruling
@@ -73,9 +74,10 @@ class IdentityPolicies:
         return decide
 
     def deny(self, principal: Principal, action: str, arn: str, values: Values, late: tuple[str, ...] = ()) -> bool:
-        """Return whether a Deny statement applies to the action.
+        """Return whether an explicit Deny statement applies to the action on the resource `arn`.
 
-        A restricting policy, such as a session policy, that merely fails to allow the action does not count as a Deny.
+        Implicit denials do not count. For example, the result is False if a session policy merely fails to allow the
+        action.
         """
         rule = _YieldingRuling if self.is_long else _ruling
         return any(
@@ -95,7 +97,10 @@ class IdentityPolicies:
         return cached
 
     def might_deny(self, principal: Principal, action: str) -> bool:
-        """Return whether any statement denies a non-S3 action on any resource."""
+        """Return whether any Deny statement matches the caller and the action, ignoring resources and conditions.
+
+        This is a quick preliminary check for actions outside S3, such as KMS actions.
+        """
         cached = self._cache.get((action, ""))
         if cached is None:
             statements = (
@@ -142,10 +147,9 @@ def _ruling(
 
 
 class _YieldingRuling:
-    """Evaluates several long policies for one caller and action, without holding up other requests.
+    """Evaluates several long policies for one caller and action, on any number of resources.
 
-    It has the same purpose as the `PolicyEvaluator` that `_ruling` returns, but it pauses between policies so that
-    other requests can run.
+    Unlike `PolicyEvaluator`, it pauses between policies so that other requests can run.
     """
 
     def __init__(

@@ -48,7 +48,10 @@ class RequestContext(Protocol):
     def policy_value(self, name: str, version: Version | None) -> tuple[str, ...] | None: ...
 
     def late_keys(self) -> tuple[str, ...]:
-        """Return the lower-case prefixes of condition keys whose values are not known yet, such as tags in the body."""
+        """Return the lower-case name prefixes of the policy condition keys whose values are not known yet.
+
+        For example, tags in the request body are not known until the body has been read.
+        """
 
     def bucket_name(self) -> str:
         """Return the bucket name in the request, whether or not the bucket exists, or "" if there is none."""
@@ -185,14 +188,13 @@ def permits(
 def permits_on_keys(
     principal: Principal, action: str, bucket: Bucket, context: RequestContext, late: tuple[str, ...] = ()
 ) -> Callable[[str, Values], bool]:
-    """Return a function that authorises one action for any object key in the bucket, as `permits` would.
+    """Return a function that authorises `action` for any object key in the bucket, as `permits()` would.
 
-    Everything that is the same for all objects is evaluated only once, in advance. The parameter `late` lists the
-    prefixes of the policy condition keys that cannot be evaluated in advance, because their values differ between
-    objects.
+    The returned function takes two arguments: an object key, and a callback that looks up the values of policy
+    condition keys for that object.
 
-    The returned function takes an object key, and a function that looks up the values of condition keys for that
-    object.
+    Everything that is the same for all objects is evaluated only once, in advance. `late` lists the name prefixes of
+    the condition keys whose values differ between objects. Those condition keys are evaluated for each object.
     """
     if principal.member is not None:
         return principal.member.permits_on_keys(principal, action, bucket, context, late)
@@ -204,10 +206,11 @@ def permits_on_keys(
 def policy_on_keys(
     principal: Principal, action: str, bucket: Bucket, context: RequestContext, late: tuple[str, ...] = ()
 ) -> Callable[[str, Values], bool | None]:
-    """Return a function that evaluates the bucket policy for one action on any object key.
+    """Return a function that evaluates the bucket policy for `action` on any object key.
 
-    The function takes the same arguments as the one from `permits_on_keys`. It returns True or False, or None if the
-    bucket policy neither allows nor denies the action.
+    The returned function takes two arguments: an object key, and a callback that looks up the values of policy
+    condition keys for that object. It returns True if the policy allows the action, False if access is denied, and None
+    if the policy does not decide.
     """
     policy = bucket_policy(bucket)
     if policy is None:
@@ -225,7 +228,7 @@ def policy_on_keys(
 def may_list(principal: Principal, bucket: Bucket, key: str, context: RequestContext) -> bool:
     """Return whether the caller may list the bucket with `key` as the prefix.
 
-    A caller with this permission may be told that the object does not exist.
+    If no object has that key, a caller with this permission is allowed to learn that it does not exist.
     """
     return permits(principal, "s3:ListBucket", bucket, None, None, ContextOverride(context, {"s3:prefix": (key,)}))
 
@@ -256,10 +259,11 @@ def permits_with_write(
 ) -> bool:
     """Return whether a caller may set tags or an ACL as part of writing an object.
 
-    `write` is the action of the write itself, which has already been authorised. `action` is the additional action.
+    `write` is the write's own action, which has already been authorised. `action` is the additional action that sets
+    the tags or the ACL. If a policy denies `action`, the result is False. Otherwise:
 
-    If ownership or the bucket's ACL permits the write, `action` is allowed unless a policy denies it. If only a policy
-    permits the write, or if the caller is an IAM identity, a policy must also allow `action`.
+    * An IAM user or role needs a policy that allows `action`.
+    * Any other caller needs such a policy only if neither ownership nor the bucket's ACL permits the write.
     """
     if denies(principal, action, bucket, key, context):
         return False
@@ -295,8 +299,11 @@ def allows(principal: Principal, action: str, bucket: Bucket, key: str | None, c
 def initiator_may(principal: Principal, action: str, bucket: Bucket, key: str, context: RequestContext) -> bool:
     """Return whether the user who started a multipart upload may list its parts or abort it (`action`).
 
-    That user needs no explicit permission, but is rejected in two cases. The first is that a policy denies the action.
-    The second is that the request uses a restricted access key or session that does not allow s3:PutObject.
+    That user needs no explicit permission. The result is False only in these cases:
+
+    * A policy denies the action.
+    * The request uses a restricted access key or temporary credentials, and their restrictions do not allow
+      s3:PutObject.
     """
     if denies(principal, action, bucket, key, context):
         return False
@@ -306,9 +313,10 @@ def initiator_may(principal: Principal, action: str, bucket: Bucket, key: str, c
 
 
 def might_permit(principal: Principal, action: str, bucket: Bucket) -> bool:
-    """Return whether the caller could be allowed the action on some object in the bucket.
+    """Return whether the caller might be allowed `action` on at least one object in the bucket.
 
-    For requests that list their object keys in the body, this is checked before the body is read.
+    Some requests, such as DeleteObjects, list their object keys in the body. This check can reject them before the body
+    is read.
     """
     policy = bucket_policy(bucket)
     if policy is not None and _is_blocked(principal, bucket, policy):
@@ -330,7 +338,7 @@ def pays(principal: Principal, bucket: Bucket, context: RequestContext | None) -
 
 
 def agrees_to_pay(principal: Principal, context: RequestContext | None) -> bool:
-    """Return whether the request states that the caller pays for it. Anonymous callers cannot pay.
+    """Return whether the caller accepts Requester Pays charges (x-amz-request-payer). Anonymous callers cannot.
 
     Source: "Using Requester Pays buckets for storage transfers and usage", AWS S3 user guide.
     """
@@ -340,7 +348,7 @@ def agrees_to_pay(principal: Principal, context: RequestContext | None) -> bool:
 
 
 def owns(principal: Principal, bucket: Bucket) -> bool:
-    """Return whether the caller owns the bucket. This is false for an IAM identity, even if its account is the owner."""
+    """Return whether the caller is the account that owns the bucket, and not merely an IAM user or role in it."""
     return principal.member is None and principal.id == bucket.owner_id
 
 
@@ -396,8 +404,10 @@ def by_policy(
 def _is_above_policy(principal: Principal, action: str, bucket: Bucket) -> bool:
     """Return whether the bucket policy must be ignored for this caller and action.
 
-    The policy is ignored only for the actions that get, put or delete the bucket policy itself. Even for those actions,
-    it still applies if the caller is an IAM user or role in the bucket owner's account.
+    The policy is ignored if both of these are true:
+
+    * The action gets, puts or deletes the bucket policy itself.
+    * The caller is not an IAM user or role in the bucket owner's account.
     """
     return action in OWNER_ONLY and (principal.is_account or principal.id != bucket.owner_id)
 

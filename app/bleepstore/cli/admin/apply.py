@@ -115,7 +115,8 @@ def _apply_user(client: AdminClient, entry: Entry) -> Iterator[Change]:
 def _apply_key(client: AdminClient, entry: Entry) -> Iterator[Change]:
     """Create or update an access key.
 
-    The secret is set on every run. The server never returns a secret, so there is no way to tell whether it changed.
+    The secret key is sent on every run, even if it is unchanged. It cannot be compared with the current secret key,
+    because the server never returns that.
     """
     name, user = entry["access_key"], entry["user"]
     changes = {"secret_key": entry["secret_key"], "policy": entry.get("policy")}
@@ -131,9 +132,9 @@ def _apply_key(client: AdminClient, entry: Entry) -> Iterator[Change]:
 
 
 def _key_remarks(key: Entry, entry: Entry) -> str:
-    """Return a suffix for the output line of an access key, which mentions an inherited policy or an expiry date.
+    """Return the remarks to print after an access key: whether it inherits a policy, and when it expires.
 
-    Return "" if the key has neither.
+    Return "" if the key has neither an inherited policy nor an expiry date.
     """
     inherits = key.get("inherited_policies") or (key["policy"] and not entry.get("policy"))
     policy = "; inherits the policy of the key that applies the file" if inherits else ""

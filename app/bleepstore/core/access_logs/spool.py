@@ -1,22 +1,24 @@
 """The access log spool: files under the data directory that hold log records until they are delivered.
 
-Each worker appends to its own file and holds a lock on it. The suffix shows a file's state:
+Each worker appends to its own file and holds a lock on it. Periodically, the worker *seals* the file, which means that
+it stops writing to it and makes it available for delivery. The suffix shows a file's state:
 
     RANDOM.open        being written; if it is not locked, its worker was killed
     TIME-RANDOM.sealed complete; its worker has moved on to a new file
     TIME-RANDOM.left   recovered from a dead worker
     TIME-RANDOM.kept   records whose delivery failed and will be retried
 
-TIME is when the file was sealed, in milliseconds. A file has one line for each source bucket and one for each record.
-The last line may be incomplete.
+TIME is when the file was sealed, in milliseconds. A file has one line for each source (a bucket whose requests are
+logged) and one for each record. The last line may be incomplete.
 
     S 0 ["bucket", "owner", "region", "{configuration}"]     a source, and its number in this file
     R 0 1771761600000 4442587FB7D0A2F9 79a5… bucket […] …    source number, time in ms, request id, the record
     B 0 1771761600000 4442587FB7D0A2F9 79a5… bucket […] …    a response has begun; the request's R line replaces it
 
-A record is written before the last byte of its response is sent, so it survives if the process is killed. A streamed
-response first gets a B line. When a file is sealed, B lines that have no R line yet are copied to the worker's next
-file. B lines are therefore delivered only from the files of dead workers.
+The R line is written before the last byte of the response is sent, so it survives if the process is killed.
+
+A streamed response also gets a B line when it starts. The B line is delivered only if the worker dies before writing
+the R line. If a file is sealed while the response is still streaming, the B line is copied to the worker's next file.
 """
 
 from __future__ import annotations
@@ -98,12 +100,15 @@ class Spool:
         self._warned_s: float | None = None
 
     def wait_until_used(self, sleep: Callable[[float], object]) -> None:
-        """Wait until the spool directory exists, which means that some process has logged a record at some time."""
+        """Wait until the spool directory exists. The first process that logs a request creates it."""
         while not os.path.isdir(self.directory):
             sleep(min(CHECK_INTERVAL_S, self.interval_s))
 
     def begin(self, record: SpooledRecord) -> None:
-        """Write a provisional record for a response that is starting. Call `add` when the response ends."""
+        """Write a provisional log record for a response that is starting, in case the process dies while sending it.
+
+        When the response ends, call `add()` with the final record, which replaces the provisional one.
+        """
         self._begun[record.request_id] = record
         self._write("B", (record,))
 
@@ -233,10 +238,10 @@ class _File:
 
 
 def _lines(kind: str, records: Iterable[SpooledRecord], sources: dict[Source, int]) -> Iterator[str]:
-    """Yield the spool file lines for these records.
+    """Yield the lines that represent these records in a spool file. Each record's line starts with `kind`.
 
-    `sources` maps each source bucket that the file already declares to its number. Any other source is added to
-    `sources`, and declared in an S line before its first record.
+    A record refers to its bucket by a number, and `sources` holds the numbers that the file has assigned so far. For a
+    new bucket, this function adds a number to `sources` and first yields an "S" line that declares the number.
     """
     for record in records:
         number = sources.get(record.source)
@@ -293,9 +298,9 @@ def _remove_unfinished(path: str) -> None:
 
 
 def _recover(directory: str, path: str) -> str:
-    """Recover an .open file whose worker has died, by renaming it to .left, and return the new path.
+    """If the worker that was writing the file `path` has died, make the file available for delivery.
 
-    Return "" if the worker is still alive.
+    Change the file's suffix from .open to .left, and return the new path. Return "" if the worker is still alive.
     """
     try:
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)

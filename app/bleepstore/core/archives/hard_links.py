@@ -1,7 +1,7 @@
-"""Extracts the hard links in a tar archive. Each link becomes a copy of the object stored for the link's target.
+"""Extracts the hard links in a tar archive. A link is stored as a copy of the object made from the linked file.
 
-Only the exact version that this extraction stored for the target is copied. Copying whichever object is at the target's
-key would be unsafe, because that object may belong to another user and be unreadable to the uploader.
+The copy is always made from the exact version that this extraction stored. Looking up the source by key alone would be
+unsafe. Another user may have overwritten that key with an object that the uploader is not allowed to read.
 """
 
 from __future__ import annotations
@@ -27,7 +27,10 @@ Write = Callable[[], Stored]
 
 @dataclass(slots=True)
 class _Target:
-    """The object that is stored for the target of a hard link. `sequence` is None until the object has been stored."""
+    """The stored object for a file that hard links point to.
+
+    `sequence` is the sequence number that identifies the object's version. It is None until the object has been stored.
+    """
 
     key: str
     sequence: int | None = None
@@ -78,15 +81,17 @@ class HardLinks:
         return None if target is None else target.key
 
     def copying(self, link: TarEntry, new: NewObject, condition: Condition | None) -> Write:
-        """Return a function that stores a hard link as a copy of its target. Call it after the target has been stored."""
+        """Return a function that stores a hard link as a copy of the linked file's object.
+
+        Call the returned function only after the linked file has been stored.
+        """
         return partial(self._copy, link, self._target(link), new, condition)
 
     def recording(self, file: TarEntry, key: str, write: Write) -> Write:
-        """Return the function to call to store `file`, given the function that normally stores it (`write`).
+        """Wrap `write`, the function that stores `file`, so that it also records which object version it created.
 
-        Hard links to `file` must copy exactly the version that `write` stores. If the archive has such links, the
-        result is therefore a wrapper that calls `write` and records that version. Otherwise the result is `write`
-        itself.
+        Hard links to `file` are later stored as copies of exactly that version. If no hard link points to `file`,
+        return `write` unchanged.
 
         Call this method for the entries in archive order.
         """

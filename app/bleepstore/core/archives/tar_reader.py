@@ -1,7 +1,10 @@
 """A streaming reader for plain or compressed tar archives, with bounded memory and bounded work per call.
 
-The reader blocks, so it runs in threads. The standard library's `TarFile` treats a damaged header as the end of the
-archive, and reads headers of any length into memory. This module therefore uses only its parser for header blocks.
+Its calls block, so run them in a thread.
+
+The standard library's `TarFile` is not used, because it treats a damaged header as the end of the archive, and reads
+headers of any length into memory. Only the parser for single header blocks is taken from `tarfile`.
+
 Source: "pax Interchange Format", POSIX.1-2017.
 """
 
@@ -73,7 +76,9 @@ class TarReader:
     """
 
     def __init__(self, body: Body, max_bytes: int) -> None:
-        """Take ownership of `body`. The archive may be at most `max_bytes` long when decompressed.
+        """Open the archive in `body`. Closing the reader also closes `body`.
+
+        The archive may be at most `max_bytes` long when decompressed.
 
         Raises: S3NotImplemented for an unsupported archive or compression format.
         """
@@ -173,10 +178,12 @@ class TarReader:
         return count
 
     def skip(self, max_bytes: int) -> bool:
-        """Skip the unread data of the current file, and return whether its end was reached.
+        """Skip the unread data of the current file. Return True when done, or False if another call is needed.
 
-        The call stops early once `work_bytes` has grown by about `max_bytes`. After the last entry, it reads the
-        archive's trailing data instead, which verifies the checksum of a compressed archive.
+        Each call processes only about `max_bytes`, counting both compressed and decompressed bytes.
+
+        When called after the last entry, this method skips to the end of the archive instead. That verifies the
+        checksum of a compressed archive.
         """
         until_bytes = self.work_bytes + max_bytes
         if self._is_ended:
@@ -231,8 +238,8 @@ class TarReader:
 class _Raw(io.RawIOBase):
     """The base class for streams of an archive's raw bytes, before decompression.
 
-    A decompressor keeps reading until it can produce output, so a crafted archive could keep one call busy for a long
-    time. This class raises an error if one such call consumes more than COMPRESSED_MAX_BYTES.
+    A decompressor keeps reading until it can produce output, so a crafted archive could keep it busy for a long time.
+    This class raises an error if the decompressor reads more than COMPRESSED_MAX_BYTES without producing output.
     """
 
     read_bytes = 0

@@ -56,8 +56,8 @@ class RequiredBlob(NamedTuple):
 class Manifest:
     """The manifest of a snapshot, which describes its contents.
 
-    The `*_sha256` fields are digests of the snapshot's list files, exactly as they are stored in the repository.
-    `has_objects` is False for a metadata-only snapshot.
+    The `*_sha256` fields are digests of the stored bytes of two files: the snapshot's list of metadata chunks, and its
+    list of blobs. The field `has_objects` is False for a metadata-only snapshot.
     """
 
     id: str
@@ -94,7 +94,10 @@ class Manifest:
 
 
 def new_id(now_ms: int, others: Iterable[str], suffix: str) -> str:
-    """Return a new snapshot id that sorts after all existing ids (`others`), even if the system clock is behind."""
+    """Return a new snapshot id, which consists of a timestamp and `suffix`.
+
+    The id sorts after all existing ids (`others`), even if the system clock has been set back.
+    """
     latest_s = max(
         (int(datetime.strptime(each[:18], _ID_TIME).replace(tzinfo=UTC).timestamp()) for each in others), default=0
     )
@@ -111,10 +114,10 @@ def name_of_object(ref: BlobRef) -> str:
 
 
 def in_order(backends: Iterable[str]) -> list[tuple[str, str | None]]:
-    """Return a (directory, backend name) pair for the main backend and each of `backends`, sorted by directory.
+    """Return the backup repository's blob directories, one per storage backend, as sorted (directory, backend) pairs.
 
-    The directory is where the backup repository keeps that backend's blobs. The name of the main backend is given as
-    None, because `MetadataCopy.blobs` expects that.
+    The main backend is always included, in addition to `backends`. It appears as None rather than by name, because
+    `MetadataCopy.blobs` expects that.
     """
     names: list[tuple[str, str | None]] = [(MAIN, None), *((name, name) for name in backends)]
     return sorted(((f"objects/{name}/", backend) for name, backend in names), key=lambda each: each[0])
@@ -244,9 +247,9 @@ class _Hashed(io.RawIOBase):
 
 
 def claim(repository: Repository, store: str) -> bool:
-    """Make `store` the repository's owner, and return whether the repository was new.
+    """Reserve the backup repository for the store whose id is `store`. Return True if it had no owner before.
 
-    Raises: BackupError if another store owns it.
+    Raises: BackupError if the repository belongs to another store.
     """
     owner = owner_of(repository)
     if owner is None:

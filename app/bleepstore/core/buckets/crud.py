@@ -1,8 +1,13 @@
 """Creates, deletes and lists buckets, and manages their versioning, tags, ACL and object ownership.
 
-Each bucket configuration is stored as one document and replaced as a whole in one commit. The ACL is stored in the
-format of `acl.dump`, tags as a JSON list of [key, value] pairs, and object ownership as the setting's name. Source:
-specs/buckets.md.
+A bucket's ACL, tags and object ownership are each stored as one document, which is replaced as a whole in one commit.
+The formats are:
+
+* ACL: the output of `acl.dump()`.
+* Tags: a JSON list of [key, value] pairs.
+* Object ownership: the setting's name, such as BucketOwnerEnforced.
+
+Source: specs/buckets.md.
 """
 
 from __future__ import annotations
@@ -69,9 +74,11 @@ class BucketSpec:
 def create_bucket(store: Store, spec: BucketSpec) -> None:
     """Create a bucket. An existing bucket is never changed.
 
-    If the caller already owns a bucket with this name, the result depends on the bucket's region. In us-east-1 the call
-    succeeds, provided that neither the request nor the existing bucket has an ACL other than private. In other regions
-    the call fails.
+    If the caller already owns a bucket with this name, the call succeeds only if all of these are true:
+
+    * The bucket is in us-east-1.
+    * The requested ACL and the existing ACL are both private (the default).
+    * If Object Lock is requested, the bucket already has it.
 
     Raises: InvalidBucketName, InvalidLocationConstraint, IllegalLocationConstraintException, InvalidArgument,
     InvalidBucketAclWithObjectOwnership, InvalidTag, BadRequest, BucketAlreadyExists, BucketAlreadyOwnedByYou.

@@ -41,8 +41,10 @@ def refuse_public_acl(bucket: Bucket, acl: Acl) -> None:
 def refuse_public_object(bucket: Bucket, version: Version) -> None:
     """Raise AccessDenied if `version` has a public ACL and the bucket blocks public ACLs.
 
-    Call this for writes that keep an object's existing ACL, such as appends and renames. If the bucket has ACLs
-    disabled, the write is allowed, because the client then has no way to remove the ACL.
+    Call this for writes that keep an object's existing ACL, such as appends and renames.
+
+    The check is skipped if ACLs are disabled on the bucket. A client cannot remove an old public ACL in such a bucket,
+    so it would have no way to fix the error.
     """
     if version.acl is not None and not access.is_enforced(bucket):
         refuse_public_acl(bucket, version.acl)

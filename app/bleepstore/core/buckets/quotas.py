@@ -15,7 +15,10 @@ def bucket_quota(store: Store, bucket: str) -> Quota:
 
 
 def set_bucket_quota(store: Store, bucket: str, max_bytes: int | None, max_objects: int | None) -> None:
-    """Set both limits of a bucket. None means no limit. Raises: NoSuchBucket, InvalidArgument, NotImplemented."""
+    """Set a bucket's quota in bytes and in objects. None means no limit.
+
+    Raises: NoSuchBucket, InvalidArgument, NotImplemented.
+    """
     limits = _limits(max_bytes, max_objects)
     bucket_quota(store, bucket)  # raises if the engine has no quotas, so that no unenforced limit is stored
     text = None if limits == NO_LIMITS else quotas.dump(limits)
@@ -23,24 +26,28 @@ def set_bucket_quota(store: Store, bucket: str, max_bytes: int | None, max_objec
 
 
 def user_quota(store: Store, user: str) -> Quota:
-    """Return a user's limits and their usage across all buckets.
+    """Return a user's quota limits, and the amount that the user stores across all buckets.
 
-    `user` is the name of a user defined in the store or in the configuration. Raises: NoSuchEntity, NotImplemented.
+    `user` is the name of an IAM user or of a user defined in the configuration. Raises: NoSuchEntity, NotImplemented.
     """
     return store.metadata.user_quota(_user_id(store, user))
 
 
 def set_user_quota(store: Store, user: str, max_bytes: int | None, max_objects: int | None) -> None:
-    """Set both limits of a user. None means no limit. Raises: NoSuchEntity, InvalidArgument, NotImplemented."""
+    """Set a user's quota in bytes and in objects. None means no limit.
+
+    Raises: NoSuchEntity, InvalidArgument, NotImplemented.
+    """
     store.metadata.limit_user(_user_id(store, user), _limits(max_bytes, max_objects))
 
 
 def require_room(store: Store, bucket: str, key: str, user_id: str | None, size_bytes: int) -> None:
     """Raise QuotaExceeded if an object of this size would exceed the bucket's or the user's quota.
 
-    This is only an early check, which avoids receiving a body that would be rejected. The metadata commit enforces the
-    quotas (I7). The parameter `user_id` is the user whose quota the object counts towards, or None for root, who has no
-    quota.
+    This is only an early check, which avoids receiving a body that would be rejected. The metadata engine enforces the
+    quotas when it commits the write (invariant I7 in DESIGN.md).
+
+    `user_id` is the user whose quota is charged for the object. It is None for the root user, who has no quota.
 
     Raises: QuotaExceeded, NoSuchBucket.
     """

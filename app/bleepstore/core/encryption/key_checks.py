@@ -1,11 +1,12 @@
 """Detects that a configured master key differs from the key that the store has used under the same name.
 
-For each key name, the system property "master_keys" stores a check value, as {NAME: CHECK}. A check value is a random
-data key, wrapped with the master key like an object's data key. It therefore reveals no more about the master key than
-any encrypted object does.
+The metadata keeps a *check value* for each key name, in the system property "master_keys", as {NAME: CHECK}. A check
+value is a random data key, wrapped with the master key like an object's data key. It therefore reveals no more about
+the master key than any encrypted object does.
 
-Objects may have been written before the check values were, so objects are the stronger evidence. If a master key
-unwraps the data key of an object that was encrypted under its name, the key is accepted whatever its check value says.
+Objects can be older than the check values, so an object takes precedence when the two disagree. A master key that fails
+its check value is still accepted if it decrypts an object that was encrypted under the key's name.
+
 Source: specs/encryption.md.
 """
 
@@ -46,15 +47,17 @@ class WrongMasterKey(S3Error):
 
 
 def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, records: bool = True) -> None:
-    """Check that each master key in `ring` is the key that the store has used under that name.
+    """Raise WrongMasterKey if a key in `ring` differs from the master key that the store has used under that name.
 
-    The store keeps a check value for each key name: a random data key, wrapped with that master key. A master key is
-    suspect if it cannot unwrap its check value, or cannot unwrap the data key of an object encrypted under its name. A
-    suspect key is rejected only if it decrypts none of the stored objects. The search for such an object covers all
-    versions, or only the first SAMPLE_ROWS rows if `may_read_all` is false.
+    1. Each key is tested against its stored *check value*, a random data key that was wrapped with the original key. A
+       key that unwraps this value is accepted.
+    2. The other keys are tested against objects that were encrypted under their names. A key that decrypts at least one
+       object is accepted. The search stops after SAMPLE_ROWS rows, unless a key seems wrong and
+       `may_read_all` is true.
+    3. A remaining key is rejected if it failed on a check value or an object. Otherwise it is accepted as a new key.
 
-    If the parameter `records` is true, a new check value is stored for each accepted key whose check value is missing
-    or does not match. Raises: WrongMasterKey, and any error of the metadata engine.
+    If the parameter `records` is true, a new check value is stored for each key that was accepted in step 2 or 3.
+    Errors of the metadata engine are passed on.
     """
     for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
         text = metadata.note(NOTE)
@@ -73,9 +76,9 @@ def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, 
 
 
 def import_check_values(metadata: MetadataStore, exported: str) -> None:
-    """Import the master key check values of another store, whose objects are being imported into this one.
+    """Import another store's check values, which are used to detect a wrongly configured master key.
 
-    An imported value replaces an existing value for the same key name.
+    Call this when importing that store's objects. An imported value replaces an existing value for the same key name.
     """
     for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
         text = metadata.note(NOTE)
@@ -93,10 +96,10 @@ def _check_against_objects(
 ) -> None:
     """Test the master keys in `names` against the stored objects that were encrypted under those names.
 
-    The set `contradicted` holds the names of the suspect keys. Initially, these are the keys that did not match their
-    stored check values. This function adds any key that fails to decrypt an object.
+    The set `contradicted` holds the names of keys that appear to be wrong. The caller passes the keys that failed an
+    earlier test, and this function adds any key that fails to decrypt an object.
 
-    Raises: WrongMasterKey if a suspect key decrypts no object at all.
+    Raises: WrongMasterKey if a key in `contradicted` decrypts no object at all.
     """
     proven: set[str] = set()
     lacking: set[str] = set()

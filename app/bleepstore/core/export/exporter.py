@@ -1,8 +1,9 @@
 """Exports all metadata as JSON Lines, which importer.py can load into any engine. docs/metadata.md has the format.
 
-The same metadata produces the same file on every engine. Buckets, uploads and identities are sorted by name. A bucket's
-versions are listed in the order in which they were written. Lifecycle scans depend on that order, and it also keeps
-each key's versions in sequence.
+The same metadata produces the same file on every engine. Buckets, uploads and identities are sorted by name.
+
+A bucket's versions are listed in the order in which they were written, so that an import recreates that order. It
+determines each key's version history, and the scans that apply lifecycle rules depend on it.
 """
 
 from __future__ import annotations

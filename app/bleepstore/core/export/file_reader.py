@@ -92,11 +92,11 @@ class CheckedFile:
 
      * `buckets` maps each bucket name to the number of the line that defines the bucket.
      * `writers` is the set of users whose quotas are charged for the file's versions.
-     * `shared` holds, in memory, parts of uploads that several versions share, by upload id and part number.
+     * `shared` holds the parts of multipart uploads that several versions use, by upload id and part number.
 
-    Versions share an upload after appends to an object, and each version then uses a different set of its parts. The
-    importer needs the parts of all these versions as soon as it imports the first one. It gets them by combining the
-    first version's own parts with those in `shared`.
+    `shared` exists because of appends. Appending to an object creates versions that use different parts of one upload.
+    The importer needs all of that upload's parts when it reaches the first of these versions. It takes the parts of the
+    later versions from `shared`.
     """
 
     def __init__(self, path: str, file: IO[bytes]) -> None:
@@ -128,7 +128,7 @@ class CheckedFile:
             yield from iter(self._file.readline, "")
 
     def _line_of(self, number: int) -> int:
-        """Convert a line number from `numbered`, which skips empty lines, to the line number that an editor shows."""
+        """Convert a line number from `numbered()`, which skips empty lines, to the number that an editor shows."""
         filled = (at for at, line in enumerate(self._all_lines(), 1) if line.strip(string.whitespace))
         return next(islice(filled, number - 1, None))
 

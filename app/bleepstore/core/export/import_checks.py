@@ -1,4 +1,4 @@
-"""Checks, before an import changes anything, that it can safely replace buckets or recreate deleted ones."""
+"""Safety checks that run before a metadata import replaces existing buckets or recreates deleted ones."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ from bleepstore.metadata.base import GARBAGE_SLICE_MAX, STORE_NOTE, MetadataStor
 
 
 def is_own_export(metadata: MetadataStore, file: CheckedFile) -> bool:
-    """Return whether the file was exported from this same store.
+    """Return whether the file was exported from the store into which it is being imported.
 
-    If it was, the store's sweep may since have deleted blobs that the file refers to.
+    If so, garbage collection may have deleted some of the file's blobs since the export.
     """
     head = islice(file.numbered(), min(file.buckets.values(), default=0))  # system properties precede the buckets
     notes = (record for _, line in head if isinstance(record := parse(line), NoteLine))
@@ -50,8 +50,10 @@ def require_blobs(
 ) -> None:
     """Check that the storage still has every blob that the export file refers to in `buckets`.
 
-    The sweep may have deleted blobs since the export. A blob that the current metadata refers to is assumed to exist,
-    so `has_blob` is called only for the others. Raises: ImportRefused if a blob is gone.
+    Garbage collection may have deleted blobs since the export. A blob that the current metadata refers to is assumed to
+    exist, so `has_blob` is called only for the other blobs.
+
+    Raises: ImportRefused if a blob is gone.
     """
     needed = _blobs(file, buckets)
     while batch := dict(islice(needed, GARBAGE_SLICE_MAX)):

@@ -1,8 +1,8 @@
-"""The system property that records the progress of an import.
+"""Records the progress of `bleepstore import` in the metadata store.
 
-While an import is unfinished, the metadata lacks the rows that have not been imported yet. Their blobs look like
-orphans, although the store that was exported still needs them. Servers therefore refuse to start, and the sweep deletes
-nothing.
+During an import, the blobs already exist, but some of the metadata rows that refer to them do not. Those blobs look
+unreferenced, although the exported store still needs them. Until the import has finished, servers therefore refuse to
+start, and garbage collection deletes nothing.
 """
 
 from __future__ import annotations
@@ -21,12 +21,14 @@ UNFINISHED: Final = (
 
 
 class ImportProgress(NamedTuple):
-    """The progress of an import. It is stored by field name, so the fields must not be renamed.
+    """The progress of `bleepstore import` through an export file.
 
-    * `line` is the number of lines that have been imported.
-    * `digest` is the digest of those lines, or empty if no import is in progress.
-    * `bucket` is the bucket being filled.
-    * `kept` lists the buckets in the export file that were skipped because the store already had them.
+     * `line` is the number of lines of the file that have been imported.
+     * `digest` is the digest of those lines, or empty if no import is in progress.
+     * `bucket` is the bucket that is being imported.
+     * `kept` lists the buckets in the file that were skipped because the store already had them.
+
+    This record is stored by field name, so the fields must not be renamed.
     """
 
     digest: str

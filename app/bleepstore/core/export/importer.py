@@ -3,12 +3,13 @@
 Before it changes anything, the import validates the whole file (file_reader.py) and checks that any existing buckets
 can be replaced safely (import_checks.py).
 
-An interrupted import resumes when it is run again. Every line is safe to apply twice, and a system property records the
-number and digest of the completed lines (import_state.py). Only those lines must be unchanged, so the rest of the file
-may differ in the second run.
+An interrupted import resumes when it is run again, and every line is safe to apply twice. The import saves its progress
+in the metadata, as the count and digest of the completed lines (import_state.py). A resumed import requires the
+completed lines to be unchanged, but the rest of the file may differ.
 
-By default, existing data is kept: a bucket is skipped if the store has one with the same name, and all identities are
-skipped if the store has any. With `replaces`, the file's buckets and identities replace the existing ones.
+By default, existing data is kept. A bucket is skipped if the store has one with the same name. The file's identities
+(users, keys and policies) are all skipped if the store has any identity. With the option `replaces`, the file's buckets
+and identities replace the existing ones.
 """
 
 from __future__ import annotations
@@ -92,9 +93,11 @@ class Report:
 class Importer:
     """Loads an export file into `metadata`, which must be open and not in use by any server.
 
-    `tell` is a progress callback that receives the fraction of lines done. `has_blob` is a callback that returns
-    whether the storage has a given blob. It is needed only if buckets are replaced, or if the file was exported from
-    this same store.
+    The constructor takes two callbacks:
+
+    * `tell` receives the progress, as the fraction of lines done.
+    * `has_blob` returns whether the storage has a given blob. The importer uses it only when it replaces buckets, or
+      when the file was exported from this same store.
     """
 
     def __init__(
@@ -248,10 +251,12 @@ class Importer:
         self._flush_identities()
 
     def _note(self, name: str, text: str) -> None:
-        """Import a system property.
+        """Import one of the store's internal name-value properties.
 
-        The store's id is imported only into a new, empty store. The key that encrypts the identities' secrets is
-        imported only if the file's identities are imported too.
+        Two properties are imported only conditionally:
+
+        * The store's id is imported only into a new, empty store.
+        * The key that encrypts the users' secrets is imported only if the file's users are imported too.
         """
         if name == key_checks.NOTE:
             key_checks.import_check_values(self._metadata, text)
@@ -292,17 +297,20 @@ class Importer:
     def _limits(self, user: str, max_bytes: int | None, max_objects: int | None) -> None:
         """Set a user's quota to the one in the file.
 
-        Quota lines come after all versions, so the quota cannot reject any of them. If the import temporarily lifted
-        this user's old quota, the old quota is not restored at the end.
+        Quotas come after all versions in the file, so the new quota cannot cause an imported version to be rejected.
+
+        The import suspends users' existing quotas while it runs, and restores them at the end. This method removes the
+        user from the list of quotas to restore, so that the old quota does not overwrite the new one.
         """
         self._metadata.limit_user(user, Limits(max_bytes, max_objects))
         self._state = self._state._replace(quotas=tuple(each for each in self._state.quotas if each[0] != user))
 
     def _bucket(self, new: NewBucket) -> None:
-        """Create a bucket from the file, unless an existing bucket with its name is kept.
+        """Create a bucket from the file. If the name exists, skip the bucket or, with `replaces`, replace the old one.
 
-        A bucket whose versioning is suspended is created with versioning enabled, so that the imported versions keep
-        their ids. Its settings line suspends versioning afterwards.
+        If the file has the bucket's versioning as suspended, the bucket is first created with versioning enabled, so
+        that the imported versions keep their ids. A later line of the file, with the bucket's settings, suspends
+        versioning.
         """
         self._flush_identities()
         if self._has_bucket(new.name):
@@ -404,7 +412,7 @@ def abandon(metadata: MetadataStore) -> bool:
 
 
 def bucket_being_filled(metadata: MetadataStore) -> str:
-    """Return the last bucket that an unfinished import started to fill, or an empty string."""
+    """Return the name of the bucket that an unfinished import was loading last, or "" if there is none."""
     return _parse_state(metadata.note(NOTE)).bucket
 
 

@@ -1,7 +1,8 @@
-"""The checks that the sweep must pass before it deletes blobs.
+"""The checks that garbage collection (the sweep) must pass before it deletes blobs.
 
-While an import is unfinished, nothing is deleted. At other times, the store's `DeleteGate` decides for each backend
-whether deletes are allowed. Deleting orphans has one further condition: the metadata must be undamaged.
+* No metadata import may be unfinished.
+* The store's `DeleteGate` must allow deletes on the blob's storage backend.
+* To delete orphans (blobs that no metadata row refers to), the metadata must also be undamaged.
 """
 
 from __future__ import annotations
@@ -30,10 +31,12 @@ def backends_of(storage: ObjectStorage) -> dict[str, ObjectStorage]:
 
 
 class DeleteGuard:
-    """Checks whether the sweep may delete blobs on each backend, and records the reason if it may not.
+    """Checks whether garbage collection may delete blobs on each storage backend, and records why not.
 
-    `reasons` maps the name of each blocked backend to its latest reason. If the metadata is damaged, `reasons` also has
-    an entry with the key METADATA. That entry applies to all backends, but blocks only the deletion of orphans.
+    `reasons` maps the name of each blocked backend to the latest reason for the block.
+
+    If the metadata is damaged, `reasons` also has an entry with the key METADATA. Damage blocks only the deletion of
+    orphans (blobs that no metadata row refers to), but does so on every backend.
     """
 
     def __init__(self, store: Store) -> None:
@@ -48,10 +51,12 @@ class DeleteGuard:
         self._logged_s: dict[str, float] = {}
 
     def rejection(self, name: str) -> str | None:
-        """Return the reason why the sweep must not condemn or delete blobs on this backend now, or None if it may.
+        """Return why garbage collection must not delete blobs on the backend `name` now, or None if it may.
 
-        For a backend that is not in the configuration, the result is None. There is nothing to guard, because the sweep
-        cannot reach that backend's blobs. Exceptions from the `DeleteGate` propagate.
+        While deletes are blocked, blobs must not be marked for deletion either. Exceptions from the `DeleteGate`
+        propagate.
+
+        For a backend that is not in the configuration, the result is None, because its blobs cannot be reached anyway.
         """
         backend = self._backends.get(name)
         if backend is None:
@@ -68,7 +73,7 @@ class DeleteGuard:
         return reason
 
     def blocked(self) -> set[str]:
-        """Return the names of the backends on which the sweep must not delete blobs now.
+        """Return the names of the backends on which garbage collection must not delete blobs now.
 
         If checking a backend raises an error, that backend is included too.
         """
@@ -82,9 +87,10 @@ class DeleteGuard:
         return names
 
     def may_scan_orphans(self) -> bool:
-        """Return whether the orphan scan may run.
+        """Return whether garbage collection may scan for orphans, the blobs that no metadata row refers to.
 
-        It must not run on damaged metadata, because the blobs of missing rows look like orphans.
+        The scan must not run on damaged metadata, because blobs whose rows were lost would be mistaken for orphans.
+
         Raises: ServiceUnavailable if the metadata cannot be checked now.
         """
         now_s = self._store.monotonic()
@@ -103,8 +109,10 @@ class DeleteGuard:
         """Log the reasons why deletes are blocked.
 
         A reason is first logged once it has lasted LOG_AFTER_S seconds, and then every hour. A further message is
-        logged when deletes are allowed again. The initial delay avoids false warnings at startup, when the sweep can
-        run before a remote storage location is verified.
+        logged when deletes are allowed again.
+
+        The initial delay avoids false warnings at startup, when deletes are briefly blocked until the server has
+        verified that its remote storage belongs to this store.
         """
         for name, reason in self.reasons.items():
             logged_s = self._logged_s.get(name)

@@ -26,9 +26,9 @@ _log = logging.getLogger("bleepstore.sweep")
 
 
 def record_backend_names(store: Store) -> None:
-    """Record the names of all backends in the metadata, before any blob reference uses them.
+    """Record the names of all storage backends in the metadata, before any blob is stored under those names.
 
-    If the metadata is not writable now, a later start or sweep records the names.
+    If the metadata is not writable now, the names are recorded at a later server start or garbage collection run.
     """
     if store.placement is None:
         return
@@ -38,12 +38,13 @@ def record_backend_names(store: Store) -> None:
 
 
 class OrphanScanner:
-    """Scans one backend for orphans, one batch at a time. Not thread-safe or greenlet-safe.
+    """Scans one backend, in batches, for orphans (blobs that the metadata does not refer to) and deletes them.
 
-    If the quarantine is enabled, nothing is deleted during the scan. When the scan is complete, the scanner deletes the
-    orphans whose quarantine has ended. If the quarantine is disabled, each batch deletes the orphans that it finds.
+    Orphans can be quarantined, which means that they are kept for a waiting period before deletion. In that case, the
+    scanner first completes the scan, and then deletes the orphans whose waiting period has ended. If the quarantine is
+    disabled, each batch deletes the orphans that it finds.
 
-    `report` counts the orphans found and deleted.
+    `report` counts the orphans found and deleted. This class is not thread-safe or greenlet-safe.
     """
 
     def __init__(
@@ -67,10 +68,12 @@ class OrphanScanner:
         self._scan, self._batch, self._census, self._due = None, (), None, []
 
     def run(self, now: Moment) -> bool:
-        """Run one batch of scanning or deleting orphans. Return False if the work is complete or deletes are blocked.
+        """Scan for or delete one batch of orphans (unreferenced blobs). Return whether to call this method again.
 
-        Raises: InternalError if the backend was renamed after its blobs were written, which makes them look like
-        orphans.
+        Return False if the work is complete or if deleting is currently not allowed.
+
+        Raises: InternalError if the backend has been renamed in the configuration. The metadata then refers to its
+        blobs by the old name, so they only appear to be orphans.
         """
         if self._due:
             has_more = self._delete_due(now)
@@ -116,9 +119,10 @@ class OrphanScanner:
             raise
 
     def _conclude(self, now: Moment) -> bool:
-        """Finish a complete scan by recording its results in the quarantine, where orphans wait before deletion.
+        """Finish a complete scan by recording the orphans (unreferenced blobs) that it found.
 
-        Return whether any orphans have waited long enough and should be deleted now.
+        Orphans are deleted only after a waiting period, the quarantine. Return whether that period has ended for any of
+        them.
         """
         census = self._census
         self.reset()
@@ -140,9 +144,10 @@ class OrphanScanner:
         return bool(self._due)
 
     def _delete(self, blobs: Sequence[BlobRef], now: Moment) -> bool:
-        """Delete the given blobs if they are still orphans. Return False if deleting is not allowed now.
+        """Delete the given blobs if they are still unreferenced. Return False if deleting is not allowed now.
 
-        Each blob is first condemned in a commit, so a request that is still trying to publish it fails (I3).
+        The blobs are first marked for deletion in the metadata. A slow upload that later tries to commit one of them
+        therefore fails, instead of creating an object without data (invariant I3 in app/DESIGN.md).
         """
         metadata, until_s = self._store.metadata, time.monotonic() + DELETE_WITHIN_S
         if self._guard.rejection(self._name) is not None or quarantine.suspensions(self._store):
@@ -164,13 +169,14 @@ def other_names(store: Store, name: str) -> list[str]:
 
 
 def refs_under_other_names(store: Store, names: Sequence[str], blobs: Sequence[BlobRef]) -> set[BlobRef]:
-    """Check whether apparent orphans are known to the metadata under another backend name, and return those references.
+    """Find the blobs that look unreferenced only because their backend has been renamed.
 
-    A blob reference contains its backend's name. If a backend is renamed or becomes the main backend, its blobs
-    therefore look like orphans. This function looks up each of `blobs` with each of `names` in place of the current
-    name. The rest of a reference is random, so a match is certainly the same blob.
+    A blob reference consists of the backend's name and a random id. The name changes if the backend is renamed or
+    becomes the main backend, but the metadata still has the old references.
 
-    `blobs` must be unreferenced under their backend's current name.
+    `blobs` must be unreferenced under the current name. This function combines their ids with each of the backend names
+    in `names`, and returns the resulting references that the metadata knows. The ids are random, so a match is
+    certainly the same blob.
     """
     found: set[BlobRef] = set()
     for name in names if blobs else ():

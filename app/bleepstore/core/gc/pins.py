@@ -1,11 +1,16 @@
 """GC pins, which pause garbage collection while a backup copies the blobs that its snapshot needs.
 
-A system property lists each backup's pin and its expiry time. The sweep checks for pins after it condemns blobs and
-before it deletes them. This order leaves no race. If a blob was condemned before the pin was set, the backup's snapshot
-does not refer to it. If it was condemned afterwards, the sweep sees the pin and does not delete it.
+A pin is a record in the metadata with an expiry time. A running backup keeps renewing its pin. If the backup is killed,
+the pin expires after PIN_TTL_MS and garbage collection resumes.
 
-A running backup renews its pin. A pin expires after PIN_TTL_MS, so a killed backup cannot block the sweep for longer. A
-backup is correct even without its pin, because it checks every blob and takes another snapshot if a blob is gone.
+The garbage collector first marks blobs for deletion, then checks for pins, and only then deletes the blobs. This order
+leaves no race:
+
+* If a blob was marked before the pin was set, the backup's snapshot does not refer to the blob.
+* If a blob was marked afterwards, the collector sees the pin and does not delete the blob.
+
+Pins only save work. A backup is correct without one, because it checks every blob and takes another snapshot if a blob
+is gone.
 """
 
 from __future__ import annotations
@@ -27,7 +32,7 @@ TRIES_MAX: Final = 100
 
 
 def is_pinned(metadata: MetadataStore, now_ms: int) -> bool:
-    """Return whether any backup has a valid GC pin.
+    """Return whether any backup has paused garbage collection, that is, holds a GC pin that has not expired.
 
     A pin that expires more than PIN_TTL_MS from now was written with a wrong clock, and is ignored.
     """
@@ -35,7 +40,7 @@ def is_pinned(metadata: MetadataStore, now_ms: int) -> bool:
 
 
 def set_pin(metadata: MetadataStore, backup: str, now_ms: int) -> bool:
-    """Set or renew a backup's GC pin, so that it expires PIN_TTL_MS milliseconds from now.
+    """Set or renew a backup's GC pin, which pauses garbage collection for the next PIN_TTL_MS milliseconds.
 
     Return whether the backup already had a valid pin before this call.
     """
@@ -69,10 +74,10 @@ def _pins(text: str | None) -> dict[str, int]:
 
 
 class GcPin:
-    """One backup's GC pin, which stops the sweep from deleting blobs. Not thread-safe.
+    """Pauses garbage collection for one backup, by keeping an expiring record (a pin) in the metadata. Not thread-safe.
 
-    If the metadata is not writable because its disk is full, no pin is set and the backup continues without one. If the
-    sweep then deletes a blob that the backup needs, the backup tries again with a fresh copy of the metadata.
+    If the pin cannot be written because the metadata disk is full, the backup continues without it. If garbage
+    collection then deletes a blob that the backup needs, the backup tries again with a fresh copy of the metadata.
     """
 
     def __init__(self, store: Store, backup: str, monotonic: Callable[[], float] = time.monotonic) -> None:
@@ -89,7 +94,10 @@ class GcPin:
         self._put()
 
     def renew(self) -> None:
-        """Renew the pin if a renewal is due, or release it if its time limit has passed. Call this often."""
+        """Keep garbage collection paused by renewing the pin when a renewal is due. Call this often.
+
+        Once the duration that was passed to `begin()` has elapsed, the pin is released instead.
+        """
         now_s = self._monotonic()
         if self._until_s is None:
             return
@@ -99,9 +107,9 @@ class GcPin:
             self._extend()
 
     def has_lasted(self) -> bool:
-        """Return whether the GC pin has stayed valid ever since `begin` was called.
+        """Return whether garbage collection has been paused without interruption since `begin()` was called.
 
-        If it has, the sweep cannot have deleted any garbage in that time.
+        If so, the garbage collector cannot have deleted any blobs in that time.
         """
         return self._until_s is not None and self._extend()
 

@@ -1,4 +1,4 @@
-"""Expiry by age: aborts stale multipart uploads, and removes old records of condemned blobs."""
+"""Aborts stale multipart uploads, and removes the old records that marked blobs for deletion ("condemned" them)."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from bleepstore.domain.names import new_op_id
 
 
 class Expiry:
-    """Aborts stale multipart uploads and removes old records of condemned blobs, in batches.
+    """Aborts stale multipart uploads, and removes the old records that marked blobs for deletion.
 
-    It adds the numbers of aborted uploads and removed records to the sweep's report (`report`). Use it from one thread
+    It works in batches, and counts the aborted uploads and removed records in `report`. Use an instance from one thread
     or greenlet at a time.
     """
 
@@ -36,7 +36,10 @@ class Expiry:
         self._kept: set[str] = set()  # stale uploads with parts on a backend where deletes are blocked
 
     def expire_uploads(self, now: Moment) -> bool:
-        """Abort stale uploads, which turns their parts into garbage. Return whether more may remain."""
+        """Abort one batch of stale multipart uploads, and return whether more may remain.
+
+        The parts of the aborted uploads are left for garbage collection.
+        """
         deadline_s = self._monotonic() + BATCH_MAX_S
         limit = BATCH_ROWS_MAX + len(self._kept)
         stale = rows_older_than(self._store.metadata.stale_uploads, now, self._store.limits.upload_expiry_s, limit)
@@ -65,10 +68,11 @@ class Expiry:
         return False
 
     def expire_condemned(self, now: Moment) -> bool:
-        """Remove one batch of old records of condemned blobs. Return whether more may remain.
+        """Remove one batch of the old records that marked blobs for deletion. Return whether more may remain.
 
-        Before the sweep deletes a blob, it records the blob as condemned, so that a request that is still running
-        cannot publish it. The record is removed once it is so old that no such request can still be running.
+        The garbage collector writes such a record before it deletes a blob. The record stops a request that is still
+        running from committing an object that refers to the blob. It is removed once it is so old that no such request
+        can still be running.
         """
         before_ms = now.steady_ms - self._store.limits.condemned_keep_s * 1_000
         expired = self._store.metadata.expire_condemned(before_ms, BATCH_ROWS_MAX)

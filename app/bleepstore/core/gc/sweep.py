@@ -1,8 +1,12 @@
-"""The sweep (garbage collector), the only code that deletes published blobs (I4). It also cleans up after crashes.
+"""The garbage collector, also called the sweep. It deletes unreferenced blobs and cleans up after crashes.
 
-All its state is in the metadata and the storage, and every step is safe to repeat. The sweep can therefore be killed at
-any point, and several processes can run it concurrently. It works in batches of about BATCH_ROWS_MAX rows, and the
-gevent hub serves requests between batches (I8). specs/crash-only.md shows the life cycle of a blob.
+Once a blob has been committed to the metadata, no other code may delete it (invariant I4 in DESIGN.md).
+
+The sweep keeps all its state in the metadata and the storage, and every step is safe to repeat. It can therefore be
+killed at any point, and several processes can run it concurrently.
+
+It works in batches of about BATCH_ROWS_MAX rows, so that the event loop (the gevent hub) can serve requests between
+batches (invariant I8). specs/crash-only.md shows the life cycle of a blob.
 """
 
 from __future__ import annotations
@@ -31,7 +35,8 @@ GUARD_CHECK_EVERY_S = 20.0
 class Sweeper(Background):
     """Runs the steps of the sweep (garbage collection). An instance is not thread-safe or greenlet-safe.
 
-    The parameter `holder` is the name under which this process takes the sweep's lease.
+    Processes use a lease to decide which of them sweeps in the background. The parameter `holder` identifies this
+    process in that lease.
     """
 
     def __init__(
@@ -71,15 +76,15 @@ class Sweeper(Background):
         )
 
     def run_once(self, progress: Callable[[SweepReport], object] | None = None) -> SweepReport:
-        """Run every step of the sweep to completion, with or without a running server.
+        """Run every step of garbage collection to completion, with or without a running server.
 
-        `progress` is called after every batch. No lease is needed, because concurrent sweeps are safe.
+        `progress` is called after every batch. This method takes no lock or lease, because concurrent runs are safe.
 
         If the store has one backend, the first error ends the run. If it has several, an error ends only the current
         step, because later steps may work on other backends. The first error is then raised after the last step.
 
-        Raises: ServiceUnavailable with the reasons, if deletes are blocked on a backend or orphan deletion is
-        suspended.
+        Raises: ServiceUnavailable, with the reasons, if a safety check prevents deleting some or all of a backend's
+        unreferenced blobs.
         """
         now = self._clock.read()  # a fixed time for the whole run, so that it ends even if the server is busy
         failure: Exception | None = None
@@ -116,14 +121,15 @@ class Sweeper(Background):
     # -- steps: each runs one batch, and returns whether more may remain -------------------------------------------
 
     def _check_guard(self, now: Moment) -> bool:
-        """Check on every backend whether deletes are blocked, so that any change is logged promptly."""
+        """Recheck whether it is safe to delete blobs on each backend, so that any change is logged promptly."""
         self._guard.blocked()
         return False
 
     def _scan_orphans(self, scanner: OrphanScanner, now: Moment) -> bool:
         """Run one batch of the scan for orphans, which are blobs that the metadata has no record of.
 
-        A writer leaves an orphan if it dies before publishing its blob, or if it loses a race with another request.
+        A request leaves an orphan if it stores a blob but never commits it to the metadata. This happens if the process
+        dies, or if the request loses a race with another request.
         """
         record_backend_names(self._store)
         if not self._guard.is_metadata_intact:
@@ -132,13 +138,13 @@ class Sweeper(Background):
         return scanner.run(now)
 
     def _drop_annotations(self, now: Moment) -> bool:
-        """Delete the annotations that deleted versions have left behind."""
+        """Delete one batch of annotations whose object versions no longer exist. Return whether more may remain."""
         return self._store.metadata.drop_annotations(now.date_ms)
 
     def _clean_up(self, name: str, storage: ObjectStorage, now: Moment) -> bool:
-        """Remove the temporary files that dead writers left on a backend.
+        """Remove the temporary files that processes left on a backend when they died while writing a blob.
 
-        A file's lock, not its age, shows whether its writer is still alive.
+        A writing process holds a lock on its file. The lock, not the file's age, shows whether the process is alive.
         """
         if self._guard.rejection(name) is None:
             self.report.temporary_removed += storage.threads.offload(storage.clean_up)
@@ -146,7 +152,11 @@ class Sweeper(Background):
 
 
 def _step(name: str, backend: str) -> str:
-    """Return a step's name for one backend, such as "orphans" for the main one or "orphans.NAME" for a named one."""
+    """Return the name of a garbage collection step for one backend.
+
+    For example, the step "orphans" keeps that name on the main backend, and is "orphans.archive" on a backend called
+    "archive".
+    """
     return name if backend == MAIN else f"{name}.{backend}"
 
 

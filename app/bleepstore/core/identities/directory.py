@@ -65,11 +65,11 @@ _log = logging.getLogger("bleepstore.identities")
 class Identities:
     """Looks up users, groups, roles and policies, and keeps a per-process cache of credentials.
 
-    The constructor's parameter `root` is the account's root user. Two other parameters describe the users that are
-    defined in the server's configuration:
+    Most users are stored in the metadata. The constructor receives the users that the server's configuration defines:
 
-    * `fixed` maps the name of each such user to the user's credential.
-    * `configured` maps the access keys of those users, and of the root user, to their credentials.
+    * `root` is the root user.
+    * `fixed` has the credentials of the configured users, by user name.
+    * `configured` has the credentials of the configured users and the root user, by access key.
     """
 
     def __init__(
@@ -101,9 +101,9 @@ class Identities:
         return Issuers(configured=self.openid)
 
     def prepare(self) -> None:
-        """Decrypt the identity key in advance, so that the first request need not wait for it. Runs in the background.
+        """Decrypt the key that protects the users' secrets in advance, so that the first request need not wait.
 
-        A failure is logged, not raised.
+        This method runs in the background. A failure is logged, not raised.
         """
         try:
             self.key.open()
@@ -166,10 +166,10 @@ class Identities:
         return self._configured.get(access_key) or self.credential(access_key, now_s)
 
     def origin_of(self, name: str) -> Origin | None:
-        """Return the `Origin` for credentials that are created on behalf of the user `name`.
+        """Return the `Origin` to attach to credentials that are created on behalf of the user `name`.
 
-        An `Origin` records whom credentials came from and which restrictions they inherit. This one names the user and
-        has no restrictions. Return None if the user does not exist or is disabled.
+        An `Origin` records which user the credentials came from, and which restrictions they inherit. The returned
+        `Origin` has no restrictions. Return None if the user does not exist or is disabled.
         """
         user = self.root_user() if name == ROOT else self.user(name)
         if user is None or not user.is_enabled:
@@ -269,10 +269,13 @@ class Identities:
         return None if principal is None else replace(principal, origin=origin)
 
     def _origin(self, ties: Ties, limits: PolicyLimits) -> Origin | None:
-        """Return the `Origin` of a session, or None if the session has become invalid.
+        """Return the user and inherited restrictions (`Origin`) of an STS session, or None if the session is invalid.
 
-        A session becomes invalid if it is revoked, if its user is disabled or deleted, or if the access key that its
-        token refers to is deleted.
+        A session becomes invalid in any of these cases:
+
+        * The session is revoked.
+        * Its user is disabled or deleted.
+        * The access key that its token refers to is deleted.
         """
         origin = self.origin_of(ties.user) if ties.user else Origin()
         if origin is None or origin.user_id != ties.user_id:
@@ -292,10 +295,10 @@ class Identities:
         )
 
     def _untied_origin(self, session: Session) -> Origin | None:
-        """Return the `Origin` of a session whose token was issued by release 0.2, or None if it has become invalid.
+        """Return the user and restrictions (`Origin`) for a session token of release 0.2, or None if it is invalid.
 
-        Such a token identifies its user only by name, not by unique id. It is therefore rejected if there is any sign
-        that the name has since passed to a different user.
+        Tokens of that release identify their user only by name, not by unique id. A token is therefore rejected if
+        there is any sign that the name has since passed to a different user.
         """
         if not session.user:
             # This session cannot be revoked, so credentials that it creates must expire when it does.
@@ -384,12 +387,12 @@ class Identities:
     # -- records -------------------------------------------------------------------------------------------------
 
     def find(self, of: type[R], name: str) -> R | None:
-        """Return a stored record, or None."""
+        """Return the stored identity record of type `of` (such as `User` or `Role`) with this name, or None."""
         text = self.metadata.identity(of.kind, name)
         return None if text is None else of.load(text)
 
     def need(self, of: type[R], name: str) -> R:
-        """Return a stored record. Raises: NoSuchEntity."""
+        """Return the stored identity record of type `of` (such as `User`) with this name. Raises: NoSuchEntity."""
         found = self.find(of, name)
         if found is None:
             raise NoSuchEntity(f"The {of.kind} with name {name} cannot be found.")
@@ -419,19 +422,19 @@ class Identities:
         return (BUILT_IN[name] for name in sorted(BUILT_IN) if name > after and self.find(ManagedPolicy, name) is None)
 
     def root_user(self) -> User:
-        """Return the root user, with both the configured access key and any stored ones."""
+        """Return the root user. Its access keys are the one from the configuration and any stored in the metadata."""
         stored = self.find(User, ROOT)
         keys = (self.root.access_key, *(stored.keys if stored else ()))
         return User(name=ROOT, id=self.root.id, keys=keys, is_fixed=True)
 
     def users(self, after: str = "") -> Iterator[User]:
-        """Yield the configured and stored users in name order, excluding the root user."""
+        """Yield all users except root in name order, both from the server's configuration and from the metadata."""
         fixed = (self.user(name) for name in sorted(self.fixed) if name > after and name != ROOT)
         stored = (user for user in paced(self.all(User, after)) if user.name != ROOT and user.name not in self.fixed)
         return merge((user for user in fixed if user is not None), stored, key=attrgetter("name"))
 
     def user(self, name: str) -> User | None:
-        """Return a configured or stored user, or None."""
+        """Return the user with this name from the server's configuration or from the metadata, or None."""
         fixed = self.fixed.get(name)
         if fixed is not None:
             return User(name=name, id=fixed.principal.id, keys=(fixed.access_key,), is_fixed=True)

@@ -24,7 +24,9 @@ _log = logging.getLogger("bleepstore.identities")
 
 
 def limited(key: AccessKey, by: Actor) -> AccessKey:
-    """Return a copy of the access key that inherits the restricting policies and the expiry of the caller (`by`).
+    """Return a copy of the access key that is at least as restricted as the credentials of the caller (`by`).
+
+    The copy inherits the policies that restrict the caller, and expires no later than the caller's credentials.
 
     Raises: LimitExceeded if the key would have more than LIMITS_MAX policies.
     """
@@ -46,9 +48,9 @@ def limited(key: AccessKey, by: Actor) -> AccessKey:
 def changed(before: AccessKey, after: AccessKey, by: Actor) -> AccessKey:
     """Check that the caller `by` may change an access key from `before` to `after`, and return the key to store.
 
-    Disabling or relabelling a key is always allowed. Any other change could grant access, so it is rejected if the key
-    is less restricted than the caller's credentials. The alternative, adding the caller's restrictions to such a key,
-    would break the clients that already use it.
+    Disabling or relabelling a key is always allowed. Any other change could give the caller more privileges, so it is
+    rejected if the key is less restricted than the caller's credentials. Restricting the key instead is not an option,
+    because that would break the clients that already use it.
 
     Raises: AccessDenied, LimitExceeded.
     """
@@ -92,7 +94,10 @@ def report(key: str, by: Actor) -> None:
 
 
 def _is_less_restricted(key: AccessKey, by: Actor) -> bool:
-    """Return whether the caller's credentials have a restricting policy or an expiry that the key lacks."""
+    """Return whether the access key is less restricted than the credentials of the caller (`by`).
+
+    That is the case if the key outlives those credentials, or lacks one of the policies that restrict them.
+    """
     ends_in_time = _earlier(key.expires_ms, by.origin.expires_ms) == key.expires_ms
     return not ends_in_time or not set(_limits_of(by)) <= set(key.limits)
 

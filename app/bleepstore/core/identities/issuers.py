@@ -1,8 +1,10 @@
 """Fetches and caches the public keys of identity providers through OpenID Connect Discovery.
 
 The server requests only two kinds of URL: a provider's discovery URL, which an administrator has set, and the URL of
-the provider's keys, which the discovery response names. The provider in the server's configuration can have a bearer
-token. That token is sent only to hosts that the configuration names.
+the provider's keys, which comes from the discovery response.
+
+If a provider is defined in the server's configuration, the requests to it can be authenticated with a bearer token.
+That token is sent only to hosts that appear in the configuration.
 
 Source: OpenID Connect Discovery 1.0, sections 3 and 4; RFC 7517.
 """

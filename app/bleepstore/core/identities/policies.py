@@ -164,16 +164,21 @@ def delete_policy(identities: Identities, by: Actor, name: str, *, with_versions
 
 
 def replaced_built_ins(identities: Identities) -> list[str]:
-    """Return the names of the built-in policies that a stored policy overrides. Older releases allowed such overrides."""
+    """Return the names of the built-in policies that are overridden by a stored policy of the same name.
+
+    Older releases allowed such overrides.
+    """
     return [name for name in sorted(BUILT_IN) if identities.find(ManagedPolicy, name) is not None]
 
 
 def _names_in(arn: str) -> set[str]:
     """Return the policy names that an ARN could refer to.
 
-    An ARN that ends in "policy/a/b" is ambiguous: it means either the policy "b" with the path "/a/", or the policy
-    "a/b" with no path. There are no other cases. Only IAM's CreatePolicy sets a path, and it rejects names that contain
-    a slash.
+    An ARN that ends in "policy/a/b" is ambiguous. It means either the policy "b" with the path "/a/", or the policy
+    "a/b" with no path.
+
+    A policy never has both a path and a slash in its name, so there are at most two candidates. This is because only
+    IAM's CreatePolicy sets a path, and that action rejects names that contain a slash.
     """
     path_and_name = arn.partition(":policy/")[2]
     return {name for name in (path_and_name, path_and_name.rpartition("/")[2]) if 0 < len(name) <= NAME_MAX_CHARS}

@@ -1,7 +1,7 @@
 """The identity key, which encrypts users' secret keys and session tokens.
 
 The identity key is random, and is itself encrypted with a passphrase from the configuration. Changing the passphrase
-therefore re-encrypts only this key, not the secrets. The key is stored in the system property "identity_key":
+therefore re-encrypts only this key, not the secrets. The key is stored in the metadata, under the name "identity_key":
 
     {"salt": …, "rounds": …, "sealed": …, "id": …, "retired": [{"salt": …, "rounds": …, "sealed": …, "id": …}, …]}
 
@@ -41,7 +41,7 @@ _log = getLogger("bleepstore.identities")
 
 
 class IdentityKeyUnknown(S3Error):
-    """Neither the configured passphrase nor a former one decrypts the identity key."""
+    """Neither the configured passphrase nor a former one decrypts the identity key, which protects users' secrets."""
 
     code, status = "InternalError", 500
     default = (
@@ -52,9 +52,9 @@ class IdentityKeyUnknown(S3Error):
 
 
 class _Entry(NamedTuple):
-    """One current or retired identity key, in its stored, encrypted form.
+    """The stored, encrypted form of one identity key (a key that encrypts users' secrets), either current or replaced.
 
-    `id` is empty if the entry was written by a release that does not store ids.
+    `id` is a hash of the key. It is empty if the entry was written by a release that does not store ids.
     """
 
     salt: str
@@ -64,13 +64,13 @@ class _Entry(NamedTuple):
 
 
 class IdentityKey:
-    """Encrypts and decrypts secrets with the store's identity key.
+    """Encrypts and decrypts users' secrets with the identity key, a random key that is stored in the metadata.
 
-    The identity key is itself stored encrypted with the current passphrase (the parameter `configured`). If that
-    passphrase does not decrypt the key, these earlier passphrases are tried:
+    The identity key is itself encrypted with the current passphrase (the parameter `configured`). If that passphrase
+    does not decrypt the key, these earlier passphrases are tried:
 
      * `former`: the passphrase that was configured previously.
-     * `literal`: the configuration file's values as they are written, before ${NAME} expansion.
+     * `literal`: the passphrases exactly as written in the configuration file, with ${NAME} variables not expanded.
 
     If one of them works, the key is encrypted again with the current passphrase.
     """
@@ -96,7 +96,7 @@ class IdentityKey:
         return seal(self.open(), secret, purpose.encode())
 
     def unseal(self, sealed: str, purpose: str) -> str:
-        """Decrypt the output of `seal` with the current key or a retired one. Raises: WrongKey, IdentityKeyUnknown."""
+        """Decrypt the output of `seal()` with the current key or an earlier one. Raises: WrongKey, IdentityKeyUnknown."""
         return self.unseal_bytes(sealed, purpose).decode()
 
     def unseal_bytes(self, sealed: str, purpose: str) -> bytes:
@@ -107,11 +107,12 @@ class IdentityKey:
         return self._unseal(sealed, purpose)
 
     def check(self) -> None:
-        """Check at server startup that the stored identity key, if there is one, can be decrypted.
+        """Check at server start-up that the identity key, which encrypts users' secrets, can be decrypted.
 
-        If it cannot be decrypted, the outcome depends on whether the store has access keys, whose secrets need the
-        identity key. If there are access keys, raise IdentityKeyUnknown. If there are none, replace the identity key
-        with a new one.
+        Do nothing if no identity key is stored. If the key cannot be decrypted:
+
+        * Raise IdentityKeyUnknown if any access keys are stored, because their secrets are encrypted with that key.
+        * Otherwise, replace the identity key with a new one.
         """
         for _ in attempts_at("the identity key"):
             if self._metadata.note(NOTE) is None:
@@ -128,9 +129,9 @@ class IdentityKey:
                 return
 
     def require_decryptable(self) -> None:
-        """Raise IdentityKeyUnknown if access keys are stored and no passphrase decrypts the identity key.
+        """Raise IdentityKeyUnknown if access keys are stored, but no passphrase unlocks the key that encrypts them.
 
-        Unlike `check`, this method never writes to the metadata.
+        Unlike `check()`, this method never writes to the metadata.
         """
         note = self._metadata.note(NOTE)
         if note is None or not self._metadata.identities(Kind.KEY, "", 1):
@@ -139,7 +140,7 @@ class IdentityKey:
             raise IdentityKeyUnknown
 
     def open(self) -> bytes:
-        """Return the current identity key, creating it if the store has none.
+        """Return the current identity key, which encrypts users' secrets. Create the key if the store has none.
 
         Each call reads the encrypted key from the metadata. If this process has not seen that value before, it decrypts
         the key in a thread, which takes about 0.1 s. Raises: IdentityKeyUnknown.
@@ -201,7 +202,7 @@ class IdentityKey:
 
 
 def _load(note: str) -> list[_Entry]:
-    """Parse the system property "identity_key". Return the current key's entry, then the retired ones, newest first."""
+    """Parse the stored JSON that holds the encrypted keys. Return the current key, then earlier keys, newest first."""
     try:
         found = json.loads(note)
         return [

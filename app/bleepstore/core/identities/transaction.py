@@ -48,7 +48,7 @@ class IdentityTransaction:
         self._current: dict[tuple[type[IdentityRecord], str], IdentityRecord | None] = {}
 
     def find(self, of: type[R], name: str) -> R | None:
-        """Return a record, including this transaction's changes to it, or None."""
+        """Return the record of type `of` with this name, or None. The result reflects this transaction's own changes."""
         record_key = (of, name)
         if record_key not in self._current:
             text = self._seen[record_key] = self.identities.metadata.identity(of.kind, name)
@@ -121,10 +121,10 @@ class IdentityTransaction:
 def change(identities: Identities, by: Actor, action: str, target: str, edit: Callable[[IdentityTransaction], T]) -> T:
     """Run the callback `edit` in a transaction, and return its result. After a conflict, `edit` is called again.
 
-    The change is logged with the caller `by`, even if it is rejected. In the log, `action` is the operation's name in
-    the IAM API, and `target` names the affected entity.
+    The change is logged even if it is rejected. The log shows who made it (`by`), the operation's name in the IAM API
+    (`action`) and the affected entity (`target`).
 
-    Raises: LimitExceeded, ConcurrentModification, and any error of `edit`.
+    Raises: LimitExceeded, ConcurrentModification, and any error that `edit` raises.
     """
     try:
         result = _commit(identities, edit)

@@ -103,8 +103,8 @@ def update_user(identities: Identities, by: Actor, name: str, *, new_name: str =
 def enable_user(identities: Identities, by: Actor, name: str, *, is_enabled: bool) -> None:
     """Enable or disable a user.
 
-    Enabling a user reactivates their access keys. It is therefore denied if one of those keys is less restricted than
-    the caller's own credentials.
+    Enabling a user reactivates their access keys, so it could give the caller (`by`) more access. It is therefore
+    denied if the caller's credentials have a restricting policy or an expiry that one of those keys lacks.
 
     Raises: NoSuchEntity, UnmodifiableEntity, AccessDenied.
     """
@@ -116,9 +116,11 @@ def enable_user(identities: Identities, by: Actor, name: str, *, is_enabled: boo
 
 
 def revoke_sessions(identities: Identities, by: Actor, name: str) -> None:
-    """Revoke all sessions that a user has started, including role sessions. Raises: NoSuchEntity.
+    """Revoke all temporary credentials (STS sessions) that a user has obtained, including those for assumed roles.
 
-    This also works for the root user and for users from the configuration.
+    This also works for the root user and for users that are defined in the server's configuration.
+
+    Raises: NoSuchEntity.
     """
 
     def edit(txn: IdentityTransaction) -> None:
@@ -194,11 +196,14 @@ def update_key(
 ) -> None:
     """Update the given fields of an access key.
 
-    If the caller's own credentials are restricted by policies or have an expiry, they must not be used to gain more
-    access. A change that could grant access is therefore rejected if the key is less restricted than those credentials.
-    If such a change is allowed, the key inherits the caller's restrictions.
+    Passing `policy` replaces the key's own policy, and removes any policies that the key inherited from earlier
+    callers.
 
-    Passing `policy` replaces both the key's own policy and the policies that it inherited earlier.
+    The caller (`by`) must not gain access through the key. Two rules therefore apply when the key is re-enabled, or
+    when its secret, policies or expiry change:
+
+    * The change is denied if the caller's credentials have a restricting policy or an expiry that the key lacks.
+    * The updated key inherits the caller's restricting policies and expiry.
 
     Raises: NoSuchEntity, AccessDenied, LimitExceeded, ValidationError, MalformedPolicyDocument.
     """

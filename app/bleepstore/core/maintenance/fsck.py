@@ -1,10 +1,10 @@
-"""fsck: checks that every row has its blob, and that every blob has a row.
+"""fsck: checks that every blob that the metadata refers to exists, and that the metadata refers to every stored blob.
 
 fsck is read-only, works in batches, and runs with or without a server. It confirms each problem before reporting it,
 because a live store can change between two reads.
 
-The metadata engine's own check runs first. Three passes follow: over the versions (in order of sequence number), over
-the parts (by upload id and part number), and over the blobs in the storage.
+The metadata engine's own integrity check runs first. Three passes follow: over the object versions (by sequence
+number), over the parts of multipart uploads (by upload id and part number), and over the blobs in the storage.
 """
 
 from __future__ import annotations
@@ -72,10 +72,9 @@ class FsckReport:
 
     @property
     def exit_code(self) -> int:
-        """Return fsck's exit status.
+        """Return fsck's exit status: 2 for errors, otherwise 1 for old orphans, otherwise 0.
 
-        The status is 2 if errors were found. Otherwise it is 1 if there are orphans older than the grace period, and 0
-        if there are none.
+        An orphan is a blob that the metadata has no record of. It counts as old after `storage.orphan_grace_s` seconds.
         """
         if self.errors:
             return 2
@@ -101,12 +100,15 @@ def fsck(
 ) -> FsckReport:
     """Check that the metadata and the stored blobs agree, and return a report.
 
-    To resume an earlier run, pass its position as `after_sequence` (for versions) and `after_part` (for parts). The
-    search for orphans always covers all blobs. If `verify_bytes` is False, only each blob's existence and length are
-    checked. `progress` is called after every batch.
+    If `verify_bytes` is False, only each blob's existence and length are checked. `progress` is called after every
+    batch.
 
-    Problems are returned as findings. Only errors that prevent the check are raised, such as an unavailable engine or
-    backend.
+    To resume an earlier run, pass its report's `sequence` as `after_sequence` and its `part` as `after_part`. The check
+    then skips the versions and parts up to those positions. The search for unreferenced blobs always starts from the
+    beginning.
+
+    Problems are listed in the report. Only errors that prevent the check are raised, such as an unavailable metadata
+    engine or storage backend.
     """
     report = FsckReport(sequence=after_sequence, part=after_part)
     run = _Run(store, report, verify_bytes)
@@ -192,7 +194,10 @@ class _Run:
         return problems
 
     def _parts_of(self, upload_id: str, run: PartRun) -> Iterator[tuple[int, Part | None]]:
-        """Yield (part number, part row) for each part in a `PartRun`. The row is None if it is missing."""
+        """Yield (part number, metadata row) for each part in `run`, a range of consecutive parts of a multipart upload.
+
+        The row is None if the metadata has no such part.
+        """
         for first in range(run.first_number, run.first_number + run.count, PARTS_PAGE):
             last = min(first + PARTS_PAGE, run.first_number + run.count) - 1
             rows = {row.number: row for row in self._store.metadata.parts(upload_id, first, last, PARTS_PAGE)}

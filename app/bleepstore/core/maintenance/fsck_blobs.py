@@ -51,7 +51,10 @@ class Problem:
 def examine(
     storage: ObjectStorage, ref: BlobRef, expected: ExpectedContent, verify_bytes: bool
 ) -> tuple[list[Problem], int]:
-    """Verify one blob. Return its problems and the number of bytes read."""
+    """Check one blob against `expected`. Return the problems found and the number of bytes read.
+
+    If `verify_bytes` is false, check only that the blob exists and has the right length.
+    """
     storage = storage.holder(ref)
     try:
         body = storage.read(ref)

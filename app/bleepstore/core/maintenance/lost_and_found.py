@@ -1,8 +1,10 @@
-"""Turns orphans into objects in the lost-and-found bucket, after metadata was lost or restored from an old backup.
+"""Recovers orphans (stored blobs that the metadata does not refer to) as objects in the lost-and-found bucket.
+
+This is for use after the metadata was lost or restored from an old backup.
 
 A blob does not record its object's key or headers, and each part of a large object is a separate blob. Each blob
-therefore becomes an object with the key `DAY/REFERENCE`, where DAY is the date on which the blob was written. The
-operator has to identify the contents.
+therefore becomes an object with the key `DAY/REFERENCE`: the date on which the blob was written, and its name in the
+backend. The operator has to identify the contents.
 """
 
 from __future__ import annotations
@@ -33,11 +35,11 @@ BUCKETS_MAX: Final = 100  # the number of bucket names to try if other users own
 
 @dataclass(slots=True)
 class AdoptionReport:
-    """The result of `adopt_orphans`, counted in blobs.
+    """The result of `adopt_orphans()`, which recovers unreferenced blobs as objects.
 
-    * `salvaged`: blobs that became objects.
-    * `young`: blobs that were skipped because a running request may still publish them.
-    * `given_up`: blobs that could not be adopted because the sweep had already condemned them.
+    * `salvaged`: the number of blobs that became objects.
+    * `young`: the number of blobs that were skipped because they may belong to a request that is still running.
+    * `given_up`: the number of blobs that were lost because the garbage collector had already marked them for deletion.
     """
 
     salvaged: int = 0
@@ -51,12 +53,15 @@ Progress = Callable[[AdoptionReport], object]
 
 
 def adopt_orphans(store: Store, owner_id: str, progress: Progress | None = None) -> AdoptionReport:
-    """Turn all orphans into objects, clear the quarantine, and resume deletes where they were suspended.
+    """Recover every orphan (a blob that the metadata does not refer to) as an object in the lost-and-found bucket.
 
-    This is safe while a server runs, and can be run again if it is killed.
+    Then clear each backend's quarantine, the list of orphans that await deletion. If deleting blobs was suspended on a
+    backend as a precaution, resume it.
 
-    Raises: ServiceUnavailable if another server may be using a storage location. That server's blobs would look like
-    orphans.
+    This function is safe to run alongside the server, and can be run again after an interruption.
+
+    Raises: ServiceUnavailable if another server may be using one of the storage locations. That server's blobs would
+    look like orphans.
     """
     report = AdoptionReport()
     monitor = store.delete_gate if isinstance(store.delete_gate, OwnershipMonitor) else None
@@ -78,9 +83,10 @@ def adopt_orphans(store: Store, owner_id: str, progress: Progress | None = None)
 
 
 def _orphans(store: Store, name: str, storage: ObjectStorage) -> Iterator[Sequence[BlobInfo]]:
-    """Yield, in batches, the blobs of the backend `name` that have no record in the metadata.
+    """Yield, in batches, the blobs of the backend `name` that the metadata does not refer to.
 
-    The metadata may refer to the same blob under another backend name. Such a blob is not an orphan, and is skipped.
+    One storage location can be known under several backend names. A blob is yielded only if the metadata refers to it
+    under none of those names.
     """
     scan = storage.scan(store.now_ms())
     while batch := runtime.offload_scan(_take, scan):

@@ -31,12 +31,12 @@ def copy_blob(
 ) -> tuple[BlobRef, float]:
     """Copy a blob durably to `target`, verifying it on the way. A failure leaves no copy behind.
 
-    Returns the copy's reference, and a deadline on `time.monotonic` to pass to `MetadataStore.move_blob` as
+    Return the copy's reference and a `time.monotonic` deadline. Pass the deadline to `MetadataStore.move_blob` as
     `sure_until_s`.
 
-    Until a row refers to the copy, the sweep may delete it as an orphan. The metadata keeps a record of such a
-    deletion, and uses it to reject the copy, but that record eventually expires. The deadline marks how long the record
-    is certain to exist.
+    The deadline guards against a race. Until a metadata row refers to the copy, garbage collection may delete the copy
+    as unused. It then leaves a tombstone, which makes `move_blob` fail. Tombstones expire, however, so the absence of
+    one proves that the copy still exists only until the deadline.
 
     Raises: WrongBytes, and any error from the backends.
     """

@@ -1,4 +1,4 @@
-"""Adds, reads, lists and deletes the annotations of object versions, and carries them over to copies."""
+"""Adds, reads, lists, deletes and copies annotations, the named text payloads attached to object versions."""
 
 from __future__ import annotations
 
@@ -54,9 +54,9 @@ def get(store: Store, version: Version, name: str, data_key: bytes | None) -> tu
 
 
 def page(store: Store, version: Version, prefix: str, after: str, limit: int) -> tuple[Sequence[Annotation], bool]:
-    """List the annotations of a version whose names start with `prefix` and sort after the name `after`.
+    """Return one page of a version's annotations, up to `limit` of them, and whether more follow.
 
-    Return up to `limit` annotations, and whether more follow.
+    Only annotations whose names start with `prefix` and sort after the name `after` are included.
     """
     found = store.metadata.annotations(version, prefix, after, min(limit, COUNT_MAX) + 1)
     return found[:limit], len(found) > limit
@@ -74,13 +74,14 @@ def has_any(store: Store, version: Version) -> bool:
 
 
 def source_for_copy(store: Store, source: Version, old_key: bytes | None, new_key: bytes | None) -> Version:
-    """Prepare the annotations of `source` for a copy, and return the version to read them from.
+    """Prepare the annotations of `source` for an object copy, and return the version to copy them from.
 
-    Pass the result to `MetadataStore.publish_annotated`. `old_key` and `new_key` are the data keys of the source and
-    the copy, or None for an unencrypted object.
+    Pass the result to `MetadataStore.publish_annotated`. `old_key` and `new_key` are the encryption keys of the source
+    and the copy, or None for an unencrypted object.
 
     If both objects are encrypted, or neither is, the result is `source` itself. Otherwise the annotations are encrypted
-    or decrypted to match the copy, and staged in the metadata until the copy is published.
+    or decrypted to match the copy, and saved temporarily in the metadata until the copy is committed. The result is
+    then a placeholder version that refers to these converted annotations.
     """
     if (old_key is None) == (new_key is None):
         return source

@@ -26,11 +26,13 @@ def rename_object(
     source_condition: Condition | None,
     token: Token | None,
 ) -> Published:
-    """Rename the current object at the key `source` to `key`.
+    """Rename the current object from the key `source` to the key `key`.
 
     `seen` is the version that the caller found at `source`, or None. If the rename creates a delete marker, `owner_id`
-    becomes its owner. If `source` has no object, the call succeeds only if it is a retry of an earlier request with the
-    same idempotency `token`.
+    becomes the marker's owner.
+
+    `token` is the client's idempotency token. A retry with the same token succeeds even though the object has already
+    left `source`. In any other case, the call fails if `source` has no object.
 
     Raises: any error of `Renaming.rename`.
     """
@@ -76,10 +78,11 @@ def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str) 
 
 
 def _schedule_restore_rechecks(store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]]) -> None:
-    """Schedule lifecycle rechecks under the new keys of temporarily restored objects that are about to be renamed.
+    """Make sure that objects restored with RestoreObject are still processed after they are renamed.
 
-    RestoreObject schedules rechecks so that the lifecycle worker performs the restore and later ends it. Those rechecks
-    refer to the old keys, so they would miss the objects after the rename.
+    The lifecycle worker performs a restore, and later ends it, when it rechecks the object's key at a scheduled time.
+    The existing rechecks are for the old keys, so this function schedules rechecks for the new keys. Each pair holds an
+    object and its new key.
     """
     reminders = [
         Reminder(due_ms, key)

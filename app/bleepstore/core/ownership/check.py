@@ -1,20 +1,21 @@
 """Decides whether a storage location holds this store's blobs, before anything is written or deleted there.
 
-The check compares the ownership marker in the location with the ownership record in the metadata. A blob is "known" if
-a metadata row refers to it.
+A storage location, such as a directory, contains an ownership marker that names the store that uses it. The store keeps
+a matching ownership record in its metadata, and the check compares the two. A blob is "known" if a metadata row refers
+to it.
 
 If the metadata has a record of the location:
 
 * A location whose marker matches the record belongs to this store.
 * A location without a marker belongs to this store if it has known blobs (the marker was deleted). Otherwise it counts
   as missing (the disk is not mounted).
-* A location with another store's marker is rejected.
+* A location with another store's marker is rejected if all of its blobs are unknown.
 
 If the metadata has no record of the location:
 
 * A location with known blobs belongs to this store (older releases wrote no markers).
-* An empty location is claimed, unless the metadata refers to blobs that should be there.
-* A location with only unknown blobs is rejected until the operator supplies the adoption token (`--storage.adopt`).
+* An empty location is accepted, unless the metadata refers to blobs that should be there.
+* A location with only unknown blobs is rejected until the operator approves it with `--storage.adopt`.
 """
 
 from __future__ import annotations
@@ -46,10 +47,16 @@ class PlaceForeign(PlaceUnavailable):
 
 
 class StorageLocation(NamedTuple):
-    """Where a backend keeps its blobs. Log events and stored fields call this storage location a "place".
+    """The directory or service in which one storage backend keeps its blobs.
 
-    `storage` is the backend itself, and expects blob references without the `name:` prefix. `address` is the
-    description of the location that operators see.
+    The fields are:
+
+    * `name`: the backend's name in the configuration.
+    * `storage`: the backend itself. The metadata may refer to a blob as "NAME:BLOB", but the backend expects only
+      "BLOB".
+    * `address`: the description of the location that operators see.
+
+    Log events and stored fields call a storage location a "place".
     """
 
     name: str
@@ -61,11 +68,13 @@ class StorageLocation(NamedTuple):
 
 
 class Claim(NamedTuple):
-    """The result of an ownership check that allows this store to use a storage location.
+    """Permission for this store to use a storage location, as the result of a successful ownership check.
 
-    The field `location_id` is the id to record for the location. A location that already belongs to this store, and has
-    only lost its ownership marker, keeps its existing id. The field `suspension` is the reason why deletes must be
-    suspended in the location, or "" if deletes are allowed.
+    The fields are:
+
+    * `location_id`: the id under which to record the location in the metadata. A location that already belongs to this
+      store keeps its id, even if the marker that identified it was deleted.
+    * `suspension`: the reason why no blobs may be deleted from the location for now, or "" if deletes are allowed.
     """
 
     location_id: str
@@ -73,16 +82,20 @@ class Claim(NamedTuple):
 
 
 class OwnershipCheck:
-    """Decides whether a storage location belongs to this store, by comparing its marker and blobs with the metadata.
+    """Decides whether a storage location belongs to this store.
 
-    `store` is the store's id. `adopt` is the adoption token that the operator supplied with `--storage.adopt`.
+    The check compares the metadata with the location's blobs and with its ownership marker, which names the store that
+    uses the location.
+
+    `store` is this store's id. `adopt` is the value of `--storage.adopt`, a token with which the operator approves a
+    location that would otherwise be rejected.
     """
 
     def __init__(self, metadata: MetadataStore, store: str, adopt: str, known_as: Callable[[str], str | None]) -> None:
-        """Prepare the ownership check for the store whose id is `store`.
+        """Prepare to check which storage locations belong to the store whose id is `store`.
 
-        The callback `known_as` takes the id of a storage location. It returns the name of the backend that is on record
-        for that location, or None if there is no such record.
+        The callback `known_as` takes the id of a storage location. It returns the name of the backend that uses that
+        location according to the metadata, or None if the metadata has no record of the location.
         """
         self._metadata = metadata
         self._store = store
@@ -90,12 +103,13 @@ class OwnershipCheck:
         self._known_as = known_as
 
     def decide(self, location: StorageLocation, record: OwnershipRecord | None) -> Claim | None:
-        """Decide whether this store may use a storage location.
+        """Decide whether this store may use a storage location. `record` is the metadata's entry for it, if any.
 
-        Returns None if the location is already on record as this store's. Otherwise returns a `Claim` for the caller to
-        record.
+        Return None if the location is already registered as this store's. Return a `Claim` if the store may use the
+        location but the caller must first register it.
 
-        Raises: PlaceMissing, PlaceForeign, and any error from the backend.
+        Raises: PlaceMissing (the location is absent or unexpectedly empty), PlaceForeign (it belongs to another store),
+        and any error from the backend.
         """
         try:
             marker = parse_marker(location.storage.read_mark())
@@ -162,9 +176,10 @@ class OwnershipCheck:
         raise missing_error(location, token)
 
     def _mismatched(self, location: StorageLocation, record: OwnershipRecord, marker: OwnershipMarker) -> Claim:
-        """Decide whether to use a location whose ownership marker does not match the ownership record.
+        """Decide whether to use a storage location whose identity differs from the one that the metadata expects.
 
-        Either the backend points to a different location than before, or another store has overwritten the marker.
+        `marker` is the identity that was read from the location, and `record` is the expected one. They differ if the
+        backend points to a different location than before, or if another store has overwritten the marker.
         """
         if marker.store == self._store:
             self._require_its_name(location, marker)
@@ -187,22 +202,22 @@ class OwnershipCheck:
             )
 
     def _may_lack_blobs(self, location: StorageLocation, marker: OwnershipMarker) -> bool:
-        """Return whether the storage location may hold blobs that the metadata does not refer to.
+        """Return whether the metadata is out of date and the location may hold blobs that it does not refer to.
 
-        That is possible if the metadata is older than the location's contents, for example after an import. To detect
-        this, the method compares two progress counters: the metadata is older if its counter is lower than the counter
-        that is saved in the location's ownership marker.
+        This can happen after an import, for example. The metadata has a counter that increases over time. `marker`,
+        which was read from the location, holds a saved copy of that counter. The metadata is out of date if its counter
+        is lower than the saved copy.
         """
         if not Ticks(self._metadata).is_behind(marker):
             return False
         return len(first_blobs(location.storage, SCANNED)) == SCANNED or not self._has_only_known_blobs(location)
 
     def _shared(self, location: StorageLocation, marker: OwnershipMarker) -> Claim:
-        """Decide whether to use a location that has blobs which this store's metadata does not know.
+        """Decide whether to use a storage location in which some blobs are unknown to this store's metadata.
 
-        If the metadata knows some of the blobs, another copy of this store's metadata has been using the location. The
-        location is then claimed with deletes suspended. If the metadata knows none of them, the operator must supply
-        the adoption token.
+        * If the metadata refers to other blobs in the location, another copy of the metadata has been using the
+          location. This store may use it too, but with deletes suspended.
+        * If the metadata refers to no blob in the location, the operator must approve its use with `--storage.adopt`.
         """
         if self._has_any_known_blob(location):
             return Claim(
@@ -212,23 +227,27 @@ class OwnershipCheck:
         return self._adopted(location, token_of(marker.place, marker.store), marker.place, _last_seen(marker))
 
     def _adopted(self, location: StorageLocation, token: str, location_id: str, last_seen: str) -> Claim:
-        """Claim a storage location that holds blobs unknown to the metadata, if the operator has approved that.
+        """Allow this store to take over a storage location that holds unknown blobs, if the operator has approved.
 
-        The operator approves by starting the server with `--storage.adopt` set to the value of `token`. Raises:
-        PlaceForeign if that approval is missing.
+        The operator approves by starting the server with `--storage.adopt` set to the value of `token`.
+
+        Raises: PlaceForeign if that approval is missing.
         """
         if self._adopt != token:
             raise foreign_error(location, token, last_seen)
         return Claim(location_id, "the location was taken over with blobs that this metadata does not know")
 
     def _expected_blobs(self, location: StorageLocation) -> Sequence[BlobRef]:
-        """Return a sample of the blobs that should be in the location, as references without the backend name."""
+        """Return a sample of the blobs that, according to the metadata, are stored in the location.
+
+        The references are in the form that the backend expects, without the "BACKEND:" prefix.
+        """
         if location.name == MAIN:
             return self._metadata.some_blobs(None, SAMPLE)
         return [BlobRef(blob.rpartition(":")[2]) for blob in self._metadata.some_blobs(location.name, SAMPLE)]
 
     def _has_only_known_blobs(self, location: StorageLocation) -> bool:
-        """Return whether the metadata knows all of the location's first SCANNED blobs.
+        """Return whether the metadata refers to every blob in the location, judging by the first SCANNED blobs.
 
         This is true, for example, of an empty or freshly restored location.
         """
@@ -250,13 +269,16 @@ class OwnershipCheck:
         return blobs if location.name == MAIN else [BlobRef(f"{location.name}:{blob}") for blob in blobs]
 
     def _new_id(self, location: StorageLocation, record: OwnershipRecord | None) -> str:
-        """Return the id for a newly claimed location. Processes that claim it concurrently compute the same id."""
+        """Return the id for a storage location that this store is starting to use.
+
+        The id is deterministic, so processes that register the location concurrently agree on it.
+        """
         before = "" if record is None else record.place
         return hashlib.sha256(f"{self._store}\0{location.name}\0{before}".encode()).hexdigest()[:32]
 
 
 def first_blobs(storage: ObjectStorage, count: int) -> list[BlobRef]:
-    """Return up to `count` blobs, or none if the location has disappeared since the backend was opened."""
+    """List up to `count` of a backend's blobs. Return [] if its storage has disappeared since it was opened."""
     try:
         return [blob.ref for blob in islice(storage.scan(FAR_FUTURE_MS), count)]
     except PlaceGone:
@@ -264,7 +286,10 @@ def first_blobs(storage: ObjectStorage, count: int) -> list[BlobRef]:
 
 
 def blob_exists(storage: ObjectStorage, blob: BlobRef) -> bool:
-    """Return whether a blob exists, by opening it. Inconclusive errors, such as ServiceUnavailable, propagate."""
+    """Return whether a blob exists, by opening it.
+
+    An error that leaves the answer unknown, such as ServiceUnavailable, is raised to the caller.
+    """
     try:
         body = storage.read(blob)
     except (BlobMissing, PlaceGone):

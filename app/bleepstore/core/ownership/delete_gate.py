@@ -16,7 +16,10 @@ class DeleteGate(Protocol):
 
 
 class OpenDeleteGate:
-    """Allows every delete. Used when the metadata engine cannot track the ownership of storage locations."""
+    """A `DeleteGate` that allows every delete.
+
+    It is used when the metadata engine cannot track which installation a storage backend's files belong to.
+    """
 
     def rejection(self, backend: str) -> str | None:
         return None

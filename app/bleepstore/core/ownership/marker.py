@@ -1,17 +1,18 @@
 """The documents that record which store owns a storage location.
 
 A storage location ("place" in stored names) is where a backend keeps its blobs: a directory, a database file, a bucket
-and prefix, or a container. The ownership marker is stored in the location, and the other documents in the metadata:
+and prefix, or a container. One document, the ownership marker, is stored in the location itself. The others are named
+properties in the metadata:
 
-    location   identity.json: OwnershipMarker           the store that owns the blobs, and its metadata's progress
+    location   identity.json: OwnershipMarker           the store that owns the blobs, and how recent its metadata is
     metadata   property "store"                         the store's id: 32 hexadecimal digits, created once
                property "run": ServerRun                the most recent start of a server
                property "place:NAME": OwnershipRecord   where the backend NAME keeps its blobs
-               property "ticks"                         the progress counter: see core/clock/ticks.py
+               property "ticks"                         a counter that reveals rollbacks: see core/clock/ticks.py
 
-If two servers with separate metadata use one location, the marker is the only document that both can see. Every server
-start begins a new session, and the marker names the session that wrote it. The servers can therefore be told apart even
-if their databases are copies of each other.
+If two servers with separate metadata use one location, the marker is the only document that both can see. Each run of a
+server (a "session") has a new id, and the marker names the session that wrote it. The two servers can therefore be told
+apart even if their databases are copies of each other.
 """
 
 from __future__ import annotations
@@ -30,21 +31,24 @@ class UnreadableMark(ValueError):
 
 
 class OwnershipMarker(NamedTuple):
-    """The ownership marker in a storage location. The fields are stored by name, so they must not be renamed.
+    """A document, stored alongside the blobs, that records which store and server own the storage location.
+
+    The fields are stored by name, so they must not be renamed.
 
     * `place`: the id of the storage location.
     * `store`: the id of the store that owns the location.
     * `session`: the id of the session (one run of a server) that wrote the marker.
-    * `beats`: how many consecutive heartbeats have found this session's own marker, up to HEARTBEATS_MIN.
+    * `beats`: how many periodic checks in a row found no other session's marker here, up to HEARTBEATS_MIN.
     * `metadata`: where the store keeps its metadata, as information for operators.
     * `seen`: when the marker was written, as information for operators.
     * `home`: identifies the server's lock file (see `ServerRun`).
     * `is_volatile`: the store's metadata is kept in memory.
     * `is_disputed`: two servers have found each other's markers in this location.
     * `is_unsettled`: deletes are suspended until the operator resumes them.
-    * `progress`: the value of `MetadataStore.progress` when the marker was written.
-    * `ticks`: the session's value of a second progress counter, which core/clock/ticks.py maintains. This value cannot
-      be stored in the `progress` field, because earlier releases would compare it with `MetadataStore.progress`.
+    * `progress`: the counter `MetadataStore.progress` when the marker was written. A lower value in the metadata
+      reveals that the metadata was rolled back.
+    * `ticks`: a similar counter, for engines that lack `MetadataStore.progress` (core/clock/ticks.py). It needs its own
+      field, because earlier releases would compare any value in `progress` with `MetadataStore.progress`.
     """
 
     place: str
@@ -63,11 +67,11 @@ class OwnershipMarker(NamedTuple):
 
 
 class ServerRun(NamedTuple):
-    """The record of the most recent server start: the id of its session, and when the session began.
+    """The record of the most recent server start: a unique id for this run (`session`), and its start time.
 
-    The `home` field identifies the server's lock file, and remains valid until the machine reboots. Only one server at
-    a time can lock that file. If a new server has the same `home` as an earlier server, the earlier server must
-    therefore be dead.
+    The field `home` identifies the server's lock file, and remains valid until the machine reboots. Only one server at
+    a time can lock that file. If a new server has the same `home` as an earlier server, the earlier server has
+    therefore stopped.
     """
 
     session: str

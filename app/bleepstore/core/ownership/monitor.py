@@ -1,20 +1,23 @@
-"""Monitors the ownership of the storage locations that hold a store's blobs.
+"""Checks that a server owns its storage locations (the directories or remote buckets that hold its blobs).
 
-A server deletes blobs only in locations that it has verified and that no other server uses. The worker that holds the
-lease runs a heartbeat at startup, and then every 20 s (five minutes on a storage service). The heartbeat compares each
-location's ownership marker with the record in the metadata, and renews the marker. It detects two problems:
+A server deletes blobs only in locations that it has verified and that no other server uses. Each location contains an
+*ownership marker*, a small document that names the store and the *session* (one run of a server) that last wrote it.
+The metadata has a matching *ownership record*.
 
-* The metadata was rolled back to an older state. The marker then names a later session, or has a higher progress
-  counter, than the metadata. Blobs written after that older state look like orphans.
+A *heartbeat* compares each marker with its record, and renews the marker. One worker, chosen by a lease, runs a
+heartbeat at startup and then every 20 s (every five minutes on a storage service). The heartbeat detects two problems:
+
+* The metadata was rolled back to an older state, so newer blobs look unreferenced. The sign of a rollback is a marker
+  that is ahead of the metadata: it names a later session, or has a higher progress counter.
 * Another server uses the location. Each server finds the other's marker, and both stop deleting.
 
-In both cases the location is still served, but deletes are suspended until the operator decides. Log events and stored
-fields call such a location "unsettled".
+In both cases the location is still served, but deletes are suspended until the operator resumes them. Log events and
+stored fields call such a location "unsettled".
 
-A server may take over a location from a server that is possibly still running. It then deletes nothing until
-HEARTBEATS_MIN heartbeats have found its own marker.
+A server may take over a location from a server that is possibly still running. The new server then deletes nothing
+until HEARTBEATS_MIN heartbeats have found its marker still in the location.
 
-Metadata in a database server can also be rolled back while BleepStore runs. Every worker checks for that in `tick`.
+Metadata in a database server can also be rolled back while BleepStore runs. Every worker checks for that in `tick()`.
 """
 
 from __future__ import annotations
@@ -51,11 +54,16 @@ _log = getLogger("bleepstore.places")
 
 
 class OwnershipMonitor:
-    """Verifies and monitors the ownership of the storage locations for one process. Implements `DeleteGate`.
+    """Checks that this store owns the locations that hold its blobs, and suspends deletes if ownership is in doubt.
 
-    The metadata must be open before any method except `add` and `forbid_takeover` is called. The parameters `home` and
-    `seen_as` are passed to `MarkerStore`, which describes them. The parameter `adopt` is the adoption token that the
-    operator supplied with `--storage.adopt`, or "".
+    Each process has its own monitor, which implements `DeleteGate`. Only `add()` and `forbid_takeover()` may be called
+    before the metadata is open.
+
+    The constructor's parameters include:
+
+    * `home`: a callback that identifies the server's lock file (see `ServerRun.home`).
+    * `seen_as`: a description of where this store's metadata is, so that other servers' operators can identify it.
+    * `adopt`: the token that the operator passed to `--storage.adopt` to accept a location, or "".
 
     The attribute `is_outdated` becomes True if the metadata is rolled back while this process runs. The process should
     then be replaced, because its caches and connections reflect the metadata before the rollback.
@@ -87,31 +95,31 @@ class OwnershipMonitor:
         self._written_s: dict[str, float] = {}  # when each location's marker was last written
 
     def add(self, name: str, storage: ObjectStorage, location: str) -> None:
-        """Register a backend whose storage location is to be monitored.
+        """Add a storage backend to the set of backends whose ownership is monitored.
 
-        The backend (`storage`) must accept blob references without the `name:` prefix that named backends use. The
-        parameter `location` describes the storage location in messages for operators.
+        `location` describes where the backend keeps its blobs, for use in messages to operators. `storage` must accept
+        plain blob references, without the `name:` prefix that identifies a backend.
         """
         self._locations[name] = StorageLocation(name, storage, location)
 
     def forbid_takeover(self) -> None:
-        """Stop this monitor from claiming storage locations. Commands that run alongside the server call this.
+        """Prevent this process from recording this store as the owner of a storage location.
 
-        Such a command may have a different configuration from the server's, and must not claim a location that the
-        server does not use.
+        Commands that run alongside the server call this method. A command's configuration may differ from the server's,
+        and the command must not take ownership of a location that the server does not use.
         """
         self._may_take_over = False
 
     # -- startup ---------------------------------------------------------------------------------------------------
 
     def start(self) -> dict[str, PlaceUnavailable]:
-        """Begin a new session and take over the storage locations. Call this when a server starts.
+        """Record that a server has started, and make it the owner of the storage locations that hold the blobs.
 
-        Returns the error for each unusable location, by backend name.
+        Return the error for each unusable location, by backend name.
 
-        A remote backend is contacted here only if its location has no ownership record yet, and the wait is limited to
-        FIRST_CONTACT_MAX_S. Any remote location that is not taken over here is taken over by a later heartbeat, once
-        the backend responds.
+        Remote backends are normally left to the periodic background check (`heartbeat()`), which takes ownership once
+        the backend responds. The exception is a remote backend for which the metadata records no location yet. This
+        method contacts that backend, and waits up to FIRST_CONTACT_MAX_S.
 
         Raises: PlaceForeign if running servers share this metadata but use a different local location.
         """
@@ -127,12 +135,12 @@ class OwnershipMonitor:
             return self._start()
 
     def _is_another_disk(self, location: StorageLocation, record: OwnershipRecord) -> bool:
-        """Return whether a local storage location differs from the one that the metadata's ownership record identifies.
+        """Return whether this server's local blob storage differs from the storage that the metadata has on record.
 
-        There are two exceptions, in which the result is False:
+        A difference is ignored, and the result is False, in two cases:
 
-        * The operator has accepted the different location by supplying the adoption token (`--storage.adopt`).
-        * The location belongs to a named backend and is missing. The server can start without such a backend.
+        * The operator has accepted the different storage with `--storage.adopt`.
+        * The storage is missing, but it is not the main backend. The server can start without an additional backend.
         """
         if location.storage.threads is not runtime.DISK or self._adopt == token_of(record.place, record.session):
             return False
@@ -175,9 +183,11 @@ class OwnershipMonitor:
         return errors
 
     def take_over(self, name: str) -> None:
-        """Check that a storage location belongs to this store, and write the current session into its marker.
+        """Check that a backend's storage belongs to this store, and record the running server as its current user.
 
-        Raises: the same errors as `recognise`.
+        The id of this server run is written to the ownership marker, a small document that is kept with the blobs.
+
+        Raises: the same errors as `recognise()`.
         """
         self.recognise(name)
         location = self._locations[name]
@@ -188,9 +198,11 @@ class OwnershipMonitor:
     # -- for requests --------------------------------------------------------------------------------------------
 
     def recognise(self, name: str) -> None:
-        """Check that a backend's storage location exists and belongs to this store. Claim it if it has no owner.
+        """Check that a backend's storage location exists and belongs to this store.
 
-        Any process may call this at any time. Raises: PlaceUnavailable, and any error from the backend.
+        If the location has no owner, this store is recorded as its owner. Any process may call this method at any time.
+
+        Raises: PlaceUnavailable, and any error from the backend.
         """
         location, record = self._locations[name], self._markers.record(name)
         claim = self._decide(location, record)
@@ -261,7 +273,7 @@ class OwnershipMonitor:
         return None
 
     def in_dispute(self, name: str) -> str:
-        """Return a message if another server may be using a backend's storage location now. Otherwise return ""."""
+        """Return a warning message if another server may currently be using the backend's storage, or "" otherwise."""
         location = self._locations.get(name)
         record, marker = self._markers.record(name), None if location is None else self._markers.read_marker(location)
         if record is None or marker is None or (marker.session == record.session and not marker.is_disputed):
@@ -269,10 +281,10 @@ class OwnershipMonitor:
         return _used_by_another(marker)
 
     def resume_deletes(self, name: str) -> None:
-        """Resume the suspended deletes on a backend.
+        """Allow blobs to be deleted from a backend again, after deletes were suspended there.
 
-        Call this once the operator has decided that the backend's blobs may be deleted if the metadata has no record of
-        them.
+        Blobs that the metadata does not refer to may then be deleted. Call this only after the operator has agreed to
+        that.
         """
         location, record = self._locations.get(name), self._markers.record(name)
         if location is not None and record is not None and record.unsettled:
@@ -290,11 +302,13 @@ class OwnershipMonitor:
     # -- in the background ---------------------------------------------------------------------------------------
 
     def watch_forever(self, holder: str) -> None:
-        """Run the ownership checks in an endless loop.
+        """Check in an endless loop that this server still owns its storage locations.
 
-        The loop calls `heartbeat` only while this process holds the monitoring lease, so that only one worker runs
-        heartbeats. If the metadata engine is remote, every process also calls `tick` regularly to detect a rollback of
-        the metadata.
+        Only one worker at a time runs that check (`heartbeat()`): the worker that holds a lease in the metadata.
+        `holder` identifies this process when it requests the lease.
+
+        If the metadata engine is remote, every process also calls `tick()` regularly to detect a rollback of the
+        metadata.
         """
         if self._metadata.is_remote:
             runtime.spawn(self._tick_forever)
@@ -319,10 +333,11 @@ class OwnershipMonitor:
             self._sleep(TICK_S)
 
     def tick(self) -> None:
-        """Advance the metadata's progress counter, and use it to detect a rollback of the metadata.
+        """Check whether the metadata has been rolled back, for example by a restore from a backup.
 
-        If the counter is lower than a value that this process saw earlier, the metadata was rolled back. In that case,
-        suspend deletes in all storage locations and set the attribute `is_outdated`.
+        Each call advances a counter that is stored in the metadata. A value lower than one that this process saw
+        earlier reveals a rollback. The method then suspends deletes in all storage locations, and sets the attribute
+        `is_outdated`.
         """
         self._ticks.advance(self._markers.run().session)
         if not self._ticks.went_back or self.is_outdated:
@@ -338,19 +353,20 @@ class OwnershipMonitor:
         self.is_outdated = True
 
     def _begin_again(self) -> None:
-        """Begin a new session after the metadata was rolled back, and run a heartbeat at once.
+        """After a rollback of the metadata, give this server run a new id and recheck the storage locations at once.
 
-        The new session makes a further rollback detectable. None of the existing database dumps contains this session,
-        so if the operator restores one of them, the session will be missing from the metadata.
+        The new id makes a second rollback detectable. No existing database dump contains the id, so it disappears from
+        the metadata if the operator restores one of those dumps.
         """
         self._markers.begin()
         self._due_s.clear()
         self.heartbeat()
 
     def heartbeat(self) -> None:
-        """Check and renew the ownership marker of each storage location whose heartbeat is due.
+        """Check that this server still owns each storage location. Locations that are not yet due are skipped.
 
-        The check compares the marker in the location with the ownership record in the metadata.
+        Each location contains an ownership marker, a small document that names its owner. This method compares the
+        marker with the owner that the metadata records, and then renews the marker.
         """
         for location in self._locations.values():
             now_s, is_local = self._monotonic(), location.storage.threads is runtime.DISK

@@ -107,8 +107,12 @@ class Rule:
 class Configuration:
     """A bucket's lifecycle rules.
 
-    The field `small_objects` controls the transition of objects smaller than 128 KiB by rules that have no size filter.
-    With ALL_CLASSES, such objects are never moved. With BY_CLASS, they can be moved only to an archive storage class.
+    The field `small_objects` restricts moving objects smaller than 128 KiB to another storage class:
+
+     * ALL_CLASSES: small objects are never moved.
+     * BY_CLASS: small objects can be moved only to an archive storage class.
+
+    The restriction does not apply to a rule that has a size filter.
     """
 
     rules: tuple[Rule, ...]

@@ -115,10 +115,12 @@ class Condition:
 
 
 def _is_fixed(key: str, pattern: Pattern) -> bool:
-    """Return whether a condition value is specific enough to keep a statement from counting as public.
+    """Return whether a condition value is *fixed*, as AWS defines the term when it decides whether a policy is public.
 
-    For example, a value with a policy variable is not. The rules come from "Blocking public access to your Amazon S3
-    storage", AWS S3 user guide.
+    A statement for all callers is not public if a condition limits it to fixed values. For example, a value that
+    contains a policy variable is not fixed.
+
+    Source: "Blocking public access to your Amazon S3 storage", AWS S3 user guide.
     """
     text = pattern.text
     if pattern.has_variables:
@@ -214,7 +216,7 @@ def _compares(read: Callable[[str], float | None], holds: Callable[[float, float
 
 
 def _in_any_spelling(make: MakeTest, wanted: Patterns, values: Values) -> Test:
-    """Return a test that compares a master key id with the policy's values, however the id is spelled.
+    """Return a function that tests a request's KMS key id against the policy's values, ignoring optional prefixes.
 
     The same key can be named with or without the "arn:aws:kms:" prefix and Vault's mount prefix.
     """
@@ -223,11 +225,11 @@ def _in_any_spelling(make: MakeTest, wanted: Patterns, values: Values) -> Test:
 
 
 def _spelled_like(text: str, key_id: str) -> str:
-    """Rewrite a master key id in the notation that the policy value `text` uses, so that the two can be compared.
+    """Add or remove prefixes such as "arn:aws:kms:", so that `key_id` has the same form as the policy value `text`.
 
-    The same master key can be written with or without prefixes such as "arn:aws:kms:". This function adds or removes
-    those prefixes. Matching the policy value against every notation instead would make wildcards too broad. For
-    example, "a*" would match every master key, because each can be written as arn:aws:kms:NAME.
+    A KMS key can be named with or without these prefixes, so the two strings must be in the same form to be compared.
+    Trying every form instead would make wildcards too broad. For example, "a*" would match every key, because each key
+    can be written as arn:aws:kms:NAME.
     """
     name = key_name(key_id)
     if not name or ":" in name:  # the default key, or an AWS ARN

@@ -1,10 +1,10 @@
 """Matches the wildcards `*` and `?` without backtracking, so that no pattern takes exponential time.
 
-A glob is split at each `*` into runs. A run is a tuple of literal pieces, in which an empty string stands for `?`. For
-example, `ab*c?d` becomes `(("ab",), ("c", "", "d"))`.
+A pattern (glob) is split at each `*` into "runs". A run is a tuple of literal strings, in which an empty string stands
+for `?`. For example, `ab*c?d` becomes `(("ab",), ("c", "", "d"))`.
 
-The value of a policy variable is kept as a separate piece instead of being joined to its neighbours. Joining would copy
-the value, and a short pattern can refer to a long value a thousand times.
+The value of a policy variable, such as ${aws:username}, stays a separate string in its run. Joining it to the adjacent
+text would copy it. That could be expensive, because a short pattern can refer to a long value a thousand times.
 """
 
 from __future__ import annotations
@@ -102,7 +102,10 @@ def _chars(run: Run) -> int:
 
 
 def _is_at(text: str, at: int, run: Run) -> bool:
-    """Return whether `run` matches at position `at`. The text must be long enough."""
+    """Return whether `run`, a part of a pattern that contains no `*`, matches `text` at position `at`.
+
+    The caller must ensure that the run fits within the text.
+    """
     for piece in run:
         if not text.startswith(piece, at):
             return False
@@ -111,7 +114,7 @@ def _is_at(text: str, at: int, run: Run) -> bool:
 
 
 def _find(text: str, run: Run, start: int, end: int) -> int:
-    """Return the first position of `run` in text[start:end], or -1."""
+    """Return the first position in text[start:end] where `run`, a part of a pattern without `*`, matches, or -1."""
     if len(run) == 1 and 0 < len(run[0]) <= SHORT_PIECE_MAX_CHARS and len(text) <= SEARCHED_MAX_CHARS:
         return text.find(run[0], start, end)
     last = end - _chars(run)

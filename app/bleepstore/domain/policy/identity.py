@@ -53,18 +53,18 @@ class _IdentityReader(Reader):
         return Pattern(text, with_variables=self._has_variables)
 
     def _check_actions(self, actions: list[Pattern], resources: list[Pattern], bucket: str) -> None:
-        """Accept any combination of actions and resources.
+        """Accept any combination of actions and resources, without checking it.
 
-        In a bucket policy, each action must apply to the statement's resources. An identity policy may name actions of
-        other AWS services, for which this server cannot check that.
+        For a bucket policy, the base class checks that each action applies to the statement's resources. That check is
+        impossible here, because an identity policy may name actions of AWS services that this server does not know.
         """
 
 
 class _TrustReader(_IdentityReader):
     """Compiles a role's trust policy.
 
-    Each principal that the policy names must exist. The callback `checks.is_user` checks this for all kinds of
-    principal: its argument is a user name, "role/NAME" or "provider/NAME".
+    Each principal that the policy names must exist. Despite its name, the callback `checks.is_user` looks up every kind
+    of principal. Its argument is a user name, "role/NAME" or "provider/NAME".
     """
 
     fields = frozenset({"Sid", "Effect", "Principal", "Action", "NotAction", "Condition"})
@@ -111,8 +111,8 @@ def check(text: str, max_chars: int = IDENTITY_POLICY_MAX_CHARS) -> str:
 def check_trust(text: str, is_known: Callable[[str], bool]) -> str:
     """Validate a new trust policy and return the text to store. Raises: Malformed.
 
-    The callback `is_known` must return whether a principal that the policy names exists. Its argument is a user's name
-    or id, "role/NAME" or "provider/NAME".
+    The callback `is_known` is called for each principal in the policy, and must return whether that principal exists.
+    Its argument is a user's name or id, "role/NAME" or "provider/NAME".
     """
     text = _trimmed(text, IDENTITY_POLICY_MAX_CHARS)
     _TrustReader(Checks("", is_known, lambda: None)).read(text)

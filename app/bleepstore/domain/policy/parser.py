@@ -113,7 +113,7 @@ def check_syntax(text: str) -> None:
 def with_aws_id(text: str) -> str:
     """Return a policy's text with MinIO's field name "ID" changed to AWS's spelling, "Id".
 
-    This lets earlier releases of BleepStore load the stored policy too.
+    Earlier releases of BleepStore accept only "Id", and must still be able to load the stored policy.
     """
     return _MINIOS_ID.sub(r'\1"Id"', text)
 

@@ -55,8 +55,8 @@ class Pattern:
 
         Wildcard characters in a value are matched literally, so a user named `*` gains no extra access.
 
-        If the request has no value or several values for a variable, and the variable has no default, return None. The
-        pattern then matches nothing.
+        A variable needs exactly one value from the request, and otherwise falls back to its default. If it has no
+        default, return None, which means that the pattern matches nothing.
         """
         if not self.has_variables:
             return Glob(((self.text, True),))

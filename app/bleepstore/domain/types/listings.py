@@ -24,7 +24,7 @@ class BucketQuery:
 
 @dataclass(frozen=True, slots=True)
 class ListQuery:
-    """A query for a bucket's current objects in key order (I6). Delete markers are not listed.
+    """A query for a bucket's current objects, ordered by the UTF-8 bytes of their keys. Delete markers are not listed.
 
     A page has at most `limit` entries and common prefixes in total. A limit of 0 returns an empty page that is not
     truncated.
@@ -34,7 +34,7 @@ class ListQuery:
     skipped.
 
     If `with_owners` is false, an engine may omit `owner_id` from `Listed` entries, which can save one read per entry.
-    Listings that return full `Version` rows always include it.
+    Full `Version` rows always include `owner_id`.
     """
 
     bucket: str

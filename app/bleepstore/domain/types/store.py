@@ -64,8 +64,10 @@ class Garbage:
 class Change:
     """An entry in the change log. Each entry describes one committed metadata write.
 
-    An engine keeps this log in only two cases: if something consumes the log, or if the engine itself looks up the
-    entries' `op_id` to recognise a retry of a write that has already committed.
+    A metadata engine keeps this log only if it is needed, for one of two reasons:
+
+    * A consumer has registered to read the log.
+    * The engine uses the log to recognise a retried write, by checking whether the write's `op_id` is already there.
     """
 
     sequence: int

@@ -1,15 +1,17 @@
-"""The metadata engine for Azure Cosmos DB, using its API for NoSQL. Each entry is a document with these fields:
+"""The metadata engine for Azure Cosmos DB (API for NoSQL). Each key-value pair is a document with these fields:
 
-    s       the scope, which is the partition key
+    s       the partition key, which identifies the group of keys (scope) that one commit can change atomically
     id      a digest of the key, because ids are too short for long keys
-    k       the key, encoded as a string that sorts like its bytes (I6)
-    v, t    the value, and its token: a random string for each write
+    k       the key, encoded as a string that sorts like its bytes (invariant I6 in DESIGN.md)
+    v       the value
+    t       a token that identifies this version of the value: a new random string for each write
 
 A commit is one call of a stored procedure (cosmos.js). The account's default consistency must be Strong. With any other
 level, one server may read data that another has already replaced.
 
-A stored procedure reads from a snapshot, and conflicts only with procedures that write the same documents. To detect a
-concurrent change to a key that it only checks, a commit therefore writes that key too, with its value unchanged.
+A stored procedure reads from a snapshot, and conflicts only with procedures that write the same documents. A commit may
+also depend on a key that it does not change. To detect a concurrent change to that key, the commit rewrites the key
+with its existing value.
 Source: "Stored procedures, triggers, and UDFs" and "Transactions and optimistic concurrency control", Azure Cosmos DB
 documentation.
 
@@ -212,13 +214,13 @@ class CosmosKeyspace(Keyspace):
                 container.scripts.create_stored_procedure({"id": PROCEDURE, "body": code})
 
     def _rewrites(self, scope: bytes, batch: Batch) -> Iterator[dict[str, Any]]:
-        """Yield a no-op write for each key that the batch checks but does not write.
+        """Yield a no-op write for each key that the batch requires to be unchanged but does not write.
 
-        Cosmos DB detects conflicts only between writes. Without the no-op write, a concurrent change to such a key
-        would go unnoticed.
+        Cosmos DB detects conflicts only between writes. Without the no-op write, a concurrent change to the key would
+        go unnoticed.
 
-        The writes are added here rather than in the stored procedure, because a server that authenticates with an Azure
-        identity cannot install an updated procedure.
+        The stored procedure could add these writes itself, but it would have to be updated. A server that authenticates
+        with an Azure identity is not permitted to install stored procedures.
 
         Raises: Conflict if one of these keys has already changed.
         """
@@ -242,9 +244,11 @@ class CosmosKeyspace(Keyspace):
         return outcome
 
     def _outcome(self, scope: bytes, commit_token: str, error: Exception | None) -> str:
-        """Return the outcome of a commit whose response was lost. If it was not applied, ensure that it never will be.
+        """Find out whether a commit whose response was lost has been applied. Return "done" if it has.
 
-        Raises: OutcomeUnknown.
+        If it has not, the commit is also cancelled, so that a delayed request cannot apply it later.
+
+        Raises: OutcomeUnknown if the service gives no result within UNKNOWN_MAX_S seconds.
         """
         until_s = time.monotonic() + UNKNOWN_MAX_S
         while time.monotonic() < until_s:

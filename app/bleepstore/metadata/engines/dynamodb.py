@@ -1,13 +1,15 @@
-"""The metadata engine for Amazon DynamoDB. Each entry is an item with these attributes:
+"""The metadata engine for Amazon DynamoDB. Each key-value entry is an item with these attributes:
 
-    partition key  s    the scope
-    sort key       k    the key; binary sort keys are ordered by their unsigned bytes (I6)
+    partition key  s    the scope: the group of entries, such as one bucket's, that a commit can change together
+    sort key       k    the entry's key, as binary, which DynamoDB orders by unsigned bytes (I6 in app/DESIGN.md)
                    v    the value
-                   t    the token: a random string for each write
+                   t    the token: a random string that changes with each write, so that conflicts can be detected
 
 All reads are strongly consistent, and scans are queries by sort key. A commit is one TransactWriteItems call, whose
-client request token makes it safe to resend. dynamodb_guards.py stops concurrent commits in a bucket from cancelling
-each other. Source: "TransactWriteItems" and "Query", Amazon DynamoDB API reference.
+ClientRequestToken makes it safe to resend. dynamodb_guards.py stops concurrent commits in a bucket from cancelling each
+other.
+
+Source: "TransactWriteItems" and "Query", Amazon DynamoDB API reference.
 """
 
 from __future__ import annotations
@@ -219,10 +221,13 @@ class DynamoKeyspace(Keyspace):
             raise _unavailable(error) from error
 
     def _rewrite_bucket(self, scope: bytes, seen: int | str | None, token: str) -> None:
-        """Pause or enable a bucket's guard items (see dynamodb_guards.py) by rewriting the bucket's record.
+        """Turn a bucket's guard items on or off, by rewriting the bucket's record with a new `token`.
 
-        The record's token shows whether the guards may be used. If the token still equals `seen`, it is replaced with
-        the argument `token`. Otherwise nothing is written. Errors are ignored, because guards only improve throughput.
+        Guard items are stand-ins for the bucket's record. Concurrent commits check them instead of all contending for
+        the record (see dynamodb_guards.py). The format of the token shows whether they are on.
+
+        Nothing is written if the record's current token differs from `seen`. Errors are ignored, because guard items
+        only improve throughput.
         """
         with suppress(Conflict, S3Error):
             record = self.get(scope, BUCKET)
@@ -231,7 +236,9 @@ class DynamoKeyspace(Keyspace):
                 self._transact(scope, guards.with_guards(batch) if guards.is_guarded(token) else batch, token)
 
     def _transact(self, scope: bytes, batch: Batch, token: str) -> None:
-        """Send a batch as one transaction, and give every item that it writes this `token`.
+        """Send a batch as one DynamoDB transaction.
+
+        Every written item stores `token` as its version stamp, which later transactions check to detect changes.
 
         Raises: Conflict, MetadataTooLarge, MetadataUnavailable, OutcomeUnknown, SlowDown.
         """
@@ -254,9 +261,10 @@ class DynamoKeyspace(Keyspace):
             _resend(send, expected, error)
 
     def _item(self, scope: bytes, key: bytes, batch: Batch, token: str) -> dict[str, Any]:
-        """Return the transaction action for one key: a check, a write, or a conditional write.
+        """Return the TransactWriteItems action for one key: a condition check, a put or a delete.
 
-        A check and a write must be combined, because DynamoDB allows only one action per item in a transaction.
+        If the batch both checks and writes the key, the check becomes the write's condition, because DynamoDB allows
+        only one action per item in a transaction.
         """
         action: dict[str, Any] = {"TableName": self._table}
         if key in batch.checks:
@@ -297,15 +305,14 @@ def _resend(send: Callable[[], object], expected: Sequence[int | str | None], lo
 
     Resending is safe, because DynamoDB applies a transaction with the same ClientRequestToken at most once.
 
-    A resend can fail one of the commit's conditions while the first attempt is still in flight. Whether the first
-    attempt can still succeed depends on the kind of condition that failed. `expected` lists the condition on each item:
+    The list `expected` has the commit's condition for each item: the version stamp that the item must have, or None if
+    the item must not exist. A resend can fail a condition while the first attempt is still in flight.
 
-      - A token means that the item must have this token. Tokens are never reused, so the first attempt must fail too.
-        This function then raises Conflict.
-      - None means that the item must not exist. The item could be deleted again, so the first attempt could still
-        succeed. This function then raises OutcomeUnknown.
-
-    OutcomeUnknown is also raised if the outcome is still unknown after UNKNOWN_MAX_S seconds.
+    Raises:
+    * Conflict if an item has a different version stamp. Stamps are never reused, so the first attempt must fail too.
+    * OutcomeUnknown if an item exists that must not. It could be deleted again, so the first attempt could still
+      succeed.
+    * OutcomeUnknown if there is still no definite result after UNKNOWN_MAX_S seconds.
     """
     until_s = time.monotonic() + UNKNOWN_MAX_S
     while time.monotonic() < until_s:

@@ -2,15 +2,18 @@
 
 The engine stores two kinds of Firestore document:
 
-    <collection>/<scope>/k/<key>         an entry. v: the value; t: a random string
+    <collection>/<scope>/k/<key>         a key-value entry. v: the value; t: a random string
     <collection>-marks/<commit token>    outcome: "done" or "never"; expires: a timestamp for a TTL policy
 
-To detect conflicts, a commit checks that a document's update time has not changed since the document was read. That
-time serves as the entry's token. Firestore does not advance it when a write changes nothing, so every write also sets
-the field `t` to a new random string.
+A scope is a group of keys that one commit can change atomically. A commit token is a commit's random id. If the
+response to a commit is lost, the token's document shows whether the commit was applied.
 
-For a key that the commit writes, the check is a precondition on the write. A key that the commit only depends on is
-read in a transaction instead, which many commits can do concurrently.
+To detect conflicts, a commit checks that a document's update time has not changed since the document was read.
+Firestore does not advance that time when a write changes nothing, so every write also sets the field `t` to a new
+random string.
+
+For a key that the commit writes, the check is a precondition on the write. A key that the commit does not write is
+checked by reading it again in a Firestore transaction. Many commits can read the same key concurrently.
 
 Source: "Method: projects.databases.documents.commit", Firestore REST reference.
 """

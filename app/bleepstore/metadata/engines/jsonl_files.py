@@ -1,15 +1,15 @@
-"""The files of the `local` engine. The format is JSON Lines, which is human-readable and needs no extra library.
+"""The files of the `local` metadata engine. They use JSON Lines, which is human-readable and needs no extra library.
 
-    <root>/commits-<number>.jsonl       groups of commits in order; no commit has a lower number than the file
+    <root>/commits-<number>.jsonl       commits in order; their serial numbers are at least <number>
     <root>/lock                         locked by the process that uses the directory
 
-Each line is one group of commits:
+Each line holds a group of commits that were written together:
 
     [<CRC-32 of the rest>, [<number>, "<scope>", {"<key>": "<value>" | null, …}], …]
 
-Scopes, keys and values are bytes. They are written as "=" followed by the text if they are valid UTF-8, and otherwise
-as ":" followed by base64. null deletes a key. A compacted file starts with the line `"compacted"`, and supersedes all
-older files.
+A scope is a partition of the key-value store, such as one bucket. Scopes, keys and values are bytes. They are written
+as "=" followed by the text if they are valid UTF-8, and otherwise as ":" followed by base64. A value of null deletes
+the key. A compacted file starts with the line `"compacted"`, and supersedes all older files.
 
 Each line is appended and synced before its commits are acknowledged. After a crash, only the last line can be
 incomplete. Its commits were never acknowledged, so the line is removed.
@@ -81,7 +81,10 @@ def _bytes(text: str) -> bytes:
 
 
 class CommitFiles:
-    """The commit files in one directory. One thread appends, and another may call `replace` concurrently."""
+    """The files in one directory that hold the `local` metadata engine's log of commits.
+
+    Only one thread may append. A second thread may compact the log at the same time, by calling `replace()`.
+    """
 
     def __init__(self, root: str) -> None:
         self.root = root
@@ -116,7 +119,7 @@ class CommitFiles:
             self.begin(self.newest + 1)
 
     def begin(self, number: int) -> None:
-        """Start appending to a new file, named after `number`. Raises: OSError, in which case nothing has changed."""
+        """Switch to a new commit file, with `number` in its name. If this raises OSError, nothing has changed."""
         name = _name(number)
         os.close(file_modes.open_file(self._path(name), os.O_WRONLY))
         try:
@@ -152,10 +155,10 @@ class CommitFiles:
         self.newest = commits[-1].number
 
     def replace(self, number: int, groups: Iterable[Sequence[Commit]]) -> None:
-        """Write `groups` to a compacted file, and delete the older files that it supersedes. Raises: OSError.
+        """Compact the log: replace all older commit files with one file that contains `groups`. Raises: OSError.
 
-        Commit files are numbered, and `number` identifies the file that currently receives new commits. The compacted
-        file gets the number `number - 1`, so that it is read just before that file.
+        Files are read in the order of the numbers in their names. Pass the number of the file that currently receives
+        new commits, which is kept. The compacted file gets `number - 1`, so that it is read first.
         """
         name = _name(number - 1)
         path = self._path(name)

@@ -1,16 +1,17 @@
-"""The metadata engine for PostgreSQL 14 and newer. It stores ordered keys in a single table, `rows`.
+"""The metadata engine for PostgreSQL 14 and newer. It uses the table `rows` as an ordered key-value store.
 
-    rows      scope, key, value         keys sort by their bytes (I6)
+    rows      scope                     the group that the key belongs to; a commit changes only one group
+              key, value                keys sort by their bytes (invariant I6 in DESIGN.md)
               token                     taken from a sequence, so it is different for each write of a key
     writers   id, number                one row per connection, with the number of commits that it has made
 
-A commit is one call of the function `change`, which locks the batch's keys. Written keys get an exclusive lock, and
-keys that are only checked get a shared lock. All commits lock in the same order, so they cannot deadlock. Commits that
+A commit is one call of the SQL function `change`. The function takes an exclusive lock on each key that it writes, and
+a shared lock on each key that it only checks. All commits lock in the same order, so they cannot deadlock. Commits that
 change different keys of a bucket run concurrently.
 
-If the reply to a commit is lost, `writers.number` shows whether the commit was applied. If it was not, it may still be
-in flight, so the engine overwrites the number. That blocks the commit, because `change` applies a commit only if the
-number has the value that the commit expects.
+If the reply to a commit is lost, `writers.number` shows whether the commit was applied. A commit that was not applied
+may still be in flight. The engine cancels it by overwriting `writers.number`, because `change` does nothing unless that
+column has the expected value.
 """
 
 from __future__ import annotations
@@ -164,7 +165,8 @@ class PostgresKeyspace(Keyspace):
     def prepare(self) -> None:
         """Check the database server, and create the schema, tables and commit function as needed.
 
-        Raises: MetadataUnavailable if the server cannot be used or may lose acknowledged writes.
+        Raises: MetadataUnavailable if the server cannot be used, or is configured so that it could lose committed
+        writes.
         """
         try:
             with closing(Connection(self._url)) as connection:
@@ -295,7 +297,9 @@ class PostgresKeyspace(Keyspace):
         raise failure
 
     def _was_applied(self, lost: Connection, error: Exception) -> bool:
-        """Return whether a commit whose reply was lost was applied. If it was not, ensure that it never will be.
+        """Return whether PostgreSQL applied the last commit on the connection `lost`, which failed before the reply.
+
+        If the commit has not been applied, cancel it so that it cannot take effect later.
 
         Raises: OutcomeUnknown.
         """
@@ -371,8 +375,8 @@ def _check_url(url: str) -> None:
 def _is_rejection(error: psycopg.Error) -> bool:
     """Return whether the error proves that the statement was rolled back.
 
-    An error with the severity PANIC never does, whatever its SQLSTATE. The commit may already be in the write-ahead
-    log, in which case crash recovery will apply it.
+    The result is always False for the severity PANIC, whatever the SQLSTATE. After a panic, the commit may already be
+    in the write-ahead log, and crash recovery would then apply it.
     """
     return error.diag.severity_nonlocalized == "ERROR" and (error.sqlstate or "").startswith(_REJECTIONS)
 

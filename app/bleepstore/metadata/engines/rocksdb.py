@@ -1,12 +1,15 @@
 """The metadata engine for RocksDB: a database in a local directory, used by a single process.
 
+Keys and values have the following format. A scope is a group of rows that one commit can change atomically, such as the
+rows of one bucket.
+
     <length of the scope, 1 byte> <scope> <key>  ->  <number of the commit, 8 bytes> <value>
     0xff "newest"                                ->  the number of the last commit
 
-The binding, rocksdict, holds the GIL during a write, so a write that waited for the disk would block the gevent hub.
-The engine therefore writes without syncing, and then syncs the log with `flush_wal`, which releases the GIL. Between
-the two steps, RocksDB exposes data that a power cut would lose, so reads of those keys wait for the sync. See the
-invariants I8 and I9 in app/DESIGN.md.
+The Python binding, rocksdict, holds the GIL during a write, so a write that waited for the disk would block gevent's
+event loop. The engine therefore writes without syncing, and then syncs the log with `flush_wal`, which releases the
+GIL. Between the two steps, the new data is readable but a power cut would lose it. Reads of the written keys therefore
+wait for the sync. See the invariants I8 and I9 in app/DESIGN.md.
 """
 
 from __future__ import annotations
@@ -154,9 +157,11 @@ class RocksKeyspace(GroupedKeyspace):
             time.sleep(STALL_PAUSE_S)
 
     def _wait_for(self, unsynced: _Unsynced) -> None:
-        """Wait until a pending write has been synced to disk.
+        """Wait until the pending write `unsynced` has been synced to disk.
 
-        Call this after reading one of its keys, so that the read never returns data that a power cut could lose.
+        Call this after reading a key that the write changed, so that the read never returns data that a power cut could
+        lose.
+
         Raises: MetadataUnavailable.
         """
         unsynced.ended.wait(WAIT_MAX_S)

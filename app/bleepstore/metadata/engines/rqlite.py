@@ -172,10 +172,10 @@ def _names(sql: str) -> frozenset[str]:
 
 
 def _bound(sql: str, named: Params) -> Query:
-    """Return a statement with its parameters, ready to send to rqlite.
+    """Return a statement with its parameters, ready to send to rqlite. Unused parameters are dropped.
 
-    Parameters that the statement does not use are dropped. rqlite would alter bytes, and strings that look like a blob
-    literal (x'…'). Such values are therefore sent hex-encoded, and the statement is rewritten to decode them.
+    rqlite would corrupt two kinds of value: `bytes` values, and strings that look like an SQL blob literal (x'…').
+    These values are sent hex-encoded, and the statement is rewritten to decode them.
     """
     used, sql = _names(sql), _unhex_parameters(sql)
     sent = {name: value for name, value in named.items() if name in used}
@@ -192,7 +192,8 @@ def _bound(sql: str, named: Params) -> Query:
 def _without_returning(sql: str) -> str:
     """Remove the RETURNING clause from a statement.
 
-    If a statement with that clause fails, rqlite may still commit the rest of the transaction.
+    The clause is unsafe in rqlite: if a statement that has it fails, rqlite may still commit the rest of the
+    transaction.
     """
     return _RETURNING.sub("", sql)
 

@@ -50,7 +50,8 @@ class Identities:
         """Return a counter with which callers can tell whether their cached IAM records are still valid. Never blocks.
 
         Every change to a record changes the counter, and all processes see the new value before the change is
-        acknowledged. An odd value means that a change may be in progress, so records must not be cached.
+        acknowledged. While the counter is odd, a change may be in progress, and callers must not cache the records that
+        they read.
         """
         return 0
 

@@ -36,16 +36,17 @@ class Reminder(NamedTuple):
 class Aging:
     """Optional engine methods for lifecycle rules. An engine that implements them sets the attribute `ages` to true.
 
-    In a bucket that has a "lifecycle" configuration document, the following operations must also schedule a recheck of
-    the object key. They do so by adding a `Reminder`, which is due immediately, in the same commit.
+    Some changes can make a lifecycle rule apply to a version that was already checked. In a bucket with lifecycle
+    rules, the operations below must therefore schedule an immediate recheck of the object key, by adding a `Reminder`
+    in the same commit:
 
-     * `update_version`;
-     * `rename`, for the new key;
-     * `remove` with a version id, if it makes another version current or leaves a delete marker current.
+     * `update_version()`;
+     * `rename()`, for the new key;
+     * `remove()` with a version id, if it makes another version current or leaves a delete marker current.
 
-    An engine also sets the attribute `checks_premises` to true if its `remove` method does both of the following:
+    An engine also sets the attribute `checks_premises` to true if its `remove()` method does both of the following:
 
-     * It checks the precondition `Removal.premise` as part of the commit.
+     * It verifies, in the commit, that the facts on which a rule based the deletion (`Removal.premise`) are still true.
      * It evaluates Object Lock as of the time `Removal.locks_at_ms`.
     """
 
@@ -60,24 +61,27 @@ class Aging:
         return ()
 
     def reminded(self, after: str, limit: int) -> Sequence[str]:
-        """Return the sorted names of buckets that have scheduled rechecks, starting after `after`."""
+        """Return the sorted names of the buckets in which keys are scheduled to be rechecked against lifecycle rules.
+
+        Only names that sort after the name `after` are returned.
+        """
         return ()
 
     def written_after(self, bucket: Bucket, sequence: int, limit: int) -> Written:
-        """Return up to `limit` of a bucket's versions whose sequence numbers are above `sequence`, in that order.
+        """Return up to `limit` of a bucket's versions in write order, starting after the sequence number `sequence`.
 
         To continue, pass the result's `up_to` as the next `sequence`. Each call does a bounded amount of work, so it
         may return no versions even though more exist. The caller has reached the end when `up_to` equals `sequence`. A
         deleted bucket has no versions.
 
-        A version that is committed after a call normally has a sequence number above that call's `up_to`, so the caller
-        cannot miss it. The exception is a `shared` engine, where the new number may lie among those assigned in the
-        last minute.
+        A new version normally gets a number above every `up_to` returned so far, so the caller cannot miss it. However,
+        an engine that several processes can use (`shared`) may commit numbers out of order. A new version's number may
+        then be as low as the numbers that were assigned up to a minute earlier.
         """
         return Written((), sequence)
 
     def remind(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
-        """Schedule rechecks of keys. Rechecks that already exist are left unchanged."""
+        """Schedule object keys to be rechecked against lifecycle rules. Rechecks that already exist are left unchanged."""
 
     def reminders(self, bucket: Bucket, before_ms: int, limit: int) -> Sequence[Reminder]:
         """Return a bucket's scheduled rechecks that are due before `before_ms`, oldest first."""

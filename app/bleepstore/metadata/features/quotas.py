@@ -12,12 +12,14 @@ NO_QUOTAS = "This server's metadata engine has no quotas."
 class Quotas:
     """Optional engine methods for quotas. An engine that implements them sets `has_quotas`.
 
-    A bucket's limits are stored in its "quota" document (domain/quotas.py). A commit that publishes, completes, appends
-    or renames raises QuotaExceeded if it would take a bucket or a user over its limit on bytes or objects. A commit
-    that only deletes is never rejected. Quotas are exact, even for a user who writes to several buckets concurrently.
+    A commit raises QuotaExceeded if it would take a bucket or a user over its limit on bytes or objects. This applies
+    to writing an object, completing an upload, appending and renaming. A commit that only deletes is never rejected.
+    Quotas are exact, even for a user who writes to several buckets concurrently.
 
-    A version counts against the quota of the user who wrote it (`writer`), not of its owner. Only a version without a
-    `writer` counts against its owner. The root user has no quota.
+    A version counts against the quota of the user who wrote it (its `writer` field). If that field is not set, the
+    version counts against its owner. The root user has no quota.
+
+    A bucket's limits are stored in its "quota" configuration document (domain/quotas.py).
     """
 
     has_quotas = False

@@ -1,4 +1,4 @@
-"""The engine interface for buckets and their configuration documents."""
+"""The methods that a metadata engine must implement for buckets and their configuration (ACL, tags and so on)."""
 
 from __future__ import annotations
 
@@ -14,15 +14,17 @@ class BucketMethods(ABC):
     def create_bucket(self, new: NewBucket, op_id: str) -> Bucket:
         """Create a bucket.
 
-        An engine that does not support Object Lock (see `locks`) may ignore the initial versioning state,
-        `new.versioning`.
+        `new.versioning` is the initial versioning state, which is needed for buckets with Object Lock. An engine that
+        does not support Object Lock (see `locks`) may therefore ignore it.
 
         Raises: BucketAlreadyOwnedByYou, BucketAlreadyExists (the bucket has another owner).
         """
 
     @abstractmethod
     def delete_bucket(self, name: str, op_id: str, now_ms: int) -> None:
-        """Delete a bucket that has neither versions nor delete markers. Its open uploads become garbage.
+        """Delete a bucket that has neither versions nor delete markers.
+
+        Its incomplete multipart uploads are queued for garbage collection.
 
         Raises: NoSuchBucket, BucketNotEmpty.
         """
@@ -41,9 +43,12 @@ class BucketMethods(ABC):
 
     @abstractmethod
     def put_document(self, name: str, kind: str, body: str | None, op_id: str, generation: int | None = None) -> None:
-        """Set one of the bucket's configuration documents, or delete it if `body` is None.
+        """Set one of the bucket's configuration documents, such as its tags, or delete the document if `body` is None.
 
-        Deleting a missing document is not an error. If `generation` is given, the change applies only while the bucket
-        still has that generation, which makes read-modify-write safe. Raises: NoSuchBucket, ConditionalRequestConflict
-        (the generation has changed).
+        Deleting a missing document is not an error.
+
+        For a safe read-modify-write, pass the bucket's `generation` (the revision number of its configuration) as it
+        was when the bucket was read. The change then applies only if the generation is still the same.
+
+        Raises: NoSuchBucket, ConditionalRequestConflict (the generation has changed).
         """

@@ -11,10 +11,10 @@ RACES_MAX = 100  # how often a caller tries when concurrent changes keep interfe
 
 
 class OutcomeUnknown(ServiceUnavailable):
-    """The engine cannot tell whether a commit succeeded.
+    """The metadata engine cannot tell whether a commit succeeded.
 
-    The caller must not delete the blob that it was publishing, because a version may refer to it. If the commit failed,
-    the sweep deletes the blob later (I9).
+    The caller must not delete the blob that it has just written, because an object version may now refer to the blob.
+    If the commit failed, garbage collection deletes the blob later. See invariant I9 in app/DESIGN.md.
     """
 
     default = "The metadata server did not answer. The outcome is unknown."
@@ -22,10 +22,10 @@ class OutcomeUnknown(ServiceUnavailable):
 
 @contextmanager
 def after_commit() -> Iterator[None]:
-    """Wrap code that runs after a commit, and convert any S3 error that it raises into OutcomeUnknown.
+    """Wrap code that runs after a commit, and convert any S3 error that the code raises into OutcomeUnknown.
 
-    Callers assume that any S3 error other than OutcomeUnknown means that the write was rejected. Without this
-    conversion, they would delete the blob that the commit has just published.
+    After any other S3 error, callers assume that the write was rejected, and delete the blob that they wrote. Once the
+    commit has succeeded, that would destroy the new object's content.
     """
     try:
         yield
@@ -36,7 +36,7 @@ def after_commit() -> Iterator[None]:
 def attempts_at(what: str) -> Iterator[int]:
     """Yield attempt numbers for a loop that retries an operation after a conflict with a concurrent change.
 
-    The parameter `what` names the contended data in the error message. Raises: SlowDown after RACES_MAX attempts.
+    Raises: SlowDown after RACES_MAX attempts. Its message includes `what`, a description of the data being changed.
     """
     yield from range(RACES_MAX)
     raise SlowDown(f"Other requests or servers keep changing {what}. Please try again.")
@@ -55,8 +55,11 @@ class MetadataDenied(MetadataUnavailable):
 
 
 class MetadataMissing(MetadataUnavailable):
-    """The database server does not contain a store yet. BleepStore creates one at its first start."""
+    """The database server does not contain BleepStore's metadata yet. BleepStore creates it at its first start."""
 
 
 class BlobCondemned(ServiceUnavailable):
-    """The blob cannot be published because the sweep has already condemned it (I3). The client may try again."""
+    """The write is rejected because garbage collection has already marked its blob for deletion.
+
+    The client may try again. See invariant I3 in app/DESIGN.md.
+    """

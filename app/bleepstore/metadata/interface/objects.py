@@ -36,8 +36,10 @@ class ObjectMethods(ABC):
     def look_up(self, bucket: str, key: str, version_id: str | None = None, *, inline: bool = False) -> Lookup:
         """Return the bucket and the version `version_id` of `key`, or the current version if no id is given.
 
-        The current version may be a delete marker. With `inline`, an inline version includes its bytes, read from the
-        same snapshot. Raises: NoSuchBucket.
+        The current version may be a delete marker.
+
+        Small objects may be stored in the metadata itself. If `inline` is true, the result includes the bytes of such
+        an object, read from the same snapshot as the version. Raises: NoSuchBucket.
         """
 
     def known(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
@@ -49,15 +51,15 @@ class ObjectMethods(ABC):
 
     @abstractmethod
     def publish(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
-        """Make a new version the current version of its key, in one commit (I3).
+        """Make a new version the current version of its key, in one commit (invariant I3 in DESIGN.md).
 
         The previous current version becomes noncurrent. If the new version has the id "null", it replaces any existing
-        "null" version, whose content becomes garbage. The version's `modified_ms` is `new.created_ms`, or the time of
-        the key's newest version if that is later.
+        "null" version, whose content is queued for garbage collection. The new version's `modified_ms` is
+        `new.created_ms`, or the time of the key's newest version if that is later.
 
-        If `new.completes` is set, the same commit completes that multipart upload, and parts that are not in the
-        manifest become garbage. The commit raises NoSuchUpload if the upload is already completed, and
-        ConditionalRequestConflict if the upload's part list has changed.
+        If `new.completes` is set, the same commit completes that multipart upload. Uploaded parts that the new version
+        does not use are queued for garbage collection. The commit raises NoSuchUpload if the upload is already
+        completed, and ConditionalRequestConflict if the upload's part list has changed.
 
         Raises: NoSuchBucket, PreconditionFailed, NoSuchKey (`if_match` without a current object), NoSuchUpload,
         ConditionalRequestConflict, BlobCondemned.
@@ -103,12 +105,13 @@ class ObjectMethods(ABC):
         `condition` is checked against the named version or, without a version id, against the current object. If the
         named version is a delete marker, it has no ETag, size or time to compare, so any such comparison fails.
 
-        Engines with optional features make further checks:
+        An engine makes a further check for each of these feature flags that it sets:
 
-         * `ages` (lifecycle rules): the engine checks `removal.newest`.
-         * `checks_premises`: the engine checks `removal.premise`.
-         * `locks` (Object Lock): the engine does not delete a version that is protected at `removal.created_ms`.
-           Likewise, `publish` does not replace a version that is protected at `new.created_ms`.
+         * `ages` (lifecycle rules): the key has not changed in a conflicting way since the caller read it (see
+           `Removal.newest`).
+         * `checks_premises`: the facts on which a lifecycle rule based the deletion are still true (see `Premise`).
+         * `locks` (Object Lock): the version is not protected at the time `removal.created_ms`. Likewise, `publish()`
+           does not replace a version that is protected at the time `new.created_ms`.
 
         Raises: NoSuchBucket, PreconditionFailed, ObjectLocked; NoSuchKey or NoSuchVersion if the condition needs an
         object and there is none.

@@ -24,18 +24,23 @@ class UploadMethods(ABC):
 
     @abstractmethod
     def put_part(self, bucket: str, key: str, upload_id: str, part: Part, op_id: str) -> None:
-        """Add a part to an open upload. If it replaces a part with the same number, the old one becomes garbage.
+        """Add a part to an open upload.
 
-        Raises: NoSuchBucket, NoSuchUpload, BlobCondemned.
+        An existing part with the same number is replaced and left to garbage collection.
+
+        Raises: NoSuchBucket, NoSuchUpload, BlobCondemned (the new part's blob is already marked for deletion).
         """
 
     @abstractmethod
     def parts(self, upload_id: str, first: int, last: int, limit: int) -> Sequence[Part]:
-        """Return the parts numbered `first` to `last`, ascending, at most `limit`. An unknown upload has no parts."""
+        """Return up to `limit` parts with numbers from `first` to `last`, in ascending order.
+
+        The result is empty if the upload does not exist.
+        """
 
     @abstractmethod
     def abort_upload(self, bucket: str, key: str, upload_id: str, op_id: str, now_ms: int) -> None:
-        """Abort an open multipart upload. The upload disappears immediately, and its parts become garbage.
+        """Abort an open multipart upload. It disappears immediately, and the garbage collector deletes its parts later.
 
         Raises: NoSuchBucket; NoSuchUpload if the upload does not exist or is already completed.
         """

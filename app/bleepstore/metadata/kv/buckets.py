@@ -72,9 +72,10 @@ class Buckets(Feed):
         raise BucketAlreadyExists(BucketName=new.name)
 
     def _abandon(self, bucket_id: int) -> None:
-        """Undo a bucket creation that failed because the bucket's name could not be registered.
+        """Delete the record of a partly created bucket.
 
-        The bucket's record has already been written to its own scope (group of rows), so this deletes that scope.
+        Creating a bucket writes its record first, and then registers its name in a separate commit. This method undoes
+        the first step when the second has failed.
         """
         scope = self._in(layout.bucket_scope(bucket_id))
         scope.delete(layout.BUCKET)

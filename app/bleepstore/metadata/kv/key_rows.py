@@ -1,7 +1,7 @@
-"""Reads and changes the versions of one object key within a transaction.
+"""Reads and changes the versions of one object key within a transaction of a key-value engine.
 
-The versions and their indexes are stored in the rows whose keys begin with c, m, v, i, q and d. layout.py describes
-each of these row types.
+The versions and their indexes are stored in several types of row. The first letter of a row's key gives its type. This
+module uses the types c, m, v, i, q and d, which layout.py describes.
 """
 
 from __future__ import annotations
@@ -18,10 +18,13 @@ NEWER_CHECKED_MAX = 50  # the most rows that `has_newer` makes the commit check,
 
 
 def heads(key: str) -> tuple[bytes, bytes, bytes]:
-    """Return the keys of the three rows that most operations on an object key read first.
+    """Return the database keys of the three rows that most operations on the object `key` read first.
 
-    They are the row for the current object, the row for a current delete marker, and the index row for the version id
-    "null".
+    In order, the rows are:
+
+     1. The current version, if it is an object.
+     2. The current version, if it is a delete marker.
+     3. The index entry for the version id "null".
     """
     end = layout.ended(key)
     return layout.CURRENT + end, layout.MARKER + end, layout.BY_ID + end + NULL_VERSION.encode()
@@ -64,17 +67,18 @@ class History:
     def same(self, version_id: str) -> Version | None:
         """Return the version that an earlier attempt of the same request has already added, or None.
 
-        The parameter `version_id` is the id that the request generated. An id contains a timestamp, which `next_id` may
-        have advanced when the earlier attempt stored the version. The stored id may therefore differ from `version_id`.
+        `version_id` is the id that the request generated. The returned version's id may differ from it, because
+        `next_id()` can advance the timestamp in an id before the version is stored.
         """
         if self.head and is_same_version_id(self.head.version_id, version_id):
             return self.head
         return self.named(version_id)
 
     def next_id(self, version_id: str) -> str:
-        """Return the id to give a new version: `version_id`, advanced if necessary to sort after the existing ids.
+        """Return the id under which to store a new version, given the proposed id `version_id`.
 
-        This keeps the version ids of an object key, except "null", in the order in which the versions were created.
+        The ids of an object's versions, except "null", must sort in the order of creation. If `version_id` would sort
+        too early, the timestamp at its start is advanced.
         """
         newest = self.head
         if newest and newest.version_id == NULL_VERSION:
@@ -85,11 +89,11 @@ class History:
         return self.tx.get(self._by_sequence(sequence)) is not None
 
     def has_newer(self, sequence: int, count: int) -> bool:
-        """Return whether the object key has at least `count` versions that are newer than the version `sequence`.
+        """Return whether the object key has at least `count` versions newer than the one numbered `sequence`.
 
-        The transaction's commit checks that these newer versions still exist, but it checks at most NEWER_CHECKED_MAX
-        of them. That is safe: if an unchecked version is deleted concurrently, the result is the same as if it had been
-        deleted just after the commit.
+        When the transaction commits, it verifies that up to NEWER_CHECKED_MAX of these newer versions still exist. A
+        concurrent delete of one of the others goes unnoticed. That is safe, because the outcome is the same as if the
+        delete had happened just after the commit.
         """
         rows = self.tx.scan(layout.VERSION + self._end, self._by_sequence(sequence), count)
         return len(rows) == count and all(self.tx.get(row_key) is not None for row_key, _ in rows[:NEWER_CHECKED_MAX])
@@ -117,8 +121,8 @@ class History:
     def take_over(self, other: History, version: Version) -> None:
         """Move `version` from another object key to this one. `other` is the history of that other key.
 
-        The version must be the other key's only version. It keeps its sequence number. Inline bytes are stored under
-        that number, so they need not be copied.
+        The version must be the other key's only version. The object's data is not copied, even if it is stored in the
+        database itself (inline). Inline data is stored under the version's sequence number, which does not change.
         """
         other.drop(version, keeps_bytes=True)
         self.add(version._replace(key=self.key), None)
@@ -136,11 +140,10 @@ class History:
             self._set_head(self._next(version.sequence))
 
     def _next(self, sequence: int) -> Version | None:
-        """Return the newest version that is older than the version `sequence`, or None.
+        """Return the newest version that is older than the one numbered `sequence`, or None.
 
-        The transaction's commit checks that the returned version is unchanged. It need not check whether a version was
-        inserted between the two. Adding a version always changes the key's newest version (`head`), which the commit
-        also checks.
+        The result stays valid until the transaction commits. The commit fails if the returned version has changed. It
+        also fails if a version has been added, because that changes the row of the key's newest version.
         """
         start = self._by_sequence(sequence) + b"\x00"
         rows = self.tx.scan(start, layout.prefix_end(layout.VERSION + self._end), 1)
@@ -172,9 +175,10 @@ class History:
 
 
 def content_of(content: Content) -> bytes | None:
-    """Return the id under which a version's blob or upload is reference-counted.
+    """Return the id under which references to a version's data are counted.
 
-    Return None for inline objects and delete markers, which have neither.
+    The id identifies either a single blob or, for a multipart object, the upload. Return None for a delete marker, or
+    for an object whose data is stored in the database itself (inline).
     """
     if content.blob is not None:
         return layout.blob_content(content.blob)
@@ -196,10 +200,13 @@ def check_condition(condition: Condition | None, head: Version | None) -> None:
 
 
 def check_condition_on_named(condition: Condition | None, version: Version | None) -> None:
-    """Check a request's condition against the version that the request specifies by id.
+    """Check a request's precondition against the version that the request specifies by id.
 
-    Raises: PreconditionFailed if the condition does not hold. A condition that requires an object raises NoSuchVersion
-    if the version is missing, and PreconditionFailed if it is a delete marker.
+    Raises:
+
+     * NoSuchVersion if the precondition requires an object and the version does not exist.
+     * PreconditionFailed if the precondition requires an object and the version is a delete marker.
+     * PreconditionFailed if the version is an object that does not meet the precondition.
     """
     if condition is None:
         return
@@ -211,10 +218,10 @@ def check_condition_on_named(condition: Condition | None, version: Version | Non
 
 
 def check_premise(removal: Removal, history: History, row: Version | None) -> None:
-    """Check that the facts on which a lifecycle rule based its decision to delete a version are still true.
+    """Raise PreconditionFailed if a lifecycle rule's reasons for deleting a version no longer hold.
 
-    `Removal.premise` lists those facts. The parameter `row` is the version as it is stored now, or None if it is gone.
-    Raises: PreconditionFailed.
+    For example, the version's tags may have changed since the rule was evaluated. `removal.premise` lists the facts to
+    check. `row` is the version as it is stored now, or None if it is gone.
     """
     premise = removal.premise
     if premise is None:

@@ -62,15 +62,17 @@ A *content* is a blob, or the set of an upload's parts. Copied objects share a c
 many scopes may therefore refer to one content, and no single commit can see them all. This protocol makes deletion
 safe:
 
-* Before a bucket refers to a content, it **registers** by adding its id to the content's record. Registration fails if
-  the content is condemned. A second commit, in the bucket's scope, then adds the reference and increments the bucket's
-  reference count. If that commit never happens, the registration does no harm, because nothing has been counted.
-* The commit that deletes a bucket's last reference to a content leaves a count of 0 and a garbage item.
-* To **condemn** a content, the sweep reads the content's record and keeps its token, T, which changes with every write.
-  It then reads the reference count in every registered bucket. If a row refers to the content, or a newer garbage item
-  exists for it, the sweep discards the item that it is processing. Otherwise it *fences* each reference count: it sets
-  a flag that makes the bucket reject new references. Finally it marks the record as condemned. That commit requires the
-  record's token to still be T, which proves that no other bucket has registered.
+* Before a bucket refers to a content, it **registers** by adding its id to the content's record. A second commit, in
+  the bucket's scope, then adds the reference and increments the bucket's reference count. If that commit never happens,
+  the registration does no harm, because nothing has been counted.
+* The commit that deletes a bucket's last reference to a content leaves a count of 0 and a *garbage item*, which is an
+  entry in the queue of the garbage collector (the *sweep*).
+* Before the sweep deletes a content, it **condemns** the content, after which no bucket can register. The steps are:
+  1. Read the content's record and keep its token, T, which changes with every write.
+  2. Read the reference count in every registered bucket. If a row refers to the content, or a newer garbage item exists
+     for it, discard the current garbage item and stop.
+  3. *Fence* each reference count: set a flag that makes the bucket reject new references.
+  4. Mark the record as condemned, provided that its token is still T. This proves that no other bucket has registered.
 * An interrupted sweep leaves its fences and its garbage item, and the next sweep continues from there. If the content
   turns out to be in use, the sweep rewrites the record before it lifts the fences. The token is then no longer T, so a
   concurrent sweep that relies on those fences cannot condemn the content.
@@ -168,7 +170,10 @@ def bucket_scope(bucket_id: int) -> bytes:
 
 
 def bucket_of(sequence: int) -> int:
-    """Return the bucket id that is stored in the high bits of a sequence number or garbage id."""
+    """Return the id of the bucket to which a version's sequence number, or a garbage collection entry's id, belongs.
+
+    Both kinds of number contain the bucket id in their high bits.
+    """
     return sequence >> SEQUENCE_BITS
 
 

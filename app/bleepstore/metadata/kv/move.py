@@ -1,6 +1,6 @@
-"""The metadata changes that move a blob to another backend, for the key-value engines.
+"""Updates the metadata in a key-value engine when a blob moves to another storage backend.
 
-After the blob has been copied, its version or part is updated to refer to the copy.
+After the blob has been copied, the object version or upload part that uses the blob is changed to refer to the copy.
 """
 
 from __future__ import annotations
@@ -119,7 +119,9 @@ class BlobMoves(KeyValueBase):
     ) -> Counter[bytes]:
         """Prepare to replace the blob `old` with its copy `new`, and return the changes to their reference counts.
 
-        This also records that the bucket may refer to `new`. Raises: BlobCondemned.
+        This also adds the bucket to the list of buckets that garbage collection checks before it deletes `new`.
+
+        Raises: BlobCondemned if garbage collection may already have marked `new` for deletion.
         """
         content = layout.blob_content(new)
         if time.monotonic() >= sure_until_s and not load_ref_count(tx.get(layout.REF_COUNT + content)).count:

@@ -1,4 +1,4 @@
-"""Looking up, publishing, updating and removing object versions in a key-value store."""
+"""Looks up, creates, updates and removes object versions in a key-value store."""
 
 from __future__ import annotations
 
@@ -110,12 +110,13 @@ class Objects(KeyedQuotas):
         )  # fmt: skip
 
     def _refer(self, content: Content, bucket_id: int, counts: Counter[bytes]) -> None:
-        """Prepare a new reference from a bucket to a version's blob or upload. Do nothing if the version has neither.
+        """Register the bucket as a user of a version's blob or multipart upload, and count the new reference.
 
         Each blob or upload has a record that lists the buckets that may refer to it (see layout.py). This method adds
-        the bucket to that list, and adds 1 to the blob's or upload's entry in the parameter `counts`.
+        the bucket to that list. It also increments the entry for the blob or upload in `counts`, which the caller then
+        stores. It does nothing if the version has neither a blob nor an upload.
 
-        Raises: BlobCondemned.
+        Raises: BlobCondemned if the garbage collector has already marked the data for deletion.
         """
         id_ = content_of(content)
         if id_ is not None:
@@ -159,10 +160,10 @@ class Objects(KeyedQuotas):
             tx.delete(key)
 
     def _has_unlisted(self, tx: Transaction, new: NewVersion) -> bool:
-        """Return whether the upload being completed may have uploaded parts that the client left out of its part list.
+        """Return whether a multipart upload may have extra parts, which the client omitted when completing it.
 
-        The result cannot become outdated before the transaction commits. Uploading another part also changes the
-        upload's row, and the commit would then fail with a conflict.
+        A part that is uploaded after this check cannot be missed. Uploading it changes the upload's row, which makes
+        the transaction `tx` fail with a conflict.
         """
         manifest = new.content.manifest
         if manifest is None:
@@ -251,10 +252,11 @@ class Objects(KeyedQuotas):
         return Removed(versioning, old.version_id, old.is_delete_marker)
 
     def _check_newest(self, removal: Removal, history: History) -> None:
-        """Raise PreconditionFailed if the object's versions have changed since the caller decided on the removal.
+        """Raise PreconditionFailed if a concurrent change to the object has made the removal unsafe.
 
-        The field `removal.newest` identifies the newest version that the caller saw. If it is None, nothing is checked.
-        The docstring of `Removal` explains which changes fail the check.
+        The field `removal.newest` is the sequence number of the newest version that the caller saw, or None to skip the
+        check. To delete the current object, that version must still be the newest. To delete a specific version, the
+        newest version may also be a later one.
         """
         if removal.newest is None:
             return

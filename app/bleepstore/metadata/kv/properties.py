@@ -1,6 +1,7 @@
-"""Stores system properties (`MetadataStore.note`) in a key-value store.
+"""Stores system properties in a key-value store.
 
-This module also implements `some_blobs`, which lists some of the blobs that are in use.
+A system property is a named string that the server keeps for its own use, such as the store's id (see
+`MetadataStore.note`). This module also implements `some_blobs`, which returns a sample of the blobs that are in use.
 """
 
 from __future__ import annotations
@@ -45,8 +46,8 @@ class KeyedProperties(KeyValueBase, MetadataStore):
     def _blobs(self) -> Iterator[BlobRef]:
         """Yield the blobs that are in use.
 
-        This scans the reference counts rather than the versions. In most stores that is much less work, because many
-        versions are inline and have no blob.
+        This scans the blobs' reference counts rather than the object versions. In most stores that is much less work,
+        because many versions keep their data in the metadata itself and have no blob.
         """
         prefix = layout.REF_COUNT + layout.blob_content("")
         for bucket_id in self._scope_ids():

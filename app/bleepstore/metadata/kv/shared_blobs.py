@@ -1,7 +1,8 @@
-"""Condemns a blob or an upload that several buckets may share, so that the sweep can delete it.
+"""Garbage collection of blobs and multipart uploads that several buckets may share.
 
-Each of those buckets has its own reference count, and one commit cannot span several buckets. Condemning therefore
-takes several steps, which layout.py describes.
+Before the garbage collector deletes such data, it *condemns* the data: it records that no new references are allowed.
+Each bucket has its own reference count, and one commit cannot span several buckets. Condemning therefore takes several
+steps, which layout.py describes.
 """
 
 from __future__ import annotations
@@ -27,11 +28,13 @@ class SharedBlobs(Feed):
         return load_content(value) if value else ContentRow()
 
     def _condemn_content(self, content: bytes, age: Age | None, now_ms: int) -> Verdict:
-        """Condemn a content (a blob, or an upload's parts), so that the sweep can delete it.
+        """Mark a blob or an upload's parts for deletion by the garbage collector, and forbid new references to them.
 
-        The content is not condemned if it is in use, or if it gains a reference during this call. The parameter `age`
-        is the creation time and id of the garbage item that is being swept, or None for an orphan. The call is safe to
-        repeat after an interruption.
+        The result is IN_USE instead if the data is still needed, or if it gains a reference during this call. The call
+        is safe to repeat after an interruption.
+
+        The parameter `age` is the creation time and id of the garbage queue entry that is being processed. It is None
+        for an orphan, which was found by scanning the storage and has no such entry.
         """
         return self._retried(lambda: self._try_condemn(content, age, now_ms))
 
@@ -68,11 +71,11 @@ class SharedBlobs(Feed):
             tx.commit()
 
     def _lift_fences(self, content: bytes, row: ContentRow) -> None:
-        """Allow new references to a content (a blob, or an upload's parts) again, by lifting its fences.
+        """Allow new references to a blob or an upload's parts again, by clearing `is_fenced` in every bucket.
 
-        Before the sweep condemns a content, it *fences* it: it sets `is_fenced` in each bucket's reference count, so
-        that the bucket rejects new references. The fences stay set if the sweep is interrupted or then finds the
-        content in use. This method clears them.
+        When the garbage collector prepares to delete data, it sets `is_fenced` in each bucket's reference count, so
+        that the bucket rejects new references. The flags are left behind if the collector is interrupted, or finds that
+        the data is in use after all.
         """
         fenced = [holder for holder in row.holders if self._ref_count(holder, content).is_fenced]
         if not fenced:
@@ -98,15 +101,15 @@ class SharedBlobs(Feed):
 
 
 def _is_used(ref_count: RefCount, age: Age | None) -> bool:
-    """Return whether one bucket still needs the shared content, so that the sweep must not condemn it.
+    """Return whether one bucket still needs a shared blob or upload, so that the garbage collector must keep it.
 
-    The bucket needs the content in either of these cases:
+    The bucket needs the data in either of these cases:
 
-     * Metadata rows in the bucket still refer to the content.
-     * The bucket has a garbage item for the content that is newer than the garbage item being swept.
+     * Metadata rows in the bucket still refer to the data.
+     * The bucket has queued the data for deletion more recently than `age`.
 
-    The parameter `age` is the creation time and id of the item being swept. An orphan has no such item, so `age` is
-    then None, and any garbage item in the bucket counts as newer.
+    The parameter `age` is the creation time and id of the garbage queue entry that the collector is processing. If the
+    collector found the data by scanning the storage instead, `age` is None, and any queue entry counts as more recent.
     """
     if ref_count.count or ref_count.garbage is None:
         return bool(ref_count.count)

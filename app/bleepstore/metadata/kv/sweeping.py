@@ -1,7 +1,9 @@
-"""Garbage collection in a key-value store: condemning garbage and orphans so that the sweep can delete them.
+"""The metadata side of garbage collection in a key-value store: marks unused blobs for deletion ("condemns" them).
 
-A garbage item with many parts is processed in *slices*: groups of blobs that are small enough for one commit. See
-layout.py for how a blob or upload is condemned when several buckets may share it.
+The garbage collector then deletes those blobs from storage. An upload with many parts is processed in *slices*: groups
+of blobs that are small enough for one commit.
+
+See layout.py for how a blob or upload is condemned when several buckets may share it.
 """
 
 from __future__ import annotations
@@ -34,9 +36,9 @@ PARTS_SLICE = min(25, GARBAGE_SLICE_MAX)
 
 @dataclass(frozen=True, slots=True)
 class GarbageItem:
-    """An entry in the queue of garbage that the sweep has to delete.
+    """An entry in the garbage collector's queue, such as a blob or the parts of an upload that may be unused.
 
-    If the entry is for the parts of an upload, the field `home` is the id of the bucket that stores those parts.
+    For the parts of an upload, the field `home` is the id of the bucket that stores those parts.
     """
 
     kind: GarbageKind
@@ -110,10 +112,10 @@ class Sweeping(GarbageCheck):
         return []
 
     def _condemn_parts(self, item: GarbageItem, now_ms: int) -> list[BlobRef]:
-        """Condemn and return the next slice (group) of part blobs that the sweep should delete.
+        """Mark the next group of the garbage item's part blobs for deletion, and return those blobs.
 
-        An unfinished slice is resumed before a new one is started. When no parts are left, delete the garbage item and
-        return an empty list.
+        If an earlier group has not been completely deleted, its remaining blobs are returned first. When no parts are
+        left, remove the item from the garbage queue and return an empty list.
         """
         while True:
             blobs = self._condemn_slice(item, now_ms)
@@ -137,7 +139,10 @@ class Sweeping(GarbageCheck):
         return blobs
 
     def _next_upload(self, item: GarbageItem, now_ms: int) -> str | None:
-        """Return the id of the upload whose parts should be deleted next, or None if no parts are left."""
+        """Return the id of the upload whose parts should be deleted next, or None if `item` has no parts left.
+
+        Most garbage items cover one upload, but the item for a deleted bucket covers all of that bucket's open uploads.
+        """
         if item.kind is not GarbageKind.BUCKET:
             return item.ref if self._parts_left(item, item.ref, 1) else None
         scope = layout.bucket_scope(item.home)
@@ -168,10 +173,10 @@ class Sweeping(GarbageCheck):
         return frozenset(n for run in runs for n in range(run.first_number, run.first_number + run.count))
 
     def _start_slice(self, item: GarbageItem, upload_id: str) -> None:
-        """Start a new slice, which is the next group of part blobs to delete.
+        """Select the next group of an upload's part blobs to delete. Such a group is called a slice.
 
-        One commit deletes the parts' rows and records their blobs as members of the slice. The caller then condemns the
-        blobs one at a time.
+        One commit deletes the parts' rows and records their blobs as members of the slice. The caller then marks the
+        blobs for deletion one at a time.
         """
         tx = self._in(layout.bucket_scope(item.home))
         for key, value in self._parts_left(item, upload_id, PARTS_SLICE):
@@ -201,7 +206,7 @@ class Sweeping(GarbageCheck):
             self._remove_from_slice(item, blob)
 
     def _remove_from_slice(self, item: GarbageItem, ref: str) -> None:
-        """Remove a blob from the current slice (group of blobs to delete).
+        """Remove the blob `ref` from the stored list of blobs that are being deleted for the garbage item.
 
         Call this when the blob has been deleted or has turned out to be in use.
         """
@@ -215,10 +220,9 @@ class Sweeping(GarbageCheck):
         self._retried(attempt)
 
     def _finish(self, item: GarbageItem) -> None:
-        """Remove a garbage item from the queue, once the sweep has no more work to do for it.
+        """Remove an item from the garbage queue, once the garbage collector has no more work to do for it.
 
-        If the item is for the parts of an upload, and the sweep has condemned those parts as unused, also delete the
-        upload's record.
+        If the item covers an upload whose parts were marked for deletion, also delete the upload's record.
         """
 
         def attempt() -> None:
@@ -242,11 +246,10 @@ class Sweeping(GarbageCheck):
         self._retried(lambda: self._retire(bucket_id))
 
     def _clear_garbage(self, tx: Transaction, content: bytes, age: Age) -> None:
-        """Unlink a garbage item from the reference count of `content` (a blob, or an upload's parts).
+        """Clear the `garbage` field in the reference count row of `content`, which is a blob or an upload's parts.
 
-        When a reference count drops to zero, it stores a link to the garbage item that was created for it. The
-        parameter `age` identifies the item to unlink, by its creation time and id. If the reference count links to a
-        newer item instead, it is left unchanged.
+        When the count drops to zero, an item is added to the garbage queue, and this field points to that item. The
+        field is cleared only if it still points to the item identified by `age`, a (creation time, id) pair.
         """
         ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
         if ref_count.garbage == age:

@@ -1,4 +1,8 @@
-"""Multipart uploads in a key-value store. An upload and its parts are in the scope of the upload's bucket."""
+"""Stores multipart uploads in a key-value store.
+
+An upload and its parts are stored with the other rows of their bucket, in a group ("scope") that one commit can change
+atomically.
+"""
 
 from __future__ import annotations
 

@@ -1,11 +1,14 @@
 """The usage counters of a key-value store: bytes, objects and versions, per bucket and per user.
 
-Every commit updates two counters: one for the bucket, and one for the user who wrote the version. Both are stored in
-the bucket's scope, the group of rows that one commit can change atomically. Each counter is split into SHARDS rows, and
-the object key selects the row, so that writers of different keys seldom conflict.
+A commit that adds or removes a version updates two counters: the bucket's total, and the usage in that bucket of the
+user who wrote the version. The root user has no counter. Both counters are stored with the bucket's other rows, so that
+one commit can change them all atomically.
 
-The counters are the rows with the key prefix "U" (see layout.py). The rows with the prefix "w", in the scope "quotas",
-list the buckets to which each user has written.
+Each counter is split into SHARDS rows, and the object key selects the row, so that writers of different keys seldom
+conflict. These rows have the key prefix "U" (see layout.py).
+
+A separate index lists the buckets to which each user has written. Its rows have the prefix "w", and are stored in the
+partition (scope) named "quotas".
 """
 
 from __future__ import annotations
@@ -35,7 +38,10 @@ class Counters(KeyValueBase, MetadataStore):
         self._writers: set[tuple[str, int]] = set()
 
     def usage(self, largest: int) -> Usage:
-        """Return the store's usage. Buckets are read one at a time, so the totals are not a consistent snapshot."""
+        """Return the store's total usage, and the usage of its biggest buckets, up to `largest` of them.
+
+        Buckets are read one at a time, so the totals are not a consistent snapshot.
+        """
         found = [each for bucket_id in self._scope_ids() if (each := self._usage_of(bucket_id)) is not None]
         buckets = sorted((each for each, _ in found), key=lambda each: (-each.size_bytes, each.bucket))
         return Usage(
@@ -129,7 +135,7 @@ class Counters(KeyValueBase, MetadataStore):
             self._register_writer(user_id, bucket_id)
 
     def _counted(self, bucket_id: int) -> dict[bytes, Used]:
-        """Count a bucket's versions, and return the values that its usage counters should have."""
+        """Recount a bucket's usage from its versions. Return the correct value of each usage counter, by row key."""
         found: dict[bytes, Used] = {}
         previous = None
         for _, entry in self._under(layout.bucket_scope(bucket_id), layout.VERSION):
@@ -161,7 +167,10 @@ def counters_of(new: NewVersion) -> list[bytes]:
 
 
 def read_counters(tx: Transaction, user_id: str) -> Used:
-    """Return a user's usage in the transaction's bucket. The commit will fail if that usage changes meanwhile."""
+    """Return a user's usage in the bucket that `tx` works on.
+
+    If another writer changes that usage before `tx` commits, the commit of `tx` fails.
+    """
     row_keys = [_counter_key(user_id, shard) for shard in range(SHARDS)]
     tx.read_ahead(*row_keys)
     return total(*(_load(tx.get(row_key)) for row_key in row_keys))

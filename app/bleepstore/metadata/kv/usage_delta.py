@@ -24,7 +24,7 @@ class Used(NamedTuple):
 
     @property
     def limited(self) -> tuple[int, int]:
-        """The size in bytes and the number of objects, which are the values that quotas limit, in `Limits` order."""
+        """The two values that quotas limit: (size in bytes, number of objects). `Limits` uses the same order."""
         return self.size_bytes, self.objects
 
 
@@ -32,7 +32,7 @@ NOTHING: Final = Used()
 
 
 class Tally:
-    """Adds up, for each user, how one commit changes the storage used by one object key.
+    """Adds up the changes in storage usage, per user, when a commit adds or removes versions of one object key.
 
     The counting methods take a `sign`, which is 1 for a version that is added and -1 for a version that is removed.
     """

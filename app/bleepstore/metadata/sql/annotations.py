@@ -1,10 +1,10 @@
-"""Object annotations in the SQL engines.
+"""Object annotations (named text payloads attached to an object version) in the SQL engines.
 
 Several annotations can share one payload. A trigger (schema.py) deletes the payload together with the last annotation
 that refers to it.
 
-Deleting a version does not delete its annotations. The sweep finds such leftovers by scanning the `annotations` table
-in sequence order, and checking whether each version still exists.
+Deleting a version does not delete its annotations. The garbage collector removes them later. It scans the `annotations`
+table in order of the versions' sequence numbers, and checks whether each version still exists.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The mutation that appends to an object. It adds a part to the object's upload and publishes a longer version."""
+"""The SQL that appends to an object.
+
+The object's content is stored as the parts of a multipart upload. An append adds one part to that upload, and then
+writes a version of the object that includes the new part.
+"""
 
 from __future__ import annotations
 
@@ -85,7 +89,7 @@ APPEND: Final = Mutation(
 
 
 def named(append: Append) -> params.Named:
-    """Return the named SQL parameters for the APPEND mutation, which appends a part to an object."""
+    """Return the named parameters for APPEND, the SQL statements that append a part to an object."""
     part = append.part
     return {
         "bucket": append.bucket,

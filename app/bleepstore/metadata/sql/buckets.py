@@ -1,6 +1,7 @@
 """SQL for buckets and their configuration documents.
 
-A bucket's id and its generation are both taken from the database's sequence counter, so neither is ever reused.
+Each bucket has an id and a generation, a number that increases with every change to the bucket or its configuration.
+Both come from the database's sequence counter, so no value is ever reused.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""SQL for the change log, its consumers, and leases."""
+"""SQL for the log of committed metadata writes, for that log's consumers, and for leases (locks that expire)."""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""Maps rejected mutations to S3 errors.
+"""Maps the database's constraint violations to S3 errors.
 
-A rejected mutation violates a named CHECK constraint, and the database's error message contains that name.
+Each precondition of a metadata write, such as "the bucket exists", is a named CHECK constraint. When a write violates
+one, the database's error message contains the constraint's name.
 """
 
 from __future__ import annotations
@@ -47,9 +48,9 @@ _ERRORS: dict[str, Callable[[], S3Error]] = {
 
 
 def refusal_in(message: str) -> str | None:
-    """Return the name of the CHECK constraint that rejected a mutation, given the database's error message.
+    """Return the name of the CHECK constraint that a write violated, given the database's error message.
 
-    Return None if the message names none of these constraints.
+    Return None if the message does not name a constraint that this module knows.
     """
     name = message.rpartition(" ")[2]
     return name if name in _ERRORS or name in (REPEATED, NOTHING_TO_DO) else None

@@ -98,8 +98,8 @@ class VersionRow(NamedTuple):
 def successor(prefix: str) -> str | None:
     """Return the first string that sorts after every string beginning with `prefix`, or None if there is none.
 
-    The function increments a code point rather than a byte, so that the result is valid Unicode. Code points sort in
-    the same order as UTF-8 bytes (I6).
+    The function increments a code point rather than a byte, so that the result is valid Unicode. Object keys are sorted
+    by their UTF-8 bytes (invariant I6 in DESIGN.md), and code points sort in that same order.
     """
     stem = prefix.rstrip(_LAST_CHARACTER)
     if not stem:
@@ -179,7 +179,10 @@ def _current(
 
 
 def _current_rows(columns: list[list[Any]]) -> Iterable[CurrentRow]:
-    """Build listing entries from the columns of `CURRENT_SHOWN` or `WITH_OWNER` (listing_statements.py)."""
+    """Convert the result of an object listing query, which has one list per column, into one `CurrentRow` per object.
+
+    The columns are those of `CURRENT_SHOWN` or `WITH_OWNER` in listing_statements.py.
+    """
     keys, modified, sizes, etags, checksums, classes, *owners = columns
     algorithms, types = _checksums(checksums)
     shown = (class_ or _DEFAULT_CLASS for class_ in classes) if any(classes) else repeat(_DEFAULT_CLASS)
@@ -188,9 +191,10 @@ def _current_rows(columns: list[list[Any]]) -> Iterable[CurrentRow]:
 
 
 def _checksums(encoded: list[int | str | None]) -> tuple[Iterable[str | None], Iterable[str | None]]:
-    """Decode the index's compact checksum column into two columns: each entry's algorithm and its checksum type.
+    """Decode the checksum column of a listing into two columns: each entry's algorithm and its checksum type.
 
-    On most pages, all entries have the same algorithm and type, so that case is optimised.
+    The database index packs both into one value to save space. On most pages, all entries have the same algorithm and
+    type, so that case is optimised.
     """
     kinds = {each: _CHECKSUM_KINDS.get(each) or str(each).split(" ") for each in set(encoded)}
     if len(kinds) == 1:
@@ -216,14 +220,13 @@ def _versions(
 
 
 def _resume_sequence(read: Read, bucket_id: int, key: str, version_id: str) -> int | None:
-    """Return the sequence number at which a version listing continues, when the previous page ended within `key`.
+    """Return where to resume listing the versions of `key`, when the previous page ended with version `version_id`.
 
-    `version_id` is the client's version id marker, which names the last version of the previous page. The new page
-    starts with the key's newest version whose sequence number is below the result. If the result is None, the page
-    starts with the key's newest version overall.
+    The result is a sequence number, and the new page lists the key's versions with lower (older) numbers. None means
+    that the page starts with the key's newest version.
 
-    The marker's version may have been deleted since. Its position is then derived from the timestamp in its id. If the
-    id has no timestamp, the result is None: the page then repeats versions rather than risk skipping any.
+    If version `version_id` has since been deleted, its position is derived from the timestamp in the id. If the id has
+    no timestamp, the result is None, because repeating versions is safer than skipping any.
     """
     named: Params = {"bucket_id": bucket_id, "key": key, "id": version_id}
     found = read(listing_statements.SEQUENCE_OF, named)
@@ -256,7 +259,7 @@ def _params(bucket_id: int, query: ListQuery | VersionQuery | UploadQuery) -> di
 
 
 def _start(query: ListQuery | VersionQuery | UploadQuery) -> str:
-    """Return the first key that may be on the page."""
+    """Return the inclusive lower bound of the object keys on the requested page."""
     if query.after < query.prefix:
         return query.prefix
     if _is_common_prefix(query):
@@ -273,10 +276,10 @@ def _is_common_prefix(query: ListQuery | VersionQuery | UploadQuery) -> bool:
 
 
 def _is_inside(query: VersionQuery | UploadQuery) -> bool:
-    """Return whether the listing can continue with the remaining versions or uploads of the key `query.after`.
+    """Return whether the new page should first list any remaining versions or uploads of the key `query.after`.
 
-    The previous page ended at that key, possibly before all of the key's entries were listed. The listing can continue
-    there if the key begins with the query's prefix and is not itself a common prefix.
+    The previous page ended at that key, possibly before all of the key's entries were listed. The result is True if the
+    key begins with the query's prefix and is not itself a common prefix.
     """
     return query.after.startswith(query.prefix) and not _is_common_prefix(query)
 

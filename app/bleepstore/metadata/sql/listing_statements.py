@@ -9,8 +9,9 @@ Each statement returns the whole page as a single row, with one JSON array per c
     current objects        the common prefixes (NULL if flat), the entries' keys, the requested columns
     versions and uploads   whether an item is a common prefix (NULL if flat), its key or prefix, the requested columns
 
-The reason is the GIL, which the scan thread must reacquire for each row that SQLite returns. With one row per entry,
-the thread would have to wait at every entry until a busy gevent hub released the GIL.
+A single row is faster because of the GIL. The query runs in a background thread, which must reacquire the GIL for each
+row that SQLite returns. With one row per entry, that thread would wait at every entry for the busy event loop (the
+gevent hub) to release the GIL.
 """
 
 from __future__ import annotations
@@ -157,8 +158,8 @@ def _page(is_common: str | None, shown: str, columns: Sequence[str], source: str
 def _named(columns: Sequence[str]) -> str:
     """Return a SELECT clause that names the given columns c0, c1 and so on.
 
-    The clause begins the subquery that selects a page's rows, which the outer query aggregates into JSON arrays. SQLite
-    does not flatten that subquery into the outer query, because it has the page's ORDER BY and LIMIT.
+    The clause begins the subquery that selects a page's rows. An outer query aggregates those rows into JSON arrays.
+    The subquery contains the page's ORDER BY and LIMIT, so SQLite does not flatten it into the outer query.
     """
     return "SELECT " + ", ".join(f"{column} AS c{number}" for number, column in enumerate(columns))
 
@@ -172,9 +173,9 @@ def _arrays(columns: Sequence[str]) -> str:
 
 
 def _cut(key: str) -> str:
-    """Return an SQL expression for the byte position of the first delimiter in `key`, counted from the prefix's end.
+    """Return an SQL expression for the position of the first delimiter in the part of `key` after the listing prefix.
 
-    The expression is 0 if no delimiter follows the prefix.
+    The position is in bytes and starts at 1. It is 0 if that part of the key has no delimiter.
     """
     return f"instr(substr(CAST({key} AS BLOB), :prefix_bytes + 1), CAST(:delimiter AS BLOB))"
 

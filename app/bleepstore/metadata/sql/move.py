@@ -1,6 +1,6 @@
-"""Mutations that point a version or a part at a copy of its blob in another storage location.
+"""SQL writes that make a version or a part refer to a copy of its blob in another storage location.
 
-The old blob becomes garbage, as if the object had been overwritten.
+The old blob is queued for garbage collection, as if the object had been overwritten.
 """
 
 from __future__ import annotations
@@ -61,12 +61,15 @@ READ_BACKENDS: Final = "SELECT name FROM backends ORDER BY name"
 
 
 class Move(Request):
-    """A request to make a version or a part refer to a copy of its blob.
+    """A database write that makes a version or a part refer to a copy of its blob.
 
-    Until a row refers to the copy, the sweep may condemn and delete it as an orphan. The commit detects this from the
-    record of the condemnation, but that record is certain to exist only until the deadline `sure_until_s` (see
-    `MetadataStore.move_blob`). The deadline is checked under the write lock, so no other process can sweep between the
-    check and the commit.
+    Until this write commits, nothing refers to the copy, so the garbage collector may delete it. The collector first
+    lists the copy in the table `condemned`, and the write fails if it finds the copy there. Entries in that table
+    expire, so a missing entry proves that the copy is intact only until the deadline `sure_until_s` (see
+    `MetadataStore.move_blob`).
+
+    The deadline is checked under the write lock, so no other process can collect garbage between the check and the
+    commit.
     """
 
     __slots__ = ("_base_params", "_sure_until_s")
@@ -81,9 +84,9 @@ class Move(Request):
 
 
 class MoveVersion(Move):
-    """A request to the writer to make a version refer to a copy of its blob instead of the original.
+    """A database write that makes a version refer to a copy of its blob instead of the original.
 
-    Cached lookups of the version's object key still contain the old blob reference, so the request invalidates them.
+    The write also invalidates cached lookups of the object, because they contain the old blob reference.
     """
 
     __slots__ = ("_version",)

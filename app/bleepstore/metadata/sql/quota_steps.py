@@ -1,10 +1,14 @@
-"""SQL steps of a mutation that update users' usage counters and reject writes that would exceed a quota.
+"""SQL statements that update users' usage counters and reject writes that would exceed a quota.
 
-These steps run before the steps that change rows. Most writes do not need them, because they are made by the root user
-in buckets without a quota. A mutation therefore sets the `is_counted` column of its `plan` row only when these steps
-are needed. If that column is NULL, the steps can be skipped.
+They are steps of a *mutation*, the list of SQL statements that performs one write atomically (mutation.py). They run
+before the steps that change rows.
 
-SQLite's simple writes (metadata/sqlite/simple_writes.py) do not use these steps, and call domain/quotas.py directly.
+Most writes come from the root user and go to buckets without a quota, so they do not need these steps. A mutation's
+first statement decides whether the steps are needed, and records the decision in the column `plan.is_counted`. If the
+column is NULL, the steps can be skipped.
+
+SQLite's fast path for unconditional, unversioned writes (metadata/sqlite/simple_writes.py) calls domain/quotas.py
+instead of using these steps.
 """
 
 from __future__ import annotations
@@ -43,9 +47,10 @@ UNION ALL SELECT -1, CASE WHEN version_id = 'null' AND (SELECT versioning FROM p
 def exceeds(used: str, max_bytes: str, max_objects: str) -> str:
     """Return an SQL condition that is true if a change in usage would exceed `max_bytes` or `max_objects`.
 
-    The parameter `used` is the alias of the row with the current usage. The statement must alias the change as `more`.
+    The enclosing statement must provide two rows: the current usage, under the alias passed as `used`, and the change
+    in usage, under the fixed alias `more`.
 
-    The condition is the negation of `admits` in domain/quotas.py. An SQL version is needed because no Python code can
+    The condition is the negation of `admits()` in domain/quotas.py. An SQL version is needed because no Python code can
     run inside an rqlite transaction. tests/unit/metadata/sql/test_quota_steps.py checks that the two agree.
     """
     return f"""
@@ -55,13 +60,14 @@ def exceeds(used: str, max_bytes: str, max_objects: str) -> str:
 
 
 def _quota_steps(added: str = "", anticipated: str = "") -> tuple[Step, ...]:
-    """Return the SQL steps that check quotas and update the users' usage counters for one mutation.
+    """Return the SQL steps that check quotas and update the users' usage counters for one write.
 
     Both parameters are SQL fragments:
 
     * `added` selects the usage of the new version.
-    * `anticipated` selects changes in usage that the next mutation will make, such as deleting the source of a rename.
-      The quota check takes these changes into account, but they are not applied to the counters yet.
+    * `anticipated` selects changes in usage that a follow-up write will make. For example, a rename first writes the
+      new key and then deletes the old one. The quota check includes these changes, but the counters do not include them
+      yet.
     """
     changes = _OLD_ROWS + added
     count = Step(
@@ -114,10 +120,10 @@ _HAS_QUOTA: Final = "EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = fo
 
 
 def is_new_version_counted(user_id: str = _WRITER) -> str:
-    """Return the SQL expression for `is_counted`, the flag that enables a mutation's quota and usage steps.
+    """Return an SQL expression that decides whether writing a new version needs quota checks and usage updates.
 
-    The expression is for a mutation that adds a new version and may replace existing versions. The parameter `user_id`
-    is an SQL expression for the user who writes the new version.
+    The expression is 1 if so and NULL if not, and is stored in `plan.is_counted`. It allows for existing versions that
+    the write replaces. The parameter `user_id` is an SQL expression for the user who writes the new version.
     """
     return (
         f"CASE WHEN {user_id} IS NOT NULL OR newest_writer IS NOT NULL OR null_row <> newest OR {_HAS_QUOTA} THEN 1 END"

@@ -1,10 +1,12 @@
-"""Mutations that rename an object.
+"""The SQL that renames an object.
 
-A rename is two mutations in one savepoint, one for the destination key and one for the source key.
+A rename runs two mutations (lists of SQL statements) in one savepoint: one for the destination key and one for the
+source key.
 
-In a bucket that never had versioning, the row's key is changed in place. The row keeps its sequence number, so its
-inline bytes, which are stored under that number, need not move. In other buckets, the destination gets a new version,
-and the ordinary REMOVE mutation deletes the source.
+In a bucket that never had versioning, the object's row is updated with the new key. The row keeps its sequence number.
+A small object's content is stored in the database under that number, and therefore need not move.
+
+In other buckets, the destination gets a new version, and the source is deleted like any other object (REMOVE).
 """
 
 from __future__ import annotations
@@ -170,7 +172,7 @@ _AS_VERSION: Final = (
 
 
 def _mutations(plan: str, steps: tuple[Step, ...], *, grows: bool) -> tuple[Mutation, Mutation]:
-    """Return two variants of a rename mutation, the first without an idempotency token and the second with one."""
+    """Return two variants of the SQL for a rename. The second also stores the request's idempotency token."""
     return (
         Mutation("publish", plan, steps, recall=_RENAMED_BEFORE, grows=grows),
         Mutation("publish", plan, (*steps, *_STORE_TOKEN), recall=_RENAMED_BEFORE, grows=grows),
@@ -202,7 +204,7 @@ def as_version(rename: Rename, op_id: str) -> Batch:
 
 
 def renamed_before(rename: Rename, outcome: Outcome) -> Published:
-    """Return the result of the original rename, for a request that turned out to be a retry of it.
+    """Return the result of the original rename, when the request `rename` is a retry that has already been applied.
 
     Raises: IdempotencyParameterMismatch if the idempotency token was first used for a different request.
     """

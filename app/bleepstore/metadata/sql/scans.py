@@ -1,4 +1,4 @@
-"""Paged scans of versions and parts, for fsck, export and large manifests."""
+"""Reads versions and multipart parts page by page, for fsck, for export, and for objects that have many parts."""
 
 from __future__ import annotations
 

@@ -1,14 +1,14 @@
 """The database schema, as numbered migrations. `PRAGMA user_version` is the number of migrations applied.
 
-    plan                  one row: the last sequence number assigned, and the current mutation's decision
+    plan                  one row: the last sequence number assigned, and whether the current write may proceed
     buckets               one row per bucket
     bucket_documents      bucket configuration documents
     versions              one row per object version or delete marker
-    inline_data           the bytes of inline versions
+    inline_data           the data of small objects, which is stored here instead of in a blob
     uploads               multipart uploads
     parts                 the parts of uploads, which become the object's content when an upload completes
-    garbage               blobs and uploads that have lost a reference
-    condemned             blobs that may no longer be published
+    garbage               blobs and uploads that have lost a reference, queued for the garbage collector
+    condemned             blobs that are marked for deletion, and must not gain new references
     changes               the change log, which is empty while no consumer is registered
     consumers             readers of the change log, and their positions
     leases                named leases, with their holders and expiry times
@@ -21,8 +21,10 @@
     identities            users, groups, roles, policies and access keys, serialised by `domain/identities.py`
     user_usage            each user's usage and quota
 
-Strings are always compared by their UTF-8 bytes (I6). SQLite's default collation, BINARY, does that, and so does
-PostgreSQL's COLLATE "C". A key may contain NUL, at which SQLite's substr, instr and length stop reading a TEXT value.
+Strings are always compared by their UTF-8 bytes (invariant I6 in app/DESIGN.md). SQLite's default collation, BINARY,
+does that, and so does PostgreSQL's COLLATE "C".
+
+An object key may contain NUL, but SQLite's substr, instr and length stop reading a TEXT value at the first NUL.
 Statements therefore pass CAST(key AS BLOB) to these functions.
 """
 

@@ -2,9 +2,9 @@
 
 The version cache is limited in bytes and evicts the least recently used entry.
 
-Writers in all processes advance shared generation counters ("slots", metadata/sql/generations.py) when they change a
-key or bucket. Each entry records the values that its counters had before the database was read, and is valid only while
-the counters still have those values.
+Entries are invalidated through counters in shared memory (metadata/sql/generations.py). A process that changes a key or
+a bucket advances the corresponding counter. Each cache entry records the values of its key's and bucket's counters from
+just before the database was read. The entry is valid only while the counters still have those values.
 """
 
 from __future__ import annotations
@@ -67,17 +67,19 @@ class PointCache:
         return lookup
 
     def stamp(self, bucket: str, key: str) -> Stamp:
-        """Return the current generations of the key and its bucket.
+        """Return the current values of the counters that every write to this key or its bucket advances.
 
-        Call this before a read, and pass the result to `keep`.
+        Call this before reading the database, and pass the result to `keep()`. The cache uses the values to detect that
+        the entry has become stale.
         """
         key_slot, bucket_slot = slot_of_key(bucket, key), slot_of_bucket(bucket)
         return Stamp(key_slot, self._values[key_slot], bucket_slot, self._values[bucket_slot])
 
     def keep(self, bucket: str, key: str, lookup: Lookup, stamp: Stamp, *, inline: bool) -> None:
-        """Cache the result of a lookup. The caller must have obtained `stamp` before it read the database.
+        """Cache the result of a database lookup.
 
-        Nothing is cached if `stamp` shows that a commit to the key or its bucket was in progress.
+        `stamp` holds the change counters of the key and its bucket. The caller must have obtained it from `stamp()`
+        before reading the database. Nothing is cached if the counters show that a commit was in progress at that time.
         """
         if lookup.version is None or (stamp.key_generation | stamp.bucket_generation) & 1:
             return

@@ -24,7 +24,7 @@ BUSY_NAP_S: Final = 0.002
 
 
 class CheckpointThread:
-    """Runs background checkpoints for one process's writer.
+    """Runs WAL checkpoints in a background thread, on behalf of this process's database writer.
 
     The callback `connect` opens a write connection, which is kept open for later checkpoints.
     """
@@ -68,7 +68,7 @@ class CheckpointThread:
         self._close_connection()
 
     def _run(self) -> None:
-        """Run one checkpoint in the background thread. Always queue an outcome, so that `wait` cannot hang."""
+        """Run one checkpoint in the background thread. Always queue its error or None, so that `wait()` cannot hang."""
         began_s = time.monotonic()
         with self.gate:
             outcome = self._attempt()

@@ -1,4 +1,8 @@
-"""Housekeeping under the write lock: restores the ballast file, and returns free pages to the file system."""
+"""Disk space housekeeping for the SQLite database, which runs under the write lock.
+
+It returns free database pages to the file system. It also restores the ballast file, which reserves space so that
+deletes still work on a full disk.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,9 @@ VACUUM_ABOVE_SHARE: Final = 0.2  # vacuum only if more than this share of the pa
 
 
 class Housekeeping:
-    """Restores the ballast file and returns free database pages to the file system.
+    """Returns free database pages to the file system, and restores the ballast file.
+
+    The ballast file reserves space so that deletes still work on a full disk.
 
     The work is normally due every EVERY_S seconds. While disk space is short or a vacuum is in progress, it is due
     after every group commit. The caller must hold the write lock, and must not be in a transaction.

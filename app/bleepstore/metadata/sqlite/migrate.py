@@ -1,6 +1,7 @@
-"""Creates the database file and migrates its schema. The caller must hold the exclusive data lock.
+"""Creates the database file and migrates its schema.
 
-The process may be killed at any point, because the next start repeats the work.
+The caller must hold an exclusive lock on the data directory (`<data>/.lock`). It is safe to kill the process at any
+point, because the next start repeats the work.
 """
 
 from __future__ import annotations
@@ -23,9 +24,12 @@ from bleepstore.util import file_modes, sqlite_files
 
 
 def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS) -> None:
-    """Create the file if there is none, and migrate it to the newest schema. Each migration is one transaction.
+    """Create the database file if there is none, and migrate it to the newest schema.
 
-    Raises: SchemaMismatch if a newer program wrote the file; ForeignLog; apsw.Error.
+    Each migration is one transaction.
+
+    Raises: SchemaMismatch if a newer release wrote the file, ForeignLog if the write-ahead log belongs to a different
+    database file, apsw.Error.
     """
     directory = os.path.dirname(path) or "."
     file_modes.make_directories(directory)
@@ -77,10 +81,10 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile) -
 
 
 def _begin_epoch(connection: apsw.Connection, state: StateFile) -> None:
-    """Give the database a new random id (its epoch), and record its id, schema and sequence number in the state file.
+    """Give the database a new random id (its epoch), so that wal_check.py can detect if the file is later replaced.
 
-    wal_check.py uses that record to detect that the database file has been replaced. If the disk is full or another
-    program is reading the database, no record is written, and the server runs without this protection.
+    The id, the schema version and the sequence number are recorded for comparison in `<database>.state`. If the disk is
+    full or another program is reading the database, nothing is recorded, and the server runs without this protection.
     """
     with suppress(apsw.FullError, apsw.BusyError):
         wal_check.begin_epoch(connection)
@@ -90,10 +94,10 @@ def _begin_epoch(connection: apsw.Connection, state: StateFile) -> None:
 
 
 def _request_check_if_needed(path: str, state: StateFile) -> None:
-    """Schedule an integrity check of the database, unless the last server shut down cleanly.
+    """Schedule an integrity check of the database, unless the server last shut down cleanly.
 
-    This only records in the state file that a check is due. `MetadataStore.recheck` runs the check later, before the
-    next search for orphaned blobs.
+    This only records in the file `<database>.state` that a check is due. `MetadataStore.recheck()` runs the check
+    later, before the next search for orphans (blobs that no metadata refers to).
     """
     is_new = not os.path.exists(path)
     was_clean_shutdown = state.read(StateRecord.CONTENT) is not None and not sqlite_files.has_log(path)
@@ -104,7 +108,7 @@ def _request_check_if_needed(path: str, state: StateFile) -> None:
 
 
 def end_leases(path: str) -> None:
-    """Delete all leases from the database at start-up.
+    """Delete all leases (locks with an expiry time) from the database at start-up.
 
     No other process can be using the database at that point, so any remaining lease belongs to a process that has
     exited.
@@ -119,7 +123,10 @@ def end_leases(path: str) -> None:
 
 
 def _sync_directory(path: str) -> None:
-    """Sync a directory, so that its new entries survive a power cut (I2). SQLite syncs only the files."""
+    """Sync a directory, so that its new entries survive a power cut. SQLite syncs only the files.
+
+    See invariant I2 in app/DESIGN.md.
+    """
     directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         os.fsync(directory)

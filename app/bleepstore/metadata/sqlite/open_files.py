@@ -1,12 +1,13 @@
-"""Checks that the metadata database's files were not deleted, replaced or overwritten while they are open.
+"""Checks that the metadata database's files are not deleted, replaced or overwritten while they are open.
 
-The writer runs the check before each transaction, and again before it acknowledges the requests. `FileWatch`
-(util/sqlite_files.py) detects deleted and replaced files by their inodes. A database file that was overwritten in place
-keeps its inode, so its content is also checked whenever its modification time or size changes. That is seldom, because
-normally only checkpoints write to the file.
+The writer thread runs the check before each transaction, and again before it reports the writes as committed.
+`FileWatch` (util/sqlite_files.py) detects deleted and replaced files by their inodes. An overwritten database file
+keeps its inode, so its content is also checked whenever its modification time or size changes. Such changes are rare,
+because normally only checkpoints write to the file.
 
-All processes that use a database hold a shared lock on its state file. The first process records there which files it
-has opened. A later process can then notice that it has opened different files, for example because `-shm` was deleted.
+All processes that use a database hold a shared lock on the state file, `<database>.state`. The first process records
+there which files it has opened. A later process can then notice that it has opened different files, for example because
+the `-shm` file was deleted.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ class OpenFiles:
     """
 
     def __init__(self, path: str, clock_s: Callable[[], float] = time.monotonic) -> None:
-        """Open the state file. Raises: OSError."""
+        """Open `<path>.state`, the file that records which database files are expected. Raises: OSError."""
         self._path = path
         self._clock_s = clock_s
         real = os.path.realpath(path)  # SQLite puts its files next to the target of a symlink
@@ -84,12 +85,12 @@ class OpenFiles:
         wal_check.require_own_log(self._path, self.state)
 
     def record_files(self) -> None:
-        """Determine which files `check` will expect to find at the database's paths.
+        """Note the inodes of the database's files, so that `check()` can detect a replaced file.
 
-        Call it after opening the database.
+        Call this after opening the database.
 
-        The first process to open the database writes the identities of the files that it has opened to the state file.
-        Later processes read those identities from the state file, so all processes expect the same files.
+        The first process to open the database saves the inodes in the state file. Later processes read them from there,
+        so all processes expect the same files.
         """
         recorded = None if self._is_first else self.state.read(StateRecord.FILES)
         expected = recorded or {suffix: identity_or_missing(name) for suffix, name in self._names.items()}
@@ -100,7 +101,7 @@ class OpenFiles:
             fcntl.flock(self.state.fd, fcntl.LOCK_SH)
 
     def check(self) -> None:
-        """Check that the files are still in place. Raises: FilesReplaced."""
+        """Raise FilesReplaced if any of the database's files has been deleted, replaced or overwritten."""
         try:
             _raise_if_changed(self._watch.check())
             database = os.stat(self._database)
@@ -124,16 +125,16 @@ class OpenFiles:
         return self._watch.is_log_deleted() and self._watch.can_save_log()
 
     def leave(self) -> None:
-        """Release this process's lock on the state file. Call it before closing the database.
+        """Release this process's lock on the state file. Call this before closing the database.
 
-        The order matters because SQLite deletes the write-ahead log when the last process closes the database. If the
-        lock were still held, a process that started at that moment would trust the list of files in the state file, and
-        would expect the deleted log. Without the lock, the new process writes a new list.
+        The state file lists the database's files, and a starting process trusts that list as long as another process
+        holds the lock. Closing the last connection makes SQLite delete the write-ahead log, so the list becomes wrong.
+        Releasing the lock first ensures that a process that starts at that moment writes a new list.
         """
         fcntl.flock(self.state.fd, fcntl.LOCK_UN)
 
     def close(self) -> None:
-        """Close the state file, after the database was closed."""
+        """Close the state file. Call this after closing the database."""
         self.state.close()
 
     def _try_lock(self, operation: int) -> bool:

@@ -30,9 +30,9 @@ _log = getLogger("bleepstore.metadata")
 
 
 def renew_if_written_elsewhere(path: str, state: StateFile) -> None:
-    """Renew the checksums if another program has written the file. Call it at start-up, before any read.
+    """Recompute the page checksums if another program has written to the database file and left them wrong.
 
-    Raises: ServiceUnavailable, apsw.Error.
+    Call this at start-up, before the database is read. Raises: ServiceUnavailable, apsw.Error.
     """
     if _was_written_elsewhere(path, state) and not _checksums_match(path):
         renew(path, state)
@@ -78,9 +78,9 @@ def renew(path: str, state: StateFile) -> None:
 def _was_written_elsewhere(path: str, state: StateFile) -> bool:
     """Return whether another program seems to have written or replaced the database file.
 
-    The state file holds a record of the database's content. If the database has no write-ahead log, its content should
-    match that record. A mismatch means that another program has checkpointed the log into the file, or that the file
-    was replaced by a copy.
+    The server records the database's id, schema version and sequence number in a separate file (`state`). If there is
+    no write-ahead log, the database should have those same values. A mismatch means that another program has
+    checkpointed the log into the database file, or that the database file was replaced by a copy.
     """
     recorded = state.read(StateRecord.CONTENT)
     if not os.path.exists(path) or not recorded or sqlite_files.has_log(path):

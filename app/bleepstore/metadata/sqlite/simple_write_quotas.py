@@ -1,6 +1,6 @@
-"""Enforces bucket and user quotas for simple writes (simple_writes.py).
+"""Enforces bucket and user quotas on SQLite's fast path for unconditional, unversioned writes (simple_writes.py).
 
-During a transaction, it tracks in memory how much each bucket and user has stored, and compares that with their limits.
+During a transaction, the usage of each bucket and user is tracked in memory and compared with the quota.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ _USER: Final = "SELECT size_bytes, objects, max_bytes, max_objects FROM user_usa
 class Account:
     """Tracks the usage of one bucket or user during a transaction.
 
-    `size_bytes` and `objects` are the pending changes in usage, which have not been written to the database yet. If
-    there is a quota, `limits` holds it, and `stored` is the usage in the database, as (bytes, objects). Without a
-    quota, `limits` is None.
+    * `size_bytes` and `objects` are the changes in usage that have not been written to the database yet.
+    * `limits` is the quota, or None if there is no quota.
+    * `stored` is the usage in the database, as (bytes, objects). It is loaded only if there is a quota.
     """
 
     __slots__ = ("limits", "objects", "size_bytes", "stored")
@@ -30,7 +30,10 @@ class Account:
         self.stored = (0, 0)
 
     def admits(self, size_bytes: int, objects: int) -> bool:
-        """Return whether the quota allows this change on top of the pending ones."""
+        """Return whether the quota allows adding `size_bytes` bytes and `objects` objects.
+
+        The usage includes the earlier changes in this transaction.
+        """
         if self.limits is None:
             return True
         stored_bytes, stored_objects = self.stored

@@ -1,18 +1,20 @@
-"""Simple writes: a shortcut with fewer statements for unconditional, unversioned writes, which are the most common.
+"""Simple writes: a faster way to run the most common writes, which are unconditional and unversioned.
 
-The key must have either no row at all, or only a current object with the version id "null" and no Object Lock. Two
-operations then qualify:
+The object key must have either no row at all, or only a current object with the version id "null" and no Object Lock.
+Two operations then qualify:
 
-    publish    inline bytes or one blob, into a bucket whose versioning is not enabled
-    remove     from a bucket that never had versioning
+    publish    put an object (inline bytes or one blob) into a bucket whose versioning is not enabled
+    remove     delete an object from a bucket that never had versioning
 
-Both delete the old row, and a publish inserts the new one. All other requests use the mutations in
-metadata/sql/objects.py, whose plan statements define the correct behaviour. A simple write has the same effect, but
-uses fewer and shorter statements and binds their values by position. It runs inside the writer's transaction, so the
-rows that it reads cannot be changed by others before the commit.
+Both delete the old row, and a publish inserts the new one.
+
+All other writes use the general-purpose SQL in metadata/sql/objects.py, which defines the correct behaviour. A simple
+write has the same effect, but uses fewer and shorter statements and binds their values by position. It runs inside a
+write transaction, so the rows that it reads cannot be changed by others before the commit.
 
 Simple writes use no savepoints, so they run every check that can reject a request before they change anything. If a
-statement fails after that, the writer rolls back and executes the whole group of requests again as mutations.
+statement fails after the checks, the transaction is rolled back, and all its requests are run again with the
+general-purpose SQL.
 """
 
 from __future__ import annotations
@@ -56,7 +58,7 @@ _SAVE_SEQUENCE: Final = "UPDATE plan SET sequence = ?1"
 
 
 class _Bucket(Account):
-    """A bucket that the transaction writes to, with its pending changes in usage."""
+    """A bucket that the transaction writes to, with the unsaved changes to its object count and total size."""
 
     __slots__ = ("id", "versioning")
 
@@ -82,9 +84,9 @@ class SimpleWriter:
         self._users: dict[str, Account] = {}
 
     def settle(self) -> None:
-        """Save the latest sequence number and the usage changes, which simple writes have accumulated in memory.
+        """Write the latest sequence number and the usage counters, which this class updates in memory, to the database.
 
-        Call this before COMMIT, and before an ordinary write (a mutation) runs in the same transaction.
+        Call this before COMMIT, and before any write that does not use this class runs in the same transaction.
         """
         if self._sequence != self._settled:
             self._execute(_SAVE_SEQUENCE, (self._sequence,))
@@ -98,10 +100,10 @@ class SimpleWriter:
             self._clear_accounts()
 
     def resume(self, sequence: int | None, *, is_logging: bool) -> None:
-        """Prepare for further simple writes after an ordinary mutation has run in the same transaction.
+        """Refresh this writer's state after a write that did not use this class has run in the same transaction.
 
-        The mutation may have changed a bucket, so the cached buckets and users are discarded. `sequence` is the
-        sequence number that the mutation used, or None if it used none.
+        The other write may have changed a bucket, so the cached buckets and users are discarded. `sequence` is the
+        sequence number that the other write used, or None if it used none.
         """
         if sequence is not None:
             self._sequence = self._settled = sequence
@@ -109,11 +111,11 @@ class SimpleWriter:
         self._clear_accounts()
 
     def publish(self, new: NewVersion, columns: Bound, op_id: str) -> Published | Exception | None:
-        """Try to publish a version as a simple write, the shortcut for unconditional, unversioned writes.
+        """Try to put an object with the shorter SQL for unconditional, unversioned writes.
 
-        Return the result on success, an S3 error if the write is rejected, or None if the write does not qualify for
-        the shortcut. In the last two cases, nothing has changed. If this method raises an exception instead, the write
-        may be half done, and the transaction must not be committed.
+        Return the result on success, an S3 error if the write is rejected, or None if the write needs the
+        general-purpose SQL. In the last two cases, nothing has changed. If this method raises an exception instead, the
+        write may be half done, and the transaction must not be committed.
 
         The parameter `columns` is the result of `params.columns_of(new)`.
         """
@@ -161,9 +163,10 @@ class SimpleWriter:
         return Published(NULL_VERSION, sequence, modified_ms, versioning)
 
     def remove(self, removal: Removal, op_id: str) -> Removed | Exception | None:
-        """Remove an object. Return the result or the S3 error, or None if this is not a simple write.
+        """Try to delete an object with the shorter SQL for unconditional, unversioned writes.
 
-        If an exception is raised, the transaction must not be committed.
+        Return the result on success, an S3 error if the delete is rejected, or None if the delete needs the
+        general-purpose SQL. If this method raises an exception instead, the transaction must not be committed.
         """
         bucket = self._bucket(removal.bucket)
         if bucket is None:
@@ -207,9 +210,12 @@ class SimpleWriter:
         return bucket
 
     def _count_users(self, writer: str | None, size_bytes: int, old_writer: str | None, old_bytes: int) -> bool:
-        """Add a new object to its writer's usage, and subtract the replaced object from the usage of `old_writer`.
+        """Update the users' storage usage for a put.
 
-        Return False, and change nothing, if the new object would exceed its writer's quota.
+        Return False, and change nothing, if it would exceed a user's quota.
+
+        The new object is added to the usage of the user `writer`. The object that it replaces is subtracted from the
+        usage of the user `old_writer`.
         """
         if writer == old_writer:
             size_bytes, objects = size_bytes - old_bytes, 0

@@ -4,9 +4,9 @@ The copy is made page by page in one read transaction, so it is a consistent sna
 offsets in every copy.
 
 While that read transaction is open, SQLite cannot restart its write-ahead log, so every write makes the log longer. If
-the log became too long, write requests would be rejected. To prevent this, the copying code periodically takes the
-write lock when the log grows faster than the copy advances. It holds the lock for at most LOCK_MAX_S seconds at a time.
-This slows writers down, but rejects none of their requests.
+the log reached its size limit, the server would reject write requests. To prevent this, the copying code pauses the
+writers whenever the log grows too fast for the copy to finish in time. It does so by holding the write lock, for at
+most LOCK_MAX_S seconds at a time. Writes are delayed, but none is rejected.
 """
 
 from __future__ import annotations
@@ -151,7 +151,11 @@ def copy(path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], o
 
 
 def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], object]) -> bool:
-    """Copy all pages. Return False if the write-ahead log became too long before the copy was complete."""
+    """Copy the database at `path` to `to`, page by page, and return whether the copy was completed.
+
+    Concurrent writes make the write-ahead log grow during the copy. If the log gets too close to `wal_limit_bytes`,
+    give up and return False.
+    """
     os.close(file_modes.open_file(to, os.O_WRONLY | os.O_EXCL))
     source = open_reader(path, CACHE_KIB)
     target = apsw.Connection(to, flags=apsw.SQLITE_OPEN_READWRITE)
@@ -182,9 +186,9 @@ def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[fl
 def _begin_with_checksums(target: apsw.Connection, page_size: int) -> None:
     """Enable page checksums in the empty target database, before any pages are copied into it.
 
-    Pages that come from the write-ahead log do not have correct checksums yet, so the checksum VFS must compute them as
-    it writes the copy. It does so only once the file's first page enables checksums. SQLite's backup may copy the real
-    first page last, so this function writes a temporary one.
+    Pages that come from the source's write-ahead log do not have correct checksums yet. SQLite's checksum VFS computes
+    them as it writes the copy, but only if the target's first page says that checksums are enabled. SQLite's backup API
+    may copy the first page last, so this function writes a temporary first page with that setting.
     """
     target.reserve_bytes(reserve=checksums.RESERVED_BYTES)
     target.execute(f"PRAGMA page_size = {page_size}").fetchall()
@@ -222,10 +226,12 @@ class _Log:
 
 
 def restore(path: str, pieces: Iterable[bytes], edit_notes: EditNotes) -> None:
-    """Restore a snapshot of the database to `path`, atomically and durably. No database may exist there yet.
+    """Restore a snapshot of the database to `path`, atomically and durably. `path` must not exist yet.
 
-    The snapshot's leases are dropped, because the processes that held them are gone. The callback `edit_notes` receives
-    the snapshot's system properties, and returns the properties that the restored store should have.
+    The snapshot's leases are dropped, because the processes that held them are gone.
+
+    The callback `edit_notes` can change the system properties, which are named strings that the store keeps about
+    itself, such as its id. It receives the snapshot's properties and returns the ones to store.
 
     Raises: SchemaMismatch if a newer release made the snapshot; ServiceUnavailable.
     """

@@ -4,10 +4,10 @@ It holds three JSON records:
 
     offset 0     {"epoch": …, "schema": …, "sequence": …}   identifies the database file and its last full checkpoint
     offset 512   {"-wal": "device:inode", …}                the files that all processes using the database have open
-    offset 1024  {"check": "due"}                           the rows must be checked before the next search for orphans
+    offset 1024  {"check": "due"}                           verify the database before searching for unreferenced blobs
 
-Each record is replaced in place by one write, and commits do not wait for it to be synced. If a record is missing or
-damaged, the check that needs it is skipped, and SQLite recovers as it would without this file.
+Each record is overwritten with a single write. Database commits do not wait for the state file to be synced. If a
+record is missing or damaged, the check that needs it is skipped, and SQLite recovers as it would without this file.
 """
 
 from __future__ import annotations

@@ -1,12 +1,13 @@
 """Checks that the write-ahead log belongs to the metadata database file (see util/sqlite_files.py).
 
-The state file (state.py) records three numbers, which are compared with those in the database file:
+A small file next to the database, the state file (state.py), records three numbers that identify the database file. The
+check compares them with the numbers in the database file:
 
- * The *epoch* is a random number that the file gets at each start of the server. If it differs, the file belongs to
-   another store or is a copy from before the last start.
- * The *sequence* is the file's last sequence number, recorded after each complete checkpoint. If the file's sequence is
-   lower, the file is an older copy.
- * The *schema number* differs in a copy made by VACUUM or by SQLite's backup API.
+ * The *epoch* is a random number that the database gets at each start of the server. If it differs, the database file
+   belongs to another store or is a copy from before the last start.
+ * The *sequence* is the number of the database's latest change, recorded after each complete checkpoint. If the
+   database file has a lower number, it is an older copy.
+ * The *schema number* is SQLite's `schema_version`. It differs in a copy made by VACUUM or by SQLite's backup API.
 
 The epoch is stored as SQLite's application id. Like the schema number, it is on the first page, so it can be read even
 if other pages are unreadable.
@@ -47,27 +48,26 @@ def content_of(connection: apsw.Connection) -> Content:
 
 
 def record_content(state: StateFile, connection: apsw.Connection) -> None:
-    """Save the values that identify the database file (epoch, schema number and sequence) in the state file.
+    """Save the numbers that identify the database file in `state`, so that a replaced file can be detected later.
 
-    Call this only after a complete checkpoint, and while no other process is writing. The values are read through
-    `connection`, which also sees commits that are only in the write-ahead log. At any other time, they might therefore
-    not match the database file itself.
+    Call this only after a complete checkpoint, and while no other process is writing. Otherwise `connection` may see
+    commits that are only in the write-ahead log, and the saved numbers would not match the database file itself.
     """
     state.write(StateRecord.CONTENT, content_of(connection)._asdict())
 
 
 def open_without_log(path: str, vfs: str | None = None) -> apsw.Connection:
-    """Open the database file for reading, and ignore its log."""
+    """Open the database file read-only, ignoring its write-ahead log."""
     flags = apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI
     return apsw.Connection(sqlite_files.uri_without_log(path), flags=flags, vfs=vfs)
 
 
 def difference(path: str, state: StateFile) -> str | None:
-    """Check that the database file is the one that the state file describes. Return how it differs, or None.
+    """Return a message that says why the database file is not the file recorded in `state`, or None if it seems to be.
 
-    The database file is read without its write-ahead log. If it cannot be opened, or is not a database, that is
-    reported as a difference. For any other read error the result is None, because the correct file can also cause such
-    errors: during a checkpoint, or after a crash has interrupted a checkpoint.
+    The database file is read without its write-ahead log. A file that cannot be opened, or is not a database, counts as
+    the wrong file. Other read errors prove nothing, so the result is then None. Even the correct file can be unreadable
+    during a checkpoint, or after a crash has interrupted a checkpoint.
     """
     recorded = state.read(StateRecord.CONTENT)
     try:

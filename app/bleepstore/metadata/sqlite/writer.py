@@ -1,16 +1,17 @@
 """The writer: one thread in each process that commits queued write requests in groups (group commit).
 
-The writer waits for the write lock (write_lock.py), executes the queued requests in one transaction, and reports their
-results only after COMMIT (I9). The changes of a group become visible together.
+The writer waits for the write lock (write_lock.py) and executes the queued requests in one transaction, so the changes
+of a group become visible together. It reports the results only after COMMIT (invariant I9 in DESIGN.md).
 
-A rejected request does not affect the others in its group. An ordinary request runs in its own savepoint, which is
-rolled back. A simple write (simple_writes.py) needs no savepoint, because it is rejected before it changes anything.
+A rejected request does not affect the others in its group. Normally each request runs in its own savepoint, which is
+rolled back if the request is rejected. Unconditional, unversioned writes take a fast path without a savepoint
+(simple_writes.py), because they run all their checks before they change anything.
 
 There are three kinds of failure:
 
  * A request fails and SQLite is still in the transaction. Only that request fails.
  * SQLite has left the transaction, or BEGIN failed. Nothing took effect, and the whole group is rejected.
- * COMMIT failed. The outcome is unknown, unless the disk was full, in which case the group is rejected.
+ * COMMIT failed. If the disk was full, the group is rejected. Otherwise the outcome is unknown.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ class WriterObserver(Protocol):
     """Receives the writer's measurements, in the writer's thread."""
 
     def committed(self, writes: int, seconds: float) -> None:
-        """Record a COMMIT of `writes` requests and its duration."""
+        """Record a COMMIT: the number of write requests that it contained, and its duration."""
 
     def busy(self) -> None:
         """Count one occasion on which SQLite was busy when the writer tried to begin a transaction or to checkpoint."""
@@ -81,8 +82,8 @@ class Writer:
     ) -> None:
         """Set up the writer without starting its thread.
 
-        The parameter `files` detects replaced database files, and is consulted before and after each transaction. Set
-        `is_lazy` if the connection does not sync every commit (`synchronous = NORMAL`).
+        The writer uses `files` before and after each transaction to check that the database files have not been deleted
+        or replaced. Set `is_lazy` if the connection does not sync every commit to disk (`synchronous = NORMAL`).
         """
         self._watch = watch
         self._files = files
@@ -131,9 +132,9 @@ class Writer:
         return self._thread.submit(request, self._wait_max_s)
 
     def submit_all(self, requests: Sequence[Request]) -> list[Ticket]:
-        """Submit several write requests, which may share commits, and wait for all of them.
+        """Submit several write requests, which may be committed together, and wait for all of them.
 
-        Return one ticket per request, which holds the request's result or its error.
+        Return one ticket per request. Each ticket holds its request's result or error.
         """
         return self._thread.submit_all(requests, self._wait_max_s)
 
@@ -227,8 +228,8 @@ class Writer:
     def _save_log(self, error: FilesReplaced) -> None:
         """Stop writing because database files were deleted or replaced, and rescue the write-ahead log if possible.
 
-        If only the log was deleted, this process still has it open. A checkpoint then copies the acknowledged writes
-        from the log into the database file.
+        A deleted log is still readable through this process's open connection. If the log is the only file that was
+        deleted, a checkpoint copies its committed writes into the database file, so that they are not lost.
         """
         self._are_replaced, self._last_failure = True, error.detail
         if self._connection is not None and self._files is not None and self._files.can_save_deleted_log():
@@ -294,7 +295,13 @@ class Writer:
     def _execute(
         self, connection: apsw.Connection, simple_writer: SimpleWriter | None, request: Request, now_ms: int
     ) -> object:
-        """Execute a request and return its result or error. Raises: TransactionLost; any error of a simple write."""
+        """Execute one request in the open transaction. Return its result, or the error that rejects it.
+
+        The request first tries `simple_writer`, the fast path for unconditional, unversioned writes. An exception on
+        that path is raised rather than returned.
+
+        Raises: TransactionLost if the disk is full or SQLite has aborted the transaction.
+        """
         if self._shortage is not None and request.mutation.grows:
             return SlowDown(self._shortage)
         if simple_writer is not None:
@@ -361,9 +368,9 @@ class Writer:
 
         This runs before the commit is acknowledged.
 
-        With `synchronous = NORMAL`, SQLite does not sync commits. However, callers delete blobs after certain commits,
-        so those commits must be durable. This method therefore syncs a commit that contains such a mutation, which is
-        marked by its `frees` flag.
+        With `synchronous = NORMAL`, SQLite does not sync commits, so a power failure can undo them. That is unsafe if a
+        caller goes on to delete blobs, because the restored rows would refer to missing data. Such callers' requests
+        have the flag `mutation.frees`, and this method syncs any commit that contains one.
 
         Raises: FilesReplaced, apsw.Error.
         """
@@ -375,8 +382,8 @@ class Writer:
     def _start_over(self, tickets: list[Ticket], error: Exception, may_retry: bool) -> list[Ticket]:
         """Handle a transaction that failed without changing anything, by retrying or rejecting its requests.
 
-        If the disk is full, free some space by deleting the ballast file, which reserves space for this case. Then
-        retry the transaction once, so that any delete requests in it can succeed. After any other error, reject all the
+        If the disk is full, delete the ballast, a file that exists only to reserve disk space. Then retry the
+        transaction once, so that requests that delete objects can still succeed. After any other error, reject all the
         requests.
 
         Return the tickets of the requests that still have no outcome.
@@ -392,7 +399,10 @@ class Writer:
         return []
 
     def _end_group(self) -> None:
-        """Roll back any open transaction, and release the write lock unless a checkpoint or housekeeping is due."""
+        """Finish a group of requests: roll back any transaction that is still open, and release the write lock.
+
+        If a checkpoint or other maintenance is due, keep the lock instead, for `_run_housekeeping` to release.
+        """
         connection = self._connection
         try:
             if connection is not None and connection.in_transaction:
@@ -403,7 +413,11 @@ class Writer:
             self._release_lock()
 
     def _run_housekeeping(self) -> None:
-        """Run any checkpoint and housekeeping that are due after a group has completed, then release the write lock."""
+        """Run any database maintenance that is due after a group of requests, then release the write lock.
+
+        Maintenance checkpoints the log, restores the file that reserves disk space, and returns free pages to the file
+        system.
+        """
         connection = self._connection
         try:
             if self._write_lock.is_held and connection is not None:
@@ -453,8 +467,8 @@ def _fail_as_unknown(done: list[Ticket], rest: list[Ticket], error: Exception) -
     The requests in `done` were part of the commit, and fail with OutcomeUnknown. Those in `rest` were never executed,
     and are rejected.
 
-    The generation counters of the affected keys and buckets are left odd, which means "commit in progress". All
-    processes therefore bypass their caches for those keys and buckets.
+    The affected keys and buckets stay marked as "commit in progress" in shared memory (their generation counters stay
+    odd). All processes therefore read them from the database rather than from a cache.
     """
     fail(done, outcome_unknown(error))
     fail(rest, rejection_for(error))
@@ -462,9 +476,10 @@ def _fail_as_unknown(done: list[Ticket], rest: list[Ticket], error: Exception) -
 
 
 def _slots_of(tickets: list[Ticket], outcomes: list[object]) -> list[int]:
-    """Return the indexes of the generation counters for the data that the successful requests have changed.
+    """Return the indexes of the cache invalidation counters for the data that the successful requests have changed.
 
-    Advancing these counters invalidates the cached reads of that data in all processes (metadata/sql/generations.py).
+    Incrementing one of these counters makes all processes discard their cached reads of the corresponding data
+    (metadata/sql/generations.py).
     """
     found = [
         ticket.item.slot()

@@ -33,7 +33,7 @@ class Tally:
         of_family[labels] = of_family.get(labels, 0.0) + amount
 
     def raise_to(self, family: Family, labels: Labels, value: float) -> None:
-        """Set a gauge to `value` if that is greater than its current value. Used to keep the newest timestamp."""
+        """Set a gauge to the greater of `value` and its current value, for example to keep the newest timestamp."""
         of_family = self._numbers[family.name]
         of_family[labels] = max(of_family.get(labels, 0.0), value)
 

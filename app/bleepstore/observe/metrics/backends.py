@@ -26,8 +26,8 @@ class BackendMetrics:
     def __init__(self, cells: Callable[[], MmapValues], name: str) -> None:
         """Create the metrics for the backend called `name`.
 
-        The function `cells` returns this process's counters. It is not called until the first request is counted, which
-        is after the fork.
+        The callback `cells` returns the memory-mapped values in which this process stores its metrics. It is not called
+        until the first request is counted, so it runs in the worker process, after the fork.
         """
         self._name = name
         self._lock = threading.Lock()

@@ -23,10 +23,10 @@ _LIVE = frozenset(family.name for family in LIVE_GAUGES)
 
 
 class CountedCollector:
-    """Collects the counted metrics of all workers and sums them, so a scrape gets the same result from any worker.
+    """Sums the metrics that all workers have recorded, so that a scrape gets the same result from any worker.
 
-    The counters are normally read from the workers' files in the shared metrics directory. If there is no such
-    directory, only this process's counters (the parameter `own`) are reported.
+    The values are normally read from the workers' files in the shared metrics directory. If there is no such directory,
+    only this process's values (the parameter `own`) are reported.
     """
 
     def __init__(self, own: MmapValues) -> None:

@@ -175,11 +175,13 @@ def _with_api(labels: Labels) -> Labels:
 
 
 def _only(label: str, first: str, samples: Iterable[tuple[Labels, float]]) -> list[tuple[Labels, float]]:
-    """Filter samples by HTTP status class, by setting the values of all other samples to 0.
+    """Return the samples with every value set to 0, except for samples in the given HTTP status classes.
 
-    The parameter `label` names the label that holds the status. The parameter `first` lists the first digits of the
-    statuses to keep, for example "45" for 4xx and 5xx. The other samples are zeroed rather than dropped, so that an
-    operation that has never failed still has an error rate.
+    `label` is the name of the label that holds the status. `first` lists the first digits of the statuses to keep, for
+    example "45" for 4xx and 5xx.
+
+    Samples are zeroed rather than dropped, so that an operation that has never failed reports 0 errors instead of no
+    data.
     """
     return [(labels, value if labels[label][:1] in first else 0.0) for labels, value in samples]
 

@@ -71,11 +71,17 @@ class Metrics:
     # These methods may be handed out before the fork, but are called only after it.
 
     def rejected(self, reason: str) -> None:
-        """Count a request that the HTTP layer rejected. `reason` is one of families.REASONS. Call only on the hub."""
+        """Count a request that the HTTP layer rejected, for a `reason` from families.REASONS.
+
+        Call this only from the gevent event loop's thread.
+        """
         self._rejected(reason)(1)
 
     def auth_stage(self, stage: str, seconds: float) -> None:
-        """Record the duration of an authentication stage, one of families.AUTH_STAGES. Call only on the hub."""
+        """Record the duration of an authentication stage, one of families.AUTH_STAGES.
+
+        Call this only from the gevent event loop's thread.
+        """
         self._auth(stage)(seconds)
 
     def auth_failed(self, reason: str) -> None:
@@ -83,7 +89,10 @@ class Metrics:
         self._auth_failures(reason)(1)
 
     def limited(self, limit: str) -> None:
-        """Count a request rejected by a rate limit. `limit` is one of families.LIMITS. Call only on the hub."""
+        """Count a request that was rejected by a rate limit, one of families.LIMITS.
+
+        Call this only from the gevent event loop's thread.
+        """
         self._limited(limit)(1)
 
     def identity_changed(self, action: str, outcome: str) -> None:
@@ -114,7 +123,7 @@ class Metrics:
     # -- where counts are kept -----------------------------------------------------------------------------------
 
     def open(self) -> None:
-        """Claim a worker index and its counter file, so that this worker is reported as live."""
+        """Open a counter file for this worker process, so that the metrics report the worker as alive."""
         self.cells()
 
     def cells(self) -> MmapValues:
@@ -139,16 +148,16 @@ class Metrics:
         self._collectors.append(collector)
 
     def counted(self) -> list[Metric]:
-        """Return the metrics from all workers' counter files, without calling the collectors added by `register`.
+        """Return the metrics from all workers' counter files, without calling the collectors added by `register()`.
 
-        Call this in a thread.
+        This method blocks, so call it in a thread.
         """
         from bleepstore.observe.metrics.collector import CountedCollector
 
         return list(CountedCollector(self.cells()).collect())
 
     def collect(self) -> list[Metric]:
-        """Return all metrics as objects rather than as text. Call this in a thread."""
+        """Return all metrics as objects rather than as text. This method blocks, so call it in a thread."""
         return [*self.counted(), *(metric for each in self._collectors for metric in each.collect())]
 
     def render(

@@ -1,8 +1,9 @@
-"""Counts requests for the metrics. Cached responses are counted in an even cheaper way (cached_responses.py).
+"""Counts requests for the Prometheus metrics.
 
-Each request updates a single record instead of every metric family, and a scrape derives the families from the records
-(request_samples.py). A record's key combines all labels: operation, method, path, status, S3 error code, bucket, and
-the size classes of the request and response bodies.
+To keep counting cheap, a request updates a single *record*, an array of counters, instead of every metric family. A
+scrape computes the families from the records (request_samples.py). There is one record for each combination of
+operation, method, path, status, S3 error code, bucket, and the size ranges of the request and response bodies.
+Responses served from the response cache are counted separately (cached_responses.py).
 
 There are two kinds of record. A response that is sent in one chunk (*whole*) is recorded in one step. A *streamed*
 response is counted with its first chunk, and its duration and size are recorded after its last chunk. The records hold
@@ -11,9 +12,8 @@ these values:
     whole     [duration buckets …, seconds, bytes in, bytes out]
     streamed  [time to first byte buckets …, seconds, duration buckets …, seconds, size buckets …, bytes out, bytes in]
 
-A request is counted *before* the server sends any bytes that could make the client consider it finished. Every response
-that a client has received is therefore counted, even if the worker is killed immediately afterwards
-(specs/decisions/0038).
+A request is counted *before* the client can have received the complete response. Every response that a client has
+received is therefore counted, even if the worker is killed immediately afterwards (specs/decisions/0038).
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ RecordKey = tuple[
 
 
 class Request(Protocol):
-    """The properties of a request that the metrics read when the server starts to send the response."""
+    """The request attributes that the metrics need. They are read when the server starts to send the response."""
 
     method: str
     operation: str
@@ -76,7 +76,7 @@ class Request(Protocol):
 
 
 class RequestCounts:
-    """Counts the requests that one process handles. Use it only on the gevent hub.
+    """Counts the requests that one process handles. Use it only in the thread that runs gevent's event loop.
 
     The instance is created before the workers are forked. Each worker opens the memory-mapped counters only when it
     counts its first request.
@@ -117,14 +117,13 @@ class RequestCounts:
             self._count_object(request.object_bytes)
 
     def cached_offset(self, request: Request, sent_bytes: int) -> int:
-        """Return the offset of the counter for a cached 200 response, for the caller to keep with the cached response.
+        """Return the offset in `values` of the counter that counts the cache hits of a 200 response.
 
-        Each time the response is served from the cache, the caller normally counts it by adding directly to the value
-        at that offset (see cached_responses.py). In two cases, the caller must pass the offset to the method `again`
-        instead:
+        The caller stores the offset with the cached response. On each hit, it counts the request in one of two ways:
 
-         * The offset is negative, which means that no counter for direct addition was available.
-         * The response took longer than QUICK_S seconds.
+         * Normally, it adds directly to `values[offset]`, which is fastest (see cached_responses.py).
+         * It calls `again()` with the offset if the hit took longer than QUICK_S seconds, or if the offset is
+           negative. A negative offset means that no counter could be allocated for the fast method.
         """
         offset = self._offset(request, 0, sent_bytes)
         quick = self._repeats.offset(*self._labels_of(request), sent_bytes)
@@ -138,10 +137,10 @@ class RequestCounts:
         self._add(offset, seconds, sent_bytes)
 
     def settle(self) -> None:
-        """Move the packed counters of cached responses into separate totals. Called a few times a second.
+        """Empty the fast counters of response cache hits into the running totals. Called a few times a second.
 
-        Each such counter packs a request count and a total duration into one floating-point number, which loses
-        precision if it grows too large (cached_responses.py).
+        A fast counter packs a request count and a total duration into one floating-point number. The number would lose
+        precision if it were allowed to grow too large (cached_responses.py).
         """
         if self._is_open:
             self._repeats.settle()
@@ -153,7 +152,7 @@ class RequestCounts:
         values[offset + SENT] += sent_bytes
 
     def first(self, request: Request, seconds: float) -> int:
-        """Count a request whose response is about to be streamed. Return the offset to pass to `last`."""
+        """Count a request whose response is about to be streamed. Return the offset to pass to `last()` when it ends."""
         offset = self._find_record(request, -1, bisect_left(SIZE_BUCKETS_BYTES, request.bytes_in))
         values = self.values
         values[offset + bisect_left(DURATION_BUCKETS_S, seconds)] += 1.0
@@ -172,15 +171,15 @@ class RequestCounts:
         values[offset + OUT_BYTES] += sent_bytes
 
     def _offset(self, request: Request, received_bytes: int, sent_bytes: int) -> int:
-        """Return the offset of the record that counts this request, if its response is sent in one chunk."""
+        """Return the offset in `values` of the counters for a request whose response is sent in one chunk."""
         received = bisect_left(SIZE_BUCKETS_BYTES, received_bytes) if received_bytes else 0
         return self._find_record(request, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes), received)
 
     def _find_record(self, request: Request, sent_class: int, received_class: int) -> int:
-        """Return the offset of the record that counts this request, adding the record if necessary.
+        """Return the offset in `values` of the counters for this request's labels and sizes, allocating them if new.
 
-        `sent_class` and `received_class` are the histogram bucket indexes of the response and request body sizes.
-        `sent_class` is -1 for a streamed response.
+        `sent_class` and `received_class` are the indexes of the histogram buckets into which the sizes of the response
+        body and the request body fall. `sent_class` is -1 for a streamed response.
         """
         key: RecordKey = (*self._labels_of(request), received_class, sent_class)
         found = self._offsets.get(key)

@@ -163,9 +163,10 @@ class Quarantine(Protocol):
 
 
 class OrphanCollector:
-    """Collects each backend's number of quarantined orphans, and whether deleting them is suspended.
+    """Collects metrics on each backend's orphans, which are stored blobs that the metadata does not refer to.
 
-    The sweep records these values in the metadata, so all servers that share the metadata report the same values.
+    It reports how many orphans are waiting to be deleted, and whether their deletion is suspended. The garbage
+    collector records these values in the metadata, so all servers that share the metadata report the same values.
     """
 
     def __init__(self, read: Callable[[], Mapping[str, Quarantine]]) -> None:
@@ -185,9 +186,9 @@ class OrphanCollector:
 
 
 class ClockCollector:
-    """Collects the number of seconds by which this machine's clock is ahead of the store's date.
+    """Reports how many seconds this machine's clock is ahead of the store's own clock.
 
-    The *store's date* is the time that is kept in the metadata to decide when data expires.
+    The store keeps its own clock in the metadata, and uses it to decide when data expires.
     """
 
     def __init__(self, read: Callable[[], float]) -> None:

@@ -10,10 +10,10 @@ CHALLENGE = ("WWW-Authenticate", 'Bearer realm="metrics"')
 
 
 def guard(token: str, knows: Callable[[str], bool] = lambda _: False) -> Callable[[str], bool]:
-    """Return a function that takes an Authorization header ("" if absent) and returns whether access is allowed.
+    """Return a function that checks whether an Authorization header ("" if absent) grants access to the metrics.
 
-    If `token` is empty, everyone is allowed. Otherwise the header must contain a bearer token that either equals
-    `token` or is accepted by the function `knows`.
+    If `token` is empty, everyone is allowed. Otherwise the header must contain a bearer token. It is accepted if it
+    equals `token`, or if the callback `knows` returns True for it.
     """
     wanted = token.encode()
 

@@ -46,7 +46,7 @@ def directory() -> str | None:
 
 
 def live_workers() -> list[LiveWorker]:
-    """Return the live workers, ordered by index. Collectors may call this in any worker."""
+    """Return the live workers, ordered by index. This works in any worker process, so metrics collectors can use it."""
     workers = []
     for slot, text in _owners(directory()):
         pid, _, started = text.partition(" ")
@@ -166,10 +166,10 @@ def _is_own_directory(entry: os.DirEntry[str]) -> bool:
 
 @contextlib.contextmanager
 def claim_index(metrics_dir: str) -> Iterator[str]:
-    """Claim a free worker index until the process exits, and yield the path of its counter file.
+    """Reserve a free worker index until the process exits, and yield the path of that index's counter file.
 
-    The file may still hold the gauges of the previous worker with this index. The caller resets them inside the `with`
-    block. Scrapes do not see the old values, because the worker is reported as alive only after the block ends.
+    The file may still hold the gauges of the previous worker with this index, so reset them inside the `with` block.
+    Scrapes do not see the old values, because this worker is reported as alive only after the block ends.
     """
     for number in range(SLOTS_MAX):
         held = os.open(_slot_path(metrics_dir, number), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)

@@ -20,12 +20,13 @@ DIRECTIVE: Final = "x-amz-object-annotation-directive"
 def with_annotations(
     request: S3Request, bucket: Bucket, source: Version, new: NewObject, source_key: bytes | None
 ) -> NewObject:
-    """Return the new object of a copy (`new`) with the source's annotations added, unless the request excludes them.
+    """Add the source object's annotations to `new`, the destination of a CopyObject request, and return the result.
 
-    The parameter `bucket` is the source's bucket, and `source_key` is the data key that encrypts the source.
+    Return `new` unchanged if the request's annotation directive header is EXCLUDE. The parameter `bucket` is the
+    source's bucket, and `source_key` is the data key that encrypts the source.
 
-    Raises: InvalidArgument if the annotation directive header has an unknown value, InvalidRequest if the copy is
-    encrypted with SSE-C and so cannot have annotations, AccessDenied.
+    Raises: InvalidArgument (unknown directive), InvalidRequest (the destination uses SSE-C, which does not allow
+    annotations), AccessDenied.
     """
     directive = request.headers.get(DIRECTIVE, "COPY")
     if directive.upper() not in ("COPY", "EXCLUDE"):
@@ -49,7 +50,7 @@ def with_annotations(
 
 
 def require_movable(request: S3Request, source: Version) -> None:
-    """Check that the caller may move the annotations of `source` to its new name in a rename. Raises: AccessDenied."""
+    """Check that the caller may carry over the annotations of `source` when renaming it. Raises: AccessDenied."""
     if (
         request.enforces_access
         and not _may_copy(request, request.bucket, source, None)

@@ -71,9 +71,11 @@ class PolicyContext:
 
 
 def look_up_target(request: S3Request) -> Lookup | None:
-    """Look up the request's bucket and object version, as far as the operation needs them (`request.rule.needs`).
+    """Look up the bucket and object version that the request names.
 
-    Return None if the operation needs neither. Raises: InvalidArgument (a malformed version id), NoSuchBucket.
+    Only the records that the operation needs (`request.rule.needs`) are read. Return None if it needs neither.
+
+    Raises: InvalidArgument (a malformed version id), NoSuchBucket.
     """
     needs, target = request.rule.needs, request.target
     version_id = request.version_id
@@ -130,8 +132,8 @@ def authorise(request: S3Request) -> None:
 def _is_owner(expected: str, bucket: Bucket) -> bool:
     """Return whether `expected`, the value of an expected-bucket-owner header, identifies the bucket's owner.
 
-    Two values are accepted: the owner's canonical id, and ACCOUNT_ID. The server has only that one AWS account id, and
-    STS reports it to every user, so it matches every bucket.
+    The owner's canonical id is accepted. ACCOUNT_ID is also accepted for every bucket, because it is the server's only
+    AWS account id, and STS reports it to every user.
     """
     return expected in (bucket.owner_id, ACCOUNT_ID)
 
@@ -235,7 +237,7 @@ def require_for_new_bucket(request: S3Request, action: str) -> None:
 def _has_state_condition(request: S3Request) -> bool:
     """Return whether a write has a precondition on the object's ETag, size or date.
 
-    "*" does not count, because it only tests whether the object exists, and any writer may do that.
+    `If-Match: *` does not count, because it only tests whether the object exists, and any writer may do that.
     """
     headers = request.headers
     named = headers.beginning_with(_STATE_CONDITIONS)
@@ -279,7 +281,10 @@ def may_use_any_upload(request: S3Request) -> bool:
 
 
 def _check_object_headers(request: S3Request, bucket: Bucket) -> None:
-    """Check that policies permit the tags, lock and ACL that a write's headers set. Raises: AccessDenied."""
+    """Check that policies let the caller set the tags, Object Lock settings and ACL given in the request's headers.
+
+    Raises: AccessDenied.
+    """
     if request.rule.operation not in _WRITES:
         return
     principal, key, write = request.principal, request.key, request.rule.action
@@ -332,7 +337,9 @@ def _absent(request: S3Request) -> S3Error:
 
 
 def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | None) -> Lookup:
-    """Look up the source of a copy, including any inline bytes, and check that the caller may read it.
+    """Look up the source object of a copy, and check that the caller may read it.
+
+    If the object's data is stored inline in the metadata, the result includes that data.
 
     Raises: NoSuchBucket, NoSuchKey, NoSuchVersion, AccessDenied, InvalidRequest (the version id names a delete marker).
     """
@@ -404,9 +411,9 @@ def may(request: S3Request, action: str, key: str | None = None, version: Versio
 def may_on_keys(request: S3Request, action: str, late: tuple[str, ...] = ()) -> Callable[[str, Values], bool]:
     """Return a function that checks whether the caller may perform `action` on an object key in the request's bucket.
 
-    To check many objects, use this instead of `may`, because everything that is the same for all objects is evaluated
-    only once. The parameter `late` lists the policy condition keys whose values differ between objects, and which must
-    therefore be evaluated for each object. See `access.permits_on_keys`.
+    For many objects this is faster than `may()`, because the parts of a policy that do not depend on the object are
+    evaluated only once. In `late`, list the name prefixes of the condition keys whose values differ between objects.
+    Those condition keys are evaluated for each object. See `access.permits_on_keys()`.
     """
     if not request.enforces_access:
         return lambda _key, _values: True

@@ -46,8 +46,8 @@ def require_comparable(request: S3Request, condition: Condition | None) -> None:
 def may_compare_version(request: S3Request, key: str, version_id: str) -> bool:
     """Return whether the caller may use a precondition on the ETag, size or date of a specific version.
 
-    The result of a conditional delete reveals these values. The bucket owner can see the same values in listings, and
-    is therefore allowed unless the bucket policy denies s3:GetObjectVersion.
+    The outcome of a conditional delete reveals these values, so the caller normally needs s3:GetObjectVersion. The
+    bucket owner can already see the values in listings, and is rejected only if the bucket policy denies that action.
     """
     principal, bucket = request.principal, request.bucket
     if not request.enforces_access:
@@ -66,8 +66,8 @@ def may_compare_version(request: S3Request, key: str, version_id: str) -> bool:
 def _permit(request: S3Request, condition: Condition | None) -> None:
     """Raise AccessDenied if a precondition would reveal an ETag or date that the caller may not read.
 
-    Only two preconditions are checked here: If-Unmodified-Since, and If-None-Match with ETags. The pipeline has already
-    authorised the others, which are If-Match and the size and date headers of a delete.
+    This checks only If-Unmodified-Since, and If-None-Match with ETags. If-Match and the size and date preconditions of
+    a delete were already checked when the request itself was authorised.
     """
     if condition is None or not (condition.if_none_match or condition.if_unmodified_since_s is not None):
         return

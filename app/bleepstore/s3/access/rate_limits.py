@@ -43,9 +43,9 @@ class RequestLimits:
     The counters are in shared memory, so create the instance before the workers are forked. When a request is rejected,
     the callback `on_rejection` is called with the limit that was exceeded: "user" or "address".
 
-    Serving a cached response takes only a few microseconds, so updating shared memory for each one would add noticeable
-    overhead. For cached responses, a worker therefore reserves a hundredth of the allowed requests at a time, and
-    counts them down in its own memory.
+    Requests that are served from the response cache take only a few microseconds, so updating shared memory for each
+    would add noticeable overhead. A worker therefore reserves 1% of the limit at a time for these requests, and counts
+    them locally.
     """
 
     def __init__(self, user_per_s: int, address_per_s: int, on_rejection: Callback) -> None:
@@ -59,7 +59,8 @@ class RequestLimits:
     def admits(self, principal: Principal, address: str, now_s: float) -> bool:
         """Count a request that the response cache can serve, and return whether it is within the rate limits.
 
-        If the result is False, the request must go through the full pipeline, which checks the limits again.
+        If the result is False, do not serve the cached response. Handle the request normally, which checks the limits
+        again.
         """
         # Check the user first. The full pipeline counts a rejected request again, so checking the address first could
         # count one request twice against its address.
@@ -149,10 +150,11 @@ class FailureLimit:
 
 
 def _store_reservation(shares: dict[str, int], holder: str, taken: int) -> bool:
-    """Store a new reservation of `taken` requests from a rate limit, and return whether the current request is allowed.
+    """Save the unused part of a rate limit reservation, and return whether the current request is allowed.
 
-    The current request uses one of the reserved requests. The rest are stored in `shares[holder]` for later requests.
-    If `taken` is 0, the limit has been reached, and the result is False.
+    `taken` is the number of requests that this worker has just reserved for `holder`, an access key or address. The
+    current request uses one, and the rest are saved in `shares[holder]`. If `taken` is 0, the limit has been reached,
+    and the result is False.
     """
     if taken > 1:
         if len(shares) >= SHARES_MAX:

@@ -13,7 +13,10 @@ MODE, UNTIL, HOLD = f"{PREFIX}mode", f"{PREFIX}retain-until-date", f"{PREFIX}leg
 
 
 def lock_in_headers(headers: Headers) -> Lock | None:
-    """Return the lock that the headers of a write ask for, or None. Raises: InvalidArgument, S3NotImplemented."""
+    """Return the Object Lock retention and legal hold that a write request's headers specify, or None if neither.
+
+    Raises: InvalidArgument, S3NotImplemented.
+    """
     names = headers.beginning_with(PREFIX)
     if not names:
         return None

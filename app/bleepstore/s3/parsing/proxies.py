@@ -25,8 +25,8 @@ class TrustedProxies:
     def client(self, headers: Headers, peer: str) -> str:
         """Return the client's address. `peer` is the address that the connection comes from.
 
-        Starting at `peer`, follow X-Forwarded-For from right to left and return the first address that is not a trusted
-        proxy. If the request has no such header, return `peer`.
+        If `peer` is not a trusted proxy, or there is no X-Forwarded-For header, return `peer`. Otherwise, read that
+        header from right to left, and return the first address that is not a trusted proxy.
         """
         forwarded = headers.get(HEADER)
         return peer if forwarded is None else self._find_cached(forwarded, peer)

@@ -28,8 +28,8 @@ _BUCKET_ARN = re.compile(r"arn:[^:]+:s3:::([^:/]+)")
 def route(incoming: Incoming) -> Routed:
     """Route an S3 Control request. The bucket name is taken from the ARN in the path. Raises: InvalidURI.
 
-    If the request matches no operation, the error is not raised here. Instead, the result has a rule whose view raises
-    it. Views run after authentication, so unauthenticated callers never see that error.
+    A request that matches no operation is routed to a view that raises an error. Views run after authentication, so
+    unauthenticated callers never see that error.
     """
     method = incoming.method
     raw_path, _, raw_query = incoming.raw_target.partition("?")

@@ -1,8 +1,8 @@
 """Chooses exactly one routing rule for a request from its method, target and query parameters.
 
-A sub-resource is a query parameter that selects an operation, such as `?tagging`. A request with a known AWS
-sub-resource never falls back to the base operation, such as PutObject. If the sub-resource has no rule, the response is
-MethodNotAllowed.
+A sub-resource is a query parameter that selects an operation, such as `?tagging`. If a request has a known AWS
+sub-resource that no rule matches, the response is MethodNotAllowed. The request never falls back to the base operation,
+which is the one that would run without the parameter (PutObject, for example).
 
 Unknown parameters are ignored on GET and HEAD and rejected on other methods. An unknown parameter could be a
 sub-resource that AWS adds later, and running the base operation instead could destroy data. Source: specs/routing.md.

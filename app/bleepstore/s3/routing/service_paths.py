@@ -84,9 +84,9 @@ def is_browser_at_root(environ: dict[str, Any], domains: Sequence[str]) -> bool:
 
 
 def template_of(environ: dict[str, Any], domains: Sequence[str]) -> str | None:
-    """Return the `path` label for the metrics of a service request, or None for an S3 request.
+    """Return the value of the metrics label `path` for a non-S3 request, such as /health, or None for an S3 request.
 
-    The label comes from a fixed set of values, so that clients cannot create an unlimited number of series.
+    The value comes from a fixed set, so that clients cannot create an unlimited number of time series.
     """
     path = path_of(environ)
     if path.startswith(SERVICE_PREFIX):
@@ -99,7 +99,10 @@ def template_of(environ: dict[str, Any], domains: Sequence[str]) -> str | None:
 
 
 def is_served_by_listener(environ: dict[str, Any]) -> bool:
-    """Return whether the request's listener serves its method and path. The S3 listener serves everything."""
+    """Return whether the request's method and path are available on the port on which the request arrived.
+
+    The S3 port accepts everything. The other ports, such as the metrics port, each serve only certain paths.
+    """
     name = environ.get(LISTENER)
     if not name:
         return True

@@ -1,4 +1,4 @@
-"""Parses the raw request target once, for signature verification, access checks and storage alike.
+"""Parses a request's URL into bucket, key and query. Signature checks, access checks and storage all use this result.
 
 Flask's router is unsuitable for S3: it merges "//", rejects keys that begin with "/", and maps "%FF" and "%EF%BF%BD" to
 the same key. Source: specs/wire.md, RFC 9112 section 3.2, RFC 3986 section 2.
@@ -57,9 +57,9 @@ def is_control(raw_target: str, headers: Headers) -> bool:
 def parse_query(raw: str) -> Query:
     """Parse a query string, in which "+" means a space (unlike in a path). Raises: InvalidURI.
 
-    If the query ends with X-Amz-Signature, the result may omit that parameter. This is safe, because authentication
-    reads the signature from the raw query. Without the signature, the query is identical in all URLs that a client
-    presigns within one second, so it can be parsed once and cached.
+    The result may omit a final X-Amz-Signature parameter, so that it can be cached. The rest of the query is identical
+    in all URLs that a client presigns within one second. Authentication is not affected, because it reads the signature
+    from the raw query.
     """
     if not raw:
         return _NO_QUERY

@@ -127,7 +127,8 @@ def _condition(request: S3Request) -> Condition | None:
 def _prefix(request: S3Request) -> str:
     """Return the key prefix for extracted objects.
 
-    The request's prefix header sets it. The default is the archive's own key, up to and including its last slash.
+    The prefix comes from the request header `x-amz-meta-minio-snowball-prefix`. The default is the archive's own key,
+    up to and including its last slash.
     """
     value = request.headers.get(PREFIX)
     if value is None:

@@ -20,9 +20,10 @@ _INTEGER_MAX = 2_147_483_647
 
 
 def require_object(request: S3Request) -> Version:
-    """Return the object version that the request addresses. The view's routing rule must look up a version.
+    """Return the object version that the request addresses, which is never a delete marker.
 
-    The result is never a delete marker. Source: specs/versioning.md.
+    The view's route must be declared to look up the version in advance, because this function only checks
+    `request.version`. Source: specs/versioning.md.
 
     Raises:
     * NoSuchKey if the key has no object. If the current version is a delete marker, the error includes its id.
@@ -71,10 +72,10 @@ def abort_headers(request: S3Request, upload: Upload) -> dict[str, str]:
 
 
 def limit_parameter(query: Query, name: str, maximum: int, *, minimum: int = 0, largest: int = _INTEGER_MAX) -> int:
-    """Return the page size from the query parameter `name`, or `maximum` if the parameter is missing.
+    """Return the page size from the query parameter `name`, capped at `maximum`. The default is also `maximum`.
 
-    Any integer from `minimum` to `largest` is accepted, but the result is capped at `maximum`.
-    Raises: InvalidArgument for any other value.
+    Raises: InvalidArgument unless the parameter is an integer from `minimum` to `largest`. A value between `maximum`
+    and `largest` is therefore capped rather than rejected.
     """
     text = query.get(name)
     if not text:
@@ -101,17 +102,20 @@ def encodes_urls(query: Query) -> bool:
 
 
 def encode_token(kind: str, after: str) -> str:
-    """Return a continuation token for a listing that resumes after the position `after`.
+    """Return a continuation token for a listing that resumes after the key or name `after`.
 
-    The token is the URL-safe base64 encoding of "kind:after". Clients treat it as opaque.
+    `kind` names the type of listing, such as "objects" or "buckets". The token is the URL-safe base64 encoding of
+    "kind:after". Clients treat it as opaque.
     """
     return base64.urlsafe_b64encode(f"{kind}:{after}".encode()).rstrip(b"=").decode()
 
 
 def decode_token(kind: str, token: str) -> str:
-    """Return the position (`after`) encoded in a continuation token. Raises: InvalidArgument.
+    """Decode a continuation token, and return the key or name after which the listing resumes.
 
-    An empty token returns "", which is the start of the listing.
+    For an empty token, return "", which starts the listing from the beginning.
+
+    Raises: InvalidArgument if the token is malformed, or was issued for another `kind` of listing.
     """
     if not token:
         return ""

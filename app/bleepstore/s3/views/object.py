@@ -157,7 +157,7 @@ def _removed_headers(removed: Removed, requested_id: str | None) -> list[tuple[s
 
 
 class _Selection(NamedTuple):
-    """The byte range that a read selects, with the status and headers of the response."""
+    """The part of an object that a GET or HEAD request asks for, with the status and headers of the response."""
 
     status: int
     start: int
@@ -252,8 +252,9 @@ def _select_part(
 def _range_checksum(request: S3Request, version: Version, span: ranges.ByteRange) -> Checksum | None:
     """Return the stored checksum that covers exactly the requested byte range, or None if there is none.
 
-    A range has a checksum if it is exactly one part of a multipart object, or the whole of a single-part object. No
-    checksum may be sent for any other range, because clients verify it against the bytes that they receive.
+    A range has a checksum if it is exactly one part of a multipart object, or the whole of a single-part object.
+    Sending a checksum with any other range would make the download fail, because clients verify the checksum against
+    the bytes that they receive.
     """
     manifest = version.content.manifest
     if manifest is None:

@@ -124,7 +124,7 @@ def _headers(request: S3Request, fields: Mapping[str, str]) -> Headers:
 
 
 def _header_value(name: str, value: str) -> str:
-    """Convert a field's value to a header value, with one character per UTF-8 byte.
+    """Convert a form field's value to a header value, by encoding it as UTF-8 and decoding the bytes as latin-1.
 
     Raises: InvalidArgument for control characters, because the value may later be sent in a response header.
     """

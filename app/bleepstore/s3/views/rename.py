@@ -118,9 +118,9 @@ def _source(request: S3Request) -> str:
 
 
 def _token(request: S3Request, source: str) -> Token | None:
-    """Return the client's idempotency token paired with a digest of the request's parameters, or None if it sent none.
+    """Return the request's idempotency token (x-amz-client-token), or None if the header is absent.
 
-    Raises: InvalidArgument.
+    The result also contains a digest of the request's parameters. Raises: InvalidArgument.
     """
     text = request.headers.get(TOKEN)
     if text is None:
@@ -142,7 +142,10 @@ def _token(request: S3Request, source: str) -> Token | None:
 
 
 def _authorise_rename(request: S3Request, source: str, version: Version | None) -> None:
-    """Check that the caller may copy the source, with all its properties, and delete it. Raises: AccessDenied."""
+    """Check that the caller may both copy the source object, with all its properties, and delete the source object.
+
+    Raises: AccessDenied.
+    """
     others = [item for item in request.headers if item[0] != copy_source.HEADER]
     request.described = Headers([*others, (copy_source.HEADER, quote(f"{request.bucket.name}/{source}"))])
     if version is not None:

@@ -54,7 +54,7 @@ def lacks(error: type[S3Error]) -> View:
 
 
 def _lists(root: str) -> View:
-    """Return a view for a kind of bucket configuration that is listed or fetched by `id`, and is never stored here.
+    """Return a stub view for unsupported bucket configurations that are identified by `id`, such as inventories.
 
     The view responds to a list request with an empty list, and to a request for one `id` with NoSuchConfiguration.
     """

@@ -76,7 +76,7 @@ class _Visit:
 class Websites:
     """Serves static websites from the buckets that have a website configuration.
 
-    The constructor's arguments have the same meaning as those of `Pipeline`.
+    The constructor's arguments have the same meaning as in `Pipeline`, the class that serves S3 API requests.
     """
 
     def __init__(self, store: Store, settings: Settings, record: Recorder, counts: Counts | None = None) -> None:
@@ -91,8 +91,8 @@ class Websites:
     def bucket_of(self, environ: dict[str, Any]) -> str | None:
         """Return the name of the bucket whose website the request is for, or None if it is not a website request.
 
-        If the host is a subdomain of a website domain, the subdomain is the bucket name. The website port also accepts
-        any other host, and uses the whole host name as the bucket name.
+        If the host is BUCKET.DOMAIN for one of the configured website domains, the result is BUCKET. If the request has
+        any other host but arrived on the dedicated website port, the whole host name is the bucket name.
         """
         listener = environ.get(LISTENER)
         if listener and listener != WEBSITE:

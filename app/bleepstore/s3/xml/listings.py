@@ -149,7 +149,7 @@ def list_versions_result(
     owner_id: str | None = None,
     with_restore_status: bool = False,
 ) -> bytes:
-    """Render ListObjectVersions, with versions and delete markers in one sequence."""
+    """Render the ListObjectVersions response. Versions and delete markers are interleaved, in listing order."""
     return document(
         "ListVersionsResult",
         element("Name", query.bucket),
@@ -255,9 +255,11 @@ def _entries(
 ) -> list[str]:
     """Render each listing entry as an XML element called `name`.
 
-    The parameters `identities` and `owners` each supply one string of ready-made XML per entry: the VersionId and
-    IsLatest elements, and the Owner element. Either string may be empty. Both are added at the end of the entry's
-    element.
+    Two parameters supply ready-made XML to append inside each element. Each yields one string per entry, which may be
+    empty:
+
+    * `identities`: the VersionId and IsLatest elements.
+    * `owners`: the Owner element.
     """
     keys = key_texts([row.key for row in entries], encode)
     dates = iso_dates([row.modified_ms for row in entries])
@@ -297,10 +299,10 @@ def _common_prefixes(prefixes: Sequence[str], encode: bool) -> list[str]:
 def _owners(
     entries: Sequence[Listed], directory: Directory | None, owner_id: str | None, with_restore_status: bool = False
 ) -> Iterable[str]:
-    """Return the rendered Owner element for each listing entry.
+    """Return one XML string for each listing entry, containing the entry's Owner element.
 
-    If `directory` is None, owners are not shown, and each entry gets an empty string. With `with_restore_status`, an
-    entry's RestoreStatus element, if any, is appended to its string. The entries must then be `Version`s.
+    The Owner element is omitted if `directory` is None. If `with_restore_status` is true, the string also contains the
+    entry's RestoreStatus element, if any. That option requires the entries to be `Version` objects.
     """
     if with_restore_status:
         owners = _owners(entries, directory, owner_id)

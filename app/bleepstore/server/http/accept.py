@@ -81,7 +81,8 @@ class Acceptor:
     def _on_readable(self) -> None:
         """Accept up to ACCEPT_BATCH_MAX connections, then let existing connections and other workers run.
 
-        One connection per loop iteration would be too slow, because an iteration of a busy worker takes milliseconds.
+        Accepting only one connection per event loop iteration would be too slow, because each iteration takes
+        milliseconds in a busy worker.
         """
         for taken in range(ACCEPT_BATCH_MAX):
             if not self._service.make_room():

@@ -15,9 +15,10 @@ _BYTES = 8  # per slot
 
 
 class ConnectionBalancer:
-    """Each worker's connection count, in shared memory.
+    """An array in shared memory that holds each worker's connection count.
 
-    The master creates it before the first fork, assigns each worker a slot, and frees the slot when the worker exits.
+    The master process creates the array before the first fork. It assigns each worker an index (a "slot"), and frees
+    the slot when the worker exits.
     """
 
     def __init__(self) -> None:

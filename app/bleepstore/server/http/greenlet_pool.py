@@ -1,9 +1,10 @@
 """A pool of reusable greenlets for serving requests.
 
-Creating a greenlet costs more than all the rest of a small request, because CPython maps a new frame stack for each.
+Creating a greenlet takes longer than serving a small request, because CPython maps memory for each new greenlet's frame
+stack.
 
-`run` starts a function immediately, inside the calling event loop callback. If the function never waits, it has
-finished when `run` returns. Otherwise `run` returns at the first wait, and the loop resumes the greenlet later.
+`run()` is called from an event loop callback, and starts a function immediately. If the function never waits, it has
+finished when `run()` returns. Otherwise `run()` returns at the first wait, and the loop resumes the greenlet later.
 """
 
 from __future__ import annotations

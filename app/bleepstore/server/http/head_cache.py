@@ -37,11 +37,13 @@ class CachedHead(NamedTuple):
 
 
 class HeadCache:
-    """One worker's cache of parsed request heads. A request head is cached the second time that it arrives.
+    """One worker's cache of parsed request heads (the request line and headers).
 
-    The cache has a young and an old generation. A hit in the old generation moves the entry to the young one. When the
-    young generation is full, the old one is discarded and the young one takes its place. Entries that are no longer
-    requested are thus evicted. Most entries stop being requested when their signature expires, after 15 minutes.
+    A head is cached the second time that it arrives.
+
+    To evict unused entries, the cache has a young and an old generation. A hit in the old generation moves the entry to
+    the young one. When the young generation is full, the old one is discarded and the young one takes its place. Most
+    entries fall out of use after 15 minutes, when the request's signature expires.
     """
 
     def __init__(self) -> None:
@@ -71,9 +73,12 @@ class HeadCache:
         return found
 
     def note(self, block: bytes, head: RequestHead, routed: Routed, prove: Prove) -> None:
-        """Record a request head that `find` did not find, and cache it if it was seen before.
+        """Record a cache miss.
 
-        Call this only for a request that qualifies for the fast path and has no body.
+        If the same request line and headers (`block`) were seen before, cache their parsed form.
+
+        Call this only for a request that has no body and qualifies for the fast path, which serves requests without
+        WSGI.
         """
         digest, seen = hash(block), self._seen
         index = digest % SEEN_MAX & ~1

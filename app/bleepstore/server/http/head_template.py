@@ -33,9 +33,10 @@ class HeadTemplate:
     )  # fmt: skip
 
     def __init__(self, section: str, head: RequestHead, router: TemplateRouter) -> None:
-        """Build a template from the parsed request `head` and its raw header section, `section`.
+        """Build a template from one request, so that similar requests can be parsed by comparing them with it.
 
-        The headers must include x-amz-date and Authorization.
+        `head` is the parsed request line and headers, and `section` is the raw text of the headers. The headers must
+        include x-amz-date and Authorization.
 
         Raises: ValueError if a line has unusual whitespace or a header is repeated.
         """
@@ -66,10 +67,10 @@ class HeadTemplate:
         self._constants = [section[each] for each in self._slices]
 
     def read(self, block: bytes) -> CachedHead | None:
-        """Parse a request by matching it against the template, and return its parsed headers together with its route.
+        """Parse a request quickly by comparing it with this template, an earlier request on the same connection.
 
-        The parameter `block` is the raw request line and headers, without the final empty line. Return None if the
-        request does not match the template. The caller must then parse it in full.
+        `block` is the raw request line and headers, without the final empty line. Return the parsed request and its
+        route. Return None if the request does not match the template, in which case the caller must parse it in full.
         """
         line, _, section = block.decode("latin-1").partition("\r\n")
         if len(section) != self._length or [section[each] for each in self._slices] != self._constants:
@@ -106,10 +107,11 @@ class HeadTemplate:
 
 
 class TemplateMatcher:
-    """Holds one connection's `HeadTemplate`, and replaces it when requests stop matching.
+    """Keeps an earlier request of one connection as a template (`HeadTemplate`) for parsing similar requests quickly.
 
-    If several clients share a connection, most requests may not match, and building a template for each would be
-    wasteful. The template is therefore replaced only after the 1st, 2nd, 4th, 8th … mismatch.
+    A request that does not match the template can become the new template. However, if several clients share a
+    connection, most requests may not match, and building a template from each would be wasteful. The template is
+    therefore replaced only at the 1st, 2nd, 4th, 8th … mismatch.
     """
 
     __slots__ = ("_mismatches", "_template")
@@ -119,16 +121,19 @@ class TemplateMatcher:
         self._mismatches = 0
 
     def read(self, block: bytes) -> CachedHead | None:
-        """Parse a request with the current template. Return the request head and route, or None if there is no match."""
+        """Parse a request's line and headers quickly, by comparing them with an earlier request (the template).
+
+        Return the parsed request and its route, or None if there is no template or the request does not match it.
+        """
         return None if self._template is None else self._template.read(block)
 
     def learn(
         self, block: bytes, head: RequestHead, routed: Routed, alike: Callable[[Routed, Headers], TemplateRouter | None]
     ) -> None:
-        """Record that a request did not match the template, and build a new template from that request if one is due.
+        """Count a request that needed a full parse, and occasionally make it the template for parsing later ones.
 
-        A new template is due at the 1st, 2nd, 4th, 8th … mismatch. The parameter `alike` is the method
-        `FastPath.alike`, which returns a router for requests that are similar to this one.
+        The template is replaced at the 1st, 2nd, 4th, 8th … request that is counted. The parameter `alike` is the
+        method `FastPath.alike()`, which returns a router for requests that are similar to this one.
         """
         if head.minor_version == 0 or "authorization" not in head.fields:
             return

@@ -49,7 +49,10 @@ class WireLimits:
     evictable_after_ms: int = 1_000
 
     def send_pace(self) -> MinTransferRate:
-        """Return a new minimum-rate check for sending one response."""
+        """Return a new `MinTransferRate`, which detects a client that reads a response too slowly.
+
+        Use one per response.
+        """
         return MinTransferRate(self.send_stall_ms, self.send_stall_ms, self.send_rate_min_bytes_per_s)
 
 

@@ -58,7 +58,7 @@ class RequestHead:
 
 
 class HeadReader:
-    """Parses the request heads of one connection.
+    """Parses the head (request line and headers) of each request on one connection.
 
     Clients often repeat their headers, so a header section that equals the previous one is not parsed again.
     """
@@ -72,7 +72,7 @@ class HeadReader:
         self._parsed: RequestHead | None = None
 
     def read(self, block: bytes) -> RequestHead:
-        """Parse a request head, given without its final empty line.
+        """Parse a request line and its headers. `block` does not include the empty line that ends the headers.
 
         Raises: BadRequest, InvalidURI, MethodNotAllowed, RequestHeaderSectionTooLarge, S3NotImplemented.
         """
@@ -99,15 +99,15 @@ _known_names = lru_cache(maxsize=256)(HeaderNames.of)
 
 
 def parse_head(block: bytes, limits: WireLimits) -> RequestHead:
-    """Parse a single request head, as `HeadReader.read` does."""
+    """Parse the request line and headers of a single request. See `HeadReader.read` for the input and the errors."""
     return HeadReader(limits).read(block)
 
 
 def check_arriving(received: bytes, limits: WireLimits) -> None:
-    """Check a partly received request head, and reject it if it is already malformed or too large.
+    """Reject a request whose headers are still arriving, if the bytes so far are already malformed or too many.
 
-    Without this check, the server would wait until the deadline for the rest of a request that cannot become valid.
-    `received` does not contain the final empty line yet. Raises the same errors as `parse_head`.
+    Without this check, the server would wait until its timeout for the rest of a request that cannot become valid.
+    `received` does not yet contain the empty line that ends the headers. Raises the same errors as `parse_head`.
     """
     end = received.find(b"\n")
     if end < 0:
@@ -146,7 +146,10 @@ def parse_request_line(line: str, limits: WireLimits) -> tuple[str, str, int]:
 
 
 def method_and_path(received: bytes) -> tuple[str, str]:
-    """Extract (method, path) from a rejected request as far as possible, for use in the error response."""
+    """Return the method and path of a rejected request, for use in the error response.
+
+    The request may be malformed or incomplete, so the result is a best effort.
+    """
     words = received.lstrip(b"\r\n").partition(b"\r\n")[0].decode("latin-1").split(" ")
     if len(words) < 2 or not _METHOD.fullmatch(words[0]):
         return "", "/"

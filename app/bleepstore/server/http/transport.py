@@ -54,7 +54,10 @@ class Transport(Receiver):
             raise Disconnected from error
 
     def send(self, data: bytes | memoryview, pace: MinTransferRate, *, more: bool = False) -> None:
-        """Send all of `data`. With `more`, the kernel may hold it back to share a segment with the data that follows.
+        """Send all of `data`.
+
+        Set `more` if further data follows at once. The kernel may then wait for that data, to send both in one TCP
+        segment.
 
         Raises: TooSlow, Disconnected.
         """
@@ -88,10 +91,11 @@ class Transport(Receiver):
                 return sent
 
     def _send_slice(self, fd: int, offset: int, count: int) -> int:
-        """Send part of a file with sendfile, without blocking the gevent hub on disk I/O (invariant I8 in DESIGN.md).
+        """Send up to `count` bytes of a file with sendfile, and return the number of bytes sent.
 
-        The file is sent in slices of up to SENDFILE_SLICE_BYTES. This method checks once per slice whether the slice is
-        in the page cache. A cached slice is sent directly. An uncached slice is sent from a thread in the disk pool.
+        Disk I/O must not block the event loop (invariant I8 in DESIGN.md). The file is therefore sent in slices of up
+        to SENDFILE_SLICE_BYTES. A slice that is in the page cache is sent directly, and any other slice is sent from a
+        thread in the disk pool. The page cache is checked once per slice.
         """
         if self._slice_left:
             count = min(count, self._slice_left)
@@ -122,8 +126,8 @@ class Transport(Receiver):
     def _wait_writable(self, pace: MinTransferRate) -> None:
         """Wait until the socket's send buffer has room again.
 
-        When room becomes available, the client must have received earlier data. This is recorded in `pace` as progress
-        towards the client's minimum transfer rate.
+        New room in the buffer shows that the client has received some data. The method reports that progress to `pace`,
+        which enforces the minimum transfer rate.
         """
         while True:
             began = monotonic()
@@ -171,7 +175,7 @@ class Transport(Receiver):
 
 
 def _send_cold(socket_fd: int, fd: int, offset: int, count: int) -> int:
-    """Send bytes from a file that are not in the page cache. This blocks while the disk is read.
+    """Send a range of a file that is not in the page cache. This blocks while the disk is read.
 
     Before sending, this function reads a single byte of the file. That read starts the kernel's read-ahead, which
     continues while the first bytes are sent.

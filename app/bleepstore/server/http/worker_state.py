@@ -1,4 +1,4 @@
-"""The state that a worker's connections on one listener share: the application, the limits, caches and greenlets."""
+"""State shared by all connections of one worker on one listener: the application, limits, caches and greenlets."""
 
 from __future__ import annotations
 
@@ -38,10 +38,13 @@ class ManagedConnection(Protocol):
 
 
 class Service:
-    """One worker's connections on one listener, and their shared state. Connections register and deregister themselves.
+    """Tracks the connections that one worker has on one listener, and holds the state that they share.
 
-    `fast_path` is the application's fast path, if it has one. `note_connections` receives the connection count whenever
-    it changes. `note_rejected` receives a short reason whenever the HTTP layer rejects a request.
+    Connections register and deregister themselves.
+
+    `fast_path`, if given, serves frequent requests without going through WSGI. The callback `note_connections` receives
+    the connection count whenever it changes. The callback `note_rejected` receives a short reason whenever the HTTP
+    layer rejects a request.
     """
 
     def __init__(

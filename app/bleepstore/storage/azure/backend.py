@@ -1,16 +1,17 @@
 """Stores blobs as block blobs in a container of an Azure storage account.
 
-A blob is written only if its name is unused (If-None-Match: *). A blob's bytes therefore never change (I1), and an
-interrupted download can safely be resumed. If a write succeeds but its response is lost, the service rejects the retry
-because the name is taken. The backend then checks whether the stored blob is the expected one. Every request body
-carries an MD5, which the service verifies.
+A blob is written only if its name is unused (If-None-Match: *). A blob's bytes therefore never change (invariant I1 in
+DESIGN.md), and an interrupted download can safely be resumed. If a write succeeds but its response is lost, the service
+rejects the retry because the name is taken. The backend then checks whether the stored blob is the expected one. Every
+request body carries an MD5, which the service verifies.
 
 A large blob is uploaded as blocks, which a final block list joins into one blob. The service discards uncommitted
 blocks after a week.
 
 The azure-storage-blob library handles the account settings, signs requests and lists blobs. Its methods for single
-blobs are unsuitable, because they copy uploads and keep whole downloads in memory. This module therefore builds those
-requests itself, and sends them through the library's pipeline with the library's retries disabled.
+blobs are unsuitable, because they copy the data to upload and keep whole downloads in memory. This module therefore
+builds the requests for single blobs itself, and sends them through the library's pipeline with the library's retries
+disabled.
 
 Source: "Blob service REST API", Microsoft Learn.
 """
@@ -159,8 +160,8 @@ class AzureUpstream(Upstream):
     ) -> Any:
         """Send a request for one blob, and return the response.
 
-        The response's body has already been read, unless `is_stream` is set. `silence_max_s` overrides READ_TIMEOUT_S
-        for this request.
+        The response's body has already been read, unless `is_stream` is set. `silence_max_s` is the read timeout for
+        this request, and defaults to READ_TIMEOUT_S.
 
         Raises: AzureError, UpstreamError.
         """

@@ -1,4 +1,4 @@
-"""Classifies the errors of Azure Blob Storage and its client library."""
+"""Classifies the errors of Azure Blob Storage and its client library, so that callers know whether to retry."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ _CODE = re.compile(r"<Code>(\w{1,64})</Code>", re.ASCII)
 
 
 def classify(error: Exception) -> Trouble | None:
-    """Classify an exception from Azure's client or its transport. Return None for any other exception."""
+    """Return the kind of failure (throttling, for example) for an exception from Azure's client or its transport.
+
+    Return None for any other exception.
+    """
     if isinstance(error, HttpResponseError):
         return _classify_response(error)
     if type(error) is AzureError:  # the client raises the base class when a response's MD5 does not match
@@ -73,7 +76,7 @@ def _classify_response(error: HttpResponseError) -> Trouble:
 
 
 def _classify_without_response(error: HttpResponseError) -> Trouble:
-    """Classify an error that has no response: either a failed authentication or a broken connection."""
+    """Classify an error that carries no HTTP response, as either a failed authentication or a broken connection."""
     if isinstance(error, ClientAuthenticationError):
         return Trouble(Kind.REFUSED, describe(error), _CHECK_ACCOUNT)
     return Trouble(Kind.AWAY, describe(error))

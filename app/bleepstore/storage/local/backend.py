@@ -1,14 +1,14 @@
 """Stores blobs as files under one directory, on a local disk or on a volume that several nodes mount.
 
     root_dir/
-      identity.json       the ownership marker; a copy of the directory includes it
+      identity.json       records which store owns the directory; a copy of the directory includes it
       blobs/4/f/4f0c…     a blob, named by its reference (32 hexadecimal digits), in one of 16 x 16 directories
-      tmp/812-9b1f…/      temporary files of one live process (temp_dir.py)
+      tmp/812-9b1f…/      temporary files of one process, locked while that process is alive (temp_dir.py)
         4f0c…             a blob that is being written
 
 A blob is written and fsynced under tmp/, then renamed into blobs/, and then its directory is fsynced. Only then is the
-reference returned (I1, I2). A crash during a write can therefore leave only two things behind: temporary files
-in an unlocked directory under tmp/, or a complete blob that the metadata does not refer to.
+reference returned (invariants I1 and I2 in app/DESIGN.md). A crash during a write can therefore leave only two things
+behind: temporary files under tmp/, or a complete blob that the metadata does not refer to.
 
 References are validated before they are used in paths.
 """
@@ -205,11 +205,14 @@ class LocalStorage(ObjectStorage):
     # -- for the writer ------------------------------------------------------------------------------------------
 
     def require_space(self, size_bytes: int) -> None:
-        """Raise SlowDown if writing `size_bytes` would leave less free space than the reserve."""
+        """Raise SlowDown if writing `size_bytes` would leave less free disk space than the minimum, `reserve_bytes`."""
         self._space.require(size_bytes)
 
     def move_in(self, temporary: str, ref: BlobRef) -> None:
-        """Rename a written and fsynced file to its final name, and make the rename durable (I2)."""
+        """Rename a written and fsynced file to its final name, and make the rename durable.
+
+        A blob must be durable before it becomes visible (invariant I2 in app/DESIGN.md).
+        """
         self._location.move_in(temporary, self._path(ref))
 
     def _sync_directory(self, directory: str) -> None:
@@ -222,7 +225,10 @@ class LocalStorage(ObjectStorage):
 
 
 def new_reference() -> BlobRef:
-    """Return a new blob reference of 128 random bits. That is enough to be unique without a collision check (I1)."""
+    """Return a new blob reference of 128 random bits.
+
+    References must never be reused (invariant I1 in app/DESIGN.md). With this many bits, no collision check is needed.
+    """
     return BlobRef(secrets.token_hex(16))
 
 

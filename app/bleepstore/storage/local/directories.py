@@ -50,10 +50,10 @@ class LocalDirectories:
     # -- opening, closing and checking ---------------------------------------------------------------------------
 
     def open(self) -> None:
-        """Create any missing directories. Raises: OSError, ServiceUnavailable.
+        """Open the directory tree, and create any missing directories. Raises: OSError, ServiceUnavailable.
 
-        If this fails but the `blobs` directory exists, `is_open` is still true afterwards, so that existing blobs can
-        be read.
+        Even if this method raises an error, the tree counts as open as long as the `blobs` directory exists. Existing
+        blobs can then still be read.
         """
         if self._opened is not None:
             return
@@ -70,10 +70,10 @@ class LocalDirectories:
                 self._had_mark = os.path.exists(self.mark)
 
     def write_mark(self, mark: bytes, temporary_name: str) -> None:
-        """Write the ownership marker file in the backend's root directory.
+        """Write the ownership marker, the file in the backend's root directory that identifies the store that uses it.
 
-        The marker goes to whichever directory is currently at that path, even if the directory has been replaced since
-        `open` was called, for example by a remount.
+        The marker is written even if the root directory has been replaced since `open()` was called, for example by a
+        remount. It then goes into the new directory.
 
         Raises: OSError, ServiceUnavailable.
         """
@@ -98,10 +98,10 @@ class LocalDirectories:
         return self._opened is not None
 
     def is_current(self) -> bool:
-        """Return whether the storage directory is still the one that was opened. Raises: OSError.
+        """Return whether the storage directory is still the one that `open()` found. Raises: OSError.
 
-        While the directory is not open, there is nothing to compare it with. The result is then True, unless the
-        directory had an ownership marker earlier and that marker is now missing.
+        Before `open()` and after `close()`, only the marker file that identifies the directory's owner is checked. The
+        result is then False only if that file was seen earlier and is now missing.
         """
         try:
             if self._opened is None:
@@ -147,7 +147,9 @@ class LocalDirectories:
         return path, files.create(path, self._file_mode)
 
     def move_in(self, temporary: str, path: str) -> None:
-        """Rename a written and fsynced file to its final name, and make the rename durable (I2).
+        """Rename a written and fsynced file to its final name, and make the rename durable.
+
+        A blob must be durable before clients can see it (invariant I2 in app/DESIGN.md).
 
         Raises: OSError, ServiceUnavailable.
         """

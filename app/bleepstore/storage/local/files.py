@@ -82,7 +82,10 @@ def create(path: str, mode: int | None = None) -> int:
 
 
 def replace(path: str, content: bytes, temporary: str) -> None:
-    """Replace a file's content durably and atomically. `temporary` is a path on the same file system."""
+    """Replace a file's content durably and atomically, by writing the file `temporary` and renaming it to `path`.
+
+    Both paths must be on the same file system.
+    """
     with open(create(temporary), "wb") as file:
         file.write(content)
         file.flush()
@@ -94,8 +97,8 @@ def replace(path: str, content: bytes, temporary: str) -> None:
 def set_direct(fd: int, *, is_direct: bool) -> None:
     """Turn direct I/O, which bypasses the page cache, on or off for an open file.
 
-    Files are not opened with O_DIRECT, because if the file system rejects that flag, `open` fails but still creates the
-    file.
+    This is used instead of passing O_DIRECT to `open()`. If the file system rejects that flag, `open()` fails but still
+    creates the file.
 
     Raises: OSError if the file system does not support direct I/O.
     """
@@ -112,7 +115,7 @@ def sync_directory(directory: str) -> None:
 
 
 def try_write(path: str, fd: int) -> None:
-    """Write and fsync one byte, then close and delete the file."""
+    """Test that the storage is writable: write and fsync one byte to a new, open file, then close and delete the file."""
     try:
         try:
             os.write(fd, b".")
@@ -142,7 +145,7 @@ class Space:
         self._least_bytes = 0
 
     def require(self, size_bytes: int) -> None:
-        """Raise SlowDown if writing `size_bytes` would leave less free space than the reserve."""
+        """Raise SlowDown if writing `size_bytes` would leave less free space than the minimum that must stay free."""
         now_s = self._monotonic()
         if self._queried_at is None or now_s - self._queried_at >= SPACE_EVERY_S:
             self._query()
@@ -162,10 +165,10 @@ class Space:
 
 
 def default_reserve_bytes(total_bytes: int) -> int:
-    """Return the default free-space reserve: 5 % of the file system, up to 1 GiB.
+    """Return the default amount of space to keep free: 5 % of the file system, but between 128 MiB and 1 GiB.
 
-    The reserve is at least 128 MiB, to leave room for the metadata database's write-ahead log. On a file system smaller
-    than 512 MiB, it is a quarter of the file system instead.
+    The lower limit leaves room for the metadata database's write-ahead log. If the file system is smaller than 512 MiB,
+    the result is a quarter of its size instead.
     """
     return min(GIB, max(total_bytes // 20, min(128 * MIB, total_bytes // 4)))
 

@@ -1,11 +1,14 @@
 """The base class of backends that store blobs in a network service.
 
+A backend creates these objects in the service:
+
     <prefix>blobs/4f/4f0c…    a blob; its name ends with the reference, 32 hexadecimal digits
     <prefix>probe/9b1f…       a test object that one process writes periodically, to check that writes succeed
-    <prefix>identity.json     the ownership marker, the only object that is ever replaced
+    <prefix>identity.json     records which store owns the location; the only object that is ever replaced
 
-An adapter subclasses RemoteStorage and supplies an Upstream (upstream.py), which makes one attempt per call. This
-package adds retries, S3 errors, bounded memory for parts, background uploads, resumed downloads and the health probe.
+To support a service, subclass `RemoteStorage` and supply a client (`Upstream`, in upstream.py) that makes one attempt
+per call. This package adds retries, translation to S3 errors, a memory limit for upload buffers, background uploads,
+resumed downloads and the health check.
 """
 
 from __future__ import annotations
@@ -105,7 +108,8 @@ class RemoteStorage(ObjectStorage):
     def create(self, size_hint: int | None = None) -> RemoteWriter:
         """Return a writer for a new blob. Raises: EntityTooLarge.
 
-        The writer sends nothing to the service until a part is full or the blob is committed.
+        The writer buffers the data. It sends nothing to the service until it has one full part of a multipart upload,
+        or until the blob is committed.
         """
         return self.restore(BlobRef(secrets.token_hex(16)), size_hint)
 
@@ -170,7 +174,7 @@ class RemoteStorage(ObjectStorage):
         return f"{self.prefix}blobs/{ref[:2]}/{ref}"
 
     def _connection(self) -> tuple[Upstream, Calls]:
-        """Create the Upstream, and the `Calls` object that retries its requests. Raises: ConfigError."""
+        """Create the service's client, and a `Calls` object that retries the client's requests. Raises: ConfigError."""
         upstream = self._connect()
         calls = Calls(self.name, upstream.classify, sleep=self._sleep)
         calls.watch = self.watch
@@ -220,9 +224,9 @@ class RemoteStorage(ObjectStorage):
 
 
 def _read_marker(upstream: Upstream, name: str) -> bytes:
-    """Download the ownership marker from the object `name`, and return at most its first MARK_MAX_BYTES.
+    """Download the object `name`, which records which store owns this location. Read at most MARK_MAX_BYTES.
 
-    An interrupted download is not resumed, because the marker may be replaced between two attempts.
+    An interrupted download is not resumed, because the object may be replaced between two attempts.
     """
     download = upstream.get(name, 0, None)
     try:

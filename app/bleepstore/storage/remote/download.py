@@ -29,9 +29,9 @@ class RemoteBody:
     ) -> None:
         """Start downloading the byte range [start, end) of a blob.
 
-        The parameter `end` must be greater than `start`, or None to read to the end of the blob.
+        If `end` is None, the download continues to the end of the blob. Otherwise `end` must be greater than `start`.
 
-        Raises: BlobMissing, InternalError if the blob is shorter than the range, and the errors of `Calls.run`.
+        Raises: BlobMissing, InternalError (the blob is shorter than the range), and the errors of `Calls.run()`.
         """
         self._calls = calls
         self._open_range = open_range

@@ -35,7 +35,7 @@ class IdleWriter(Protocol):
 
 
 class PartMemory:
-    """A bounded pool of part buffers. Each backend has one in each process. Thread-safe."""
+    """A thread-safe pool of buffers for upload parts, with a memory limit. Each backend has one pool per process."""
 
     def __init__(
         self,
@@ -74,7 +74,10 @@ class PartMemory:
                     self._changed.wait(left_s)
 
     def take_at_once(self, size_bytes: int) -> memoryview | None:
-        """Return a buffer without waiting, or None if no memory is free and no idle writer can release any."""
+        """Return a buffer without waiting, or None if there is not enough memory.
+
+        If necessary, this first frees memory by making idle uploads move their buffered bytes to disk.
+        """
         while not self._claim(size_bytes):
             with self._changed:
                 if not self._idle:
@@ -97,14 +100,14 @@ class PartMemory:
         self._return(len(buffer))
 
     def lose(self, buffer: memoryview) -> None:
-        """Return a buffer's share of the memory limit to the pool, but never hand out that buffer again.
+        """Stop counting a buffer against the pool's memory limit, and never reuse the buffer.
 
-        Call this instead of `give_back` if another thread may still be using the buffer.
+        Call this instead of `give_back()` if another thread may still be using the buffer.
         """
         self._return(len(buffer))
 
     def mark_idle(self, writer: IdleWriter) -> None:
-        """Record that a writer holds memory while it waits for its client."""
+        """Record that a writer is waiting for its client, so that the pool may reclaim its buffer by calling `spill()`."""
         with self._changed:
             self._idle[id(writer)] = writer
             self._changed.notify_all()

@@ -1,8 +1,10 @@
 """Retries requests to a storage service, and converts their failures to S3 errors.
 
 The retries of the vendor's client library are disabled, so only this module's rules apply: at most ATTEMPTS_MAX
-attempts, exponential backoff, and no new attempt after a deadline. Every request is safe to retry, because each blob is
-written under a new reference (I1), so a repeated write cannot overwrite other data.
+attempts, exponential backoff, and no new attempt after a deadline.
+
+Every request is safe to retry. Each blob is written under a new, unique name (invariant I1 in DESIGN.md), so a repeated
+write cannot overwrite other data.
 """
 
 from __future__ import annotations
@@ -35,8 +37,8 @@ _log = logging.getLogger("bleepstore.storage")
 class Kind(enum.Enum):
     """The category of a failed request to the storage service.
 
-    Failures of the kinds AWAY (unavailable), THROTTLED, EXPIRED (credentials) and WRONG (a checksum or length mismatch)
-    may be transient, so those requests are retried.
+    Four kinds may be transient, so the request is retried: AWAY (the service is unavailable), THROTTLED, EXPIRED (the
+    credentials have expired) and WRONG (a checksum or length does not match).
     """
 
     THROTTLED = "throttled"  # the service is limiting the request rate
@@ -102,9 +104,10 @@ class UpstreamError(Exception):
 
 
 class Watch(Protocol):
-    """Receives a backend's request metrics. May be called from any thread.
+    """Receives the metrics of a storage backend's requests. May be called from any thread.
 
-    `op` names the operation. `outcome` is "ok" or the name of the failure, such as a Kind's value.
+    In the methods, `op` names the operation, such as "put". `outcome` is "ok" or the name of the failure, such as
+    "throttled" (see `Kind`).
     """
 
     def request(self, op: str, outcome: str, seconds: float) -> None:

@@ -1,13 +1,11 @@
 """Writes a blob to a storage service, buffering it in a memory pool that all writers share (part_memory.py).
 
-A writer holds the bytes that it has not sent yet in one of two layouts:
+Normally, a writer keeps its unsent bytes in one buffer of up to PART_BYTES plus 64 KiB. A blob that fits in the buffer
+is sent in one request. That covers small blobs and blobs of exactly one part. A larger blob is sent as a multipart
+upload: a background thread sends each part while the next buffer fills.
 
-    | PART_BYTES | 64 KiB |             Normally: one buffer. When it fills, the blob needs more than one part, and a
-                                        background thread sends the first part while the next buffer fills.
-    a file | a file | … | 256 KiB |     When memory is short: one part per temporary file, and a small buffer. Each
-                                        part is read back and sent when memory becomes available.
-
-A blob that fits in the buffer is sent in one request. That covers small blobs and blobs of exactly one part.
+When memory is short, the writer passes its bytes through a 256 KiB buffer into temporary files, one file per part. Each
+part is read back and sent when memory becomes available.
 """
 
 from __future__ import annotations
@@ -55,10 +53,10 @@ class RemoteWriter(RoomWriter):
     # -- receiving bytes -----------------------------------------------------------------------------------------
 
     def room(self) -> memoryview:
-        """Return a buffer for the blob's next bytes.
+        """Return a writable buffer for the blob's next bytes. Call `wrote()` after putting bytes into it.
 
-        The caller may fill a buffer in several steps. The writer does not move or overwrite the bytes from earlier
-        steps until the buffer is full, so another thread may keep reading them.
+        The result is the unused end of the writer's own buffer. The bytes already in that buffer stay unchanged until
+        it is full, so another thread may keep reading them.
 
         Raises: SlowDown, ServiceUnavailable, InternalError, EntityTooLarge.
         """
@@ -80,9 +78,9 @@ class RemoteWriter(RoomWriter):
     def pause(self) -> None:
         """Make this writer's memory available to other writers while its client is idle. Raises: SlowDown.
 
-        If the buffer is empty, or the blob already uses temporary files, release the buffer at once, after writing any
-        bytes to those files. Otherwise keep the buffer, but let another writer that needs memory move its bytes to a
-        file.
+        * If the blob already uses temporary files, the buffered bytes are appended to them and the buffer is released.
+        * If the buffer is empty, it is released.
+        * Otherwise the buffer is kept until another writer needs the memory and calls `spill()`.
         """
         if self._buffer is None or not self._is_open:
             return
@@ -98,9 +96,10 @@ class RemoteWriter(RoomWriter):
     # -- commit and discard --------------------------------------------------------------------------------------
 
     def commit(self) -> BlobRef:
-        """Send the remaining bytes and return the blob's reference. Raises: the same as `room`.
+        """Send the remaining bytes and return the blob's reference. Raises the same errors as `room()`.
 
-        After an error, the blob may still have been stored. The sweep then finds it as an orphan.
+        The service may have stored the blob despite an error. No metadata refers to such a blob, so garbage collection
+        removes it later.
         """
         self._require_open()
         self._mark_active()
@@ -129,7 +128,7 @@ class RemoteWriter(RoomWriter):
     def _commit_parts(self) -> None:
         """Finish a blob that has several parts: send the bytes left in the buffer, and complete the multipart upload.
 
-        At least 64 KiB are left in the buffer at this point.
+        The buffer is never empty here, because a part is sent only after 64 KiB of the next part have arrived.
         """
         buffer, at = self._buffer, 0
         assert buffer is not None, "it holds the bytes that followed the last full part"
@@ -257,7 +256,8 @@ class RemoteWriter(RoomWriter):
     def _take_small_buffer(self) -> None:
         """Allocate a small buffer that collects bytes on their way to a temporary file.
 
-        This buffer does not count towards the memory limit, because it is released as soon as the client pauses.
+        This buffer does not count towards the memory pool's limit, because it is released as soon as the uploading
+        client stops sending data.
         """
         self._buffer, self._is_pooled, self._buffered_bytes = mapped(ROOM_BYTES), False, 0
 
@@ -272,10 +272,10 @@ class RemoteWriter(RoomWriter):
             self._buffered_bytes = 0
 
     def _send_from_files(self, spilled: SpilledParts) -> None:
-        """Send the parts that were spilled to temporary files, except the last part, which may still grow.
+        """Send the parts that are waiting in temporary files, except the last part, which may still grow.
 
-        Each part must be read into a buffer first. If no memory is free, return and leave the remaining parts in their
-        files. However, if more than SPILLED_MAX parts are in files, wait for memory.
+        Sending a part needs memory and a free upload slot. If either is unavailable, the remaining parts are normally
+        left for a later call. The method waits instead while more than SPILLED_MAX parts are in files.
         """
         while len(spilled) > 1:
             must_wait = len(spilled) > SPILLED_MAX

@@ -1,4 +1,7 @@
-"""The ownership marker of a SQLite storage file, stored in a one-row table that older releases ignore."""
+"""Reads and writes the ownership marker, which identifies the metadata that a SQLite file's blobs belong to.
+
+The marker is stored in a one-row table that older releases ignore.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,10 @@ _TABLE = "CREATE TABLE IF NOT EXISTS identity (id INTEGER PRIMARY KEY, mark BLOB
 
 
 def read_mark(database: Database) -> bytes | None:
-    """Return the ownership marker, or None if there is none. Raises: ServiceUnavailable, SlowDown, InternalError."""
+    """Return the ownership marker, which identifies the metadata that the blobs belong to, or None if there is none.
+
+    Raises: ServiceUnavailable, SlowDown, InternalError.
+    """
     if not database.has_table("identity"):
         return None
     with database.reading_current_file() as connection:
@@ -17,10 +23,10 @@ def read_mark(database: Database) -> bytes | None:
 
 
 def write_mark(database: Database, mark: bytes) -> None:
-    """Write the ownership marker into the database file.
+    """Write the ownership marker, which identifies the metadata that the blobs belong to, into the database file.
 
-    The file may have been replaced since `database` was opened. The marker is then written to the new file, not to the
-    one that is still open. If `database` is not open and the file is missing, the file is created.
+    If the file has been replaced since `database` was opened, the marker is written to the new file, not to the one
+    that is still open. If `database` is not open and the file is missing, the file is created.
 
     Raises: ServiceUnavailable, SlowDown, InternalError.
     """

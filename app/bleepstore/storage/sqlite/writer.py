@@ -1,4 +1,4 @@
-"""Writes a blob to the file of `storage.backend: sqlite`. Only the current chunk is kept in memory."""
+"""Writes a blob into the database file of the SQLite storage backend. Only the current chunk is kept in memory."""
 
 from __future__ import annotations
 
@@ -45,7 +45,9 @@ class SqliteWriter(RoomWriter):
         return self._buffer[self._held :]
 
     def wrote(self, count: int) -> None:
-        """Append `count` bytes from the buffer that `room` returned, and store the chunk if it is full.
+        """Append the first `count` bytes of the buffer that `room()` returned to the blob.
+
+        Bytes are collected in memory, and written to the database once they fill a chunk.
 
         Raises: SlowDown if the file cannot grow; ServiceUnavailable if the disk fails.
         """
