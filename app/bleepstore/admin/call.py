@@ -95,7 +95,7 @@ def allowed(*actions: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
 
 @dataclass(frozen=True, slots=True)
 class Paging:
-    """The paging parameters of a listing request, which asks for up to `limit` entries that follow the name `after`."""
+    """The paging parameters of a listing request: at most `limit` entries, starting after the entry named `after`."""
 
     after: str
     limit: int
@@ -111,11 +111,12 @@ class Paging:
     def page(
         self, name: str, entries: Iterable[T], described: Callable[[T], Mapping[str, Any]], key: str = "name"
     ) -> dict[str, Any]:
-        """Return the JSON response for one page of a listing: the entries under the field `name`, and the next cursor.
+        """Return one page of a listing as JSON: `{name: [entry, …], "next": …}`.
 
-        The function `described` converts each entry to a JSON object. The parameter `key` names the field of that
-        object that serves as the cursor. The caller must pass `entries` sorted by that field, and starting after the
-        request's cursor (`self.after`).
+        The function `described` converts each entry to a JSON object. "next" is the `key` field of the page's last
+        entry, which the client sends as `after` to get the next page. It is None on the last page.
+
+        `entries` must be sorted by the `key` field, and must start after `self.after`.
         """
         found = [described(each) for each in islice(entries, self.limit + 1)]
         shown = found[: self.limit]

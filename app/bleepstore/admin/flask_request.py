@@ -1,6 +1,6 @@
-"""Builds an `S3Request` from a Flask request that does not go through the S3 pipeline.
+"""Builds an `S3Request` from a Flask request that is not an S3 operation, such as an admin API request.
 
-Policies can then test the same condition keys for such a request as for an S3 request.
+This lets policies test the same condition keys for these requests as for S3 requests.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Authorisation for BleepStore's admin API and for MinIO's. See specs/identities.md.
+"""Authorises requests to BleepStore's admin API and to the MinIO-compatible admin API. See specs/identities.md.
 
-Every operation requires permission for an `admin:` action. An operation on identities has a second check: it is
-rejected if a policy explicitly denies the equivalent `iam:` actions. Each view makes this second check before it reads
-or changes anything.
+Every operation requires permission for an `admin:` action. An operation on identities (such as users, groups or access
+keys) has a second check: it is rejected if a policy explicitly denies the equivalent `iam:` actions. Each view makes
+this second check before it reads or changes anything.
 """
 
 from __future__ import annotations
@@ -37,8 +37,8 @@ from bleepstore.s3.request import S3Request
 class Permissions:
     """Checks the permissions of the caller of an admin API request.
 
-    The methods that return None enforce a permission: if the caller lacks it, they log the denial and raise
-    AccessDenied.
+    Methods such as `may()` only return a boolean. Methods such as `require()` return nothing and enforce the
+    permission: if the caller lacks it, they log the denial and raise AccessDenied.
     """
 
     request: S3Request
@@ -49,7 +49,11 @@ class Permissions:
 
     @property
     def is_root(self) -> bool:
-        """Whether the caller is the root user with unrestricted credentials, or access control is disabled."""
+        """Whether the caller has unrestricted access.
+
+        This is true for the root user, unless the credentials in use are restricted. It is true for every caller if
+        access control is disabled.
+        """
         caller = self.request.principal
         return not self.request.enforces_access or (caller.is_root and caller.member is None)
 
@@ -95,9 +99,9 @@ class Permissions:
             self._deny(AccessDenied(f"A policy denies {caller.name} iam:{action} on {what}."))
 
     def is_denied(self, action: str, of: type[IdentityRecord], name: str, *, path: str = "/", policy: str = "") -> bool:
-        """Return whether a policy denies an IAM action. The arguments are the same as for `as_iam`.
+        """Return whether a policy explicitly denies the caller an IAM action on the identity `name` of type `of`.
 
-        Listings use this to omit the identities that the caller may not see.
+        Listings use this to omit the identities that the caller may not see. `as_iam()` describes `path` and `policy`.
         """
         caller = self.request.principal
         if self.is_root or not isinstance(caller.member, IamIdentity):
@@ -143,9 +147,10 @@ class Permissions:
         self.as_iam("AddUserToGroup" if is_enabled else "RemoveUserFromGroup", Group, name)
 
     def put_account(self, name: str, *, is_enabled: bool) -> None:
-        """Authorise MinIO's add-user operation.
+        """Check that the caller may perform MinIO's add-user operation for the user `name`.
 
-        That operation creates a user with an access key or, if the user exists, replaces the secret of that key.
+        If the user does not exist, the operation creates the user with an access key. Otherwise it replaces the secret
+        of the user's access key.
         """
         user = self._identities.find(User, name)
         if user is None:
@@ -185,10 +190,10 @@ class Permissions:
         self.as_iam("GetPolicyVersion", ManagedPolicy, name)
 
     def update_key(self, user: str, *, gives_access: bool) -> None:
-        """Authorise updating an access key.
+        """Check that the caller may update an access key of `user`.
 
-        IAM's UpdateAccessKey can only enable or disable a key. An update that sets the key's secret, policy or expiry
-        (`gives_access`) is therefore also checked as CreateAccessKey.
+        Pass `gives_access=True` if the update sets the key's secret, policy or expiry. Such an update is checked as
+        CreateAccessKey as well as UpdateAccessKey, because in IAM, UpdateAccessKey can only enable or disable a key.
         """
         self.as_iam("UpdateAccessKey", User, user)
         if gives_access:

@@ -57,7 +57,7 @@ def canonical_path(raw_path: str) -> str:
 
 
 def encode_path(key: str) -> str:
-    """Encode an object key for a URL path, as UTF-8 with all but unreserved characters and slashes escaped."""
+    """Percent-encode an object key as UTF-8 for a URL path. Unreserved characters and slashes are left as they are."""
     return "".join(map(_PATH_ENCODING.__getitem__, key.encode()))
 
 
@@ -72,9 +72,10 @@ def decode_part(encoded: str) -> str:
 
 
 def query_pairs(raw_query: str) -> list[tuple[str, str]]:
-    """Return the canonically encoded (name, value) of each parameter, in the order received, skipping empty pairs.
+    """Parse a query string into (name, value) pairs, percent-encoded as Signature Version 4 requires.
 
-    Different encodings of a name become equal, so names can be compared directly. Raises: InvalidURI.
+    The pairs keep their order, and empty pairs are skipped. Because the encoding is normalised, names can be compared
+    directly. Raises: InvalidURI.
     """
     if raw_query.count("&") >= QUERY_PARAMETERS_MAX:
         raise InvalidURI("The query has too many parameters.")
@@ -179,7 +180,10 @@ _HEADER_NAMES = re.compile(r"[!#$%&'*+\-.^_`|~0-9a-z]++(?:;[!#$%&'*+\-.^_`|~0-9a
 
 
 def signed_header_names(text: str) -> tuple[str, ...] | None:
-    """Return the names in a SignedHeaders list, or None unless they are lower-case, in ascending order and unique."""
+    """Return the names in a SignedHeaders list.
+
+    Return None if a name has upper-case letters, is out of ascending order or is repeated.
+    """
     return _cached_names(text) if len(text) <= _CACHED_NAMES_MAX_CHARS else _split_names(text)
 
 

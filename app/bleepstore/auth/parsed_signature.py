@@ -82,11 +82,11 @@ class SignatureTemplate:
         mode: PayloadMode,
         is_timed: Callable[[], bool],
     ) -> None:
-        """Create a template from a request that `Authenticator.proof` has accepted.
+        """Create a template from a request that `Authenticator.proof()` has parsed and accepted.
 
-        The server measures how long authentication takes, but only for a sample of requests. The callback `is_timed` is
-        called for each request, and returns whether the request is in that sample. A sampled request must go through
-        `Authenticator.authenticate` instead of this template.
+        The server times the authentication of a sample of requests. Call `is_timed()` for each later request to find
+        out whether that request is in the sample. If it is, use `Authenticator.authenticate()` instead of this
+        template.
         """
         self.is_timed = is_timed
         self._method = method
@@ -101,10 +101,11 @@ class SignatureTemplate:
     def proof(
         self, path: str, query: str, timestamp: str, invocation_id: str, signature: str
     ) -> ParsedSignature | None:
-        """Build the parsed signature of a new request from this template and the parts in which the request differs.
+        """Return the `ParsedSignature` of a request that differs from the template's request only in these arguments.
 
-        `path` and `query` must be in canonical form. The template is valid only for the date of the request that it was
-        built from. Return None if `timestamp` has a different date or is malformed.
+        `path` and `query` must be in canonical form.
+
+        Return None if `timestamp` is malformed, or is not on the same day as the template's request.
         """
         if timestamp != self._claim.timestamp and not self._set_time(timestamp):
             return None

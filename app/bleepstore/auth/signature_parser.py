@@ -72,7 +72,9 @@ def header_claim(
     now_s: float,
     services: Collection[str] = (SERVICE,),
 ) -> Claim:
-    """Parse and validate an Authorization header. `services` lists the services that its scope may name.
+    """Parse and validate an Authorization header, and return its signature parameters without verifying the signature.
+
+    `services` lists the service names, such as "s3", that are accepted in the header's credential scope.
 
     Raises: the matching S3 error if a part is missing or malformed, or if the region or time is wrong.
     """
@@ -228,10 +230,10 @@ _OF_SIGNATURE_V2 = frozenset({"AWSAccessKeyId", "Signature"})
 
 
 def presigned_version(query: Pairs) -> int:
-    """Return the signature version of a query: 4, 2, or 0 if it is not signed.
+    """Return the signature version that a presigned URL's query uses (4 or 2), or 0 if the query is not signed.
 
-    A query counts as signed if it has any signature parameter. A request with an incomplete signature is therefore
-    rejected instead of being treated as anonymous.
+    One signature parameter is enough for a query to count as signed. This ensures that a request with an incomplete
+    signature is rejected instead of being treated as anonymous.
     """
     is_v2 = False
     for name, _ in query:
@@ -257,7 +259,7 @@ class PresignedQuery(NamedTuple):
     has_token: bool
 
     def claim(self, signature: str, headers: Mapping[str, str], now_s: float) -> Claim:
-        """Check the URL's validity period, and return the complete signature parameters of one request.
+        """Check that the URL is currently valid, and return a `Claim`: the parameters needed to verify its signature.
 
         Raises: AccessDenied (expired, not yet valid).
         """
@@ -299,10 +301,10 @@ def cached_presigned_query(raw_query: str, region: str) -> tuple[PresignedQuery 
 
 
 def split_signature(text: str, mark: str) -> tuple[str, str]:
-    """Split the trailing signature off `text`, and return (the text before the separator `mark`, the signature).
+    """Split `text` at the last occurrence of the separator `mark`, and return (prefix, signature).
 
-    The returned signature is empty if it is missing or malformed. It is also empty if the text before it is too long
-    for the caller to cache.
+    The signature is returned as "" if it is missing or malformed. It is also "" if the prefix is too long to be used as
+    a cache key, so that the caller does not cache it.
     """
     before, _, signature = text.rpartition(mark)
     if (
@@ -348,9 +350,10 @@ _PLAIN_QUERY = re.compile(
 
 
 def _read_plain_query(plain: re.Match[str], region: str) -> PresignedQuery | None:
-    """Parse a presigned query that has matched the regular expression _PLAIN_QUERY.
+    """Parse a presigned query that contains only the standard signature parameters, in their usual order.
 
-    This is a faster equivalent of `_read_query`. For an invalid query, it either returns None or raises S3Error.
+    `plain` is the query's match of the regular expression _PLAIN_QUERY. This function is a faster equivalent of
+    `_read_query()`. For an invalid query, it either returns None or raises S3Error.
     """
     access_key, date, scope_region, service, terminal, timestamp, expires, names = plain.groups()
     scope = Scope(access_key, date, scope_region, service, terminal)
@@ -445,8 +448,12 @@ def time_limit_error(message: str, now_s: float, fields: Mapping[str, str]) -> S
 def _presigned_hash(in_query: str | None, headers: Mapping[str, str], signed: Sequence[str]) -> str:
     """Return the payload hash that a presigned request's signature covers.
 
-    The hash is taken from the first of these that is present: a signed x-amz-content-sha256 header, the query parameter
-    of that name, or an unsigned header. The default is UNSIGNED-PAYLOAD.
+    The first of these that is present is used:
+
+     1. The x-amz-content-sha256 header, if it is one of the signed headers.
+     2. The query parameter of the same name (`in_query`).
+     3. The x-amz-content-sha256 header, even though it is not signed.
+     4. The default, UNSIGNED-PAYLOAD.
     """
     in_header = headers.get(payload_mode.HEADER)
     if in_header is not None and (in_query is None or payload_mode.HEADER in signed):

@@ -56,9 +56,9 @@ class DualVersionAuthenticator(Authenticator):
     `domains` lists the base domains of virtual-hosted requests. If `takes_headers` is false, Version 2 is accepted only
     in presigned URLs and POST forms.
 
-    `subresources` lists all the sub-resources (query parameters such as "acl") that the server supports. A Version 2
-    signature covers only some of them, so anyone with a signed URL could append one of the others. A Version 2 request
-    is therefore rejected if it has a sub-resource that its signature cannot cover.
+    `subresources` lists all the sub-resources (query parameters such as "acl") that the server supports. Version 2
+    signs only some sub-resources. A Version 2 request with any other sub-resource is rejected, because anyone who has
+    the signed URL could have appended that sub-resource.
     """
 
     def __init__(

@@ -100,9 +100,10 @@ class Authenticator:
     ) -> None:
         """Create an authenticator. `find_session` looks up an access key that is sent with a session token.
 
-        `region` is the only region accepted in a scope. If it is empty, any region is accepted. `signing_hosts` lists
-        host names that clients may have signed instead of the Host header that the server receives, such as a proxy's
-        name or a name in a container network.
+        `region` is the region that requests must be signed for. If it is empty, any region is accepted.
+
+        `signing_hosts` lists further host names to try when a signature does not match the Host header. For example, a
+        client may have signed a proxy's name or a name in a container network.
         """
         self._find_credential = find_credential
         self._find_session = find_session
@@ -118,9 +119,8 @@ class Authenticator:
     def report_stages(self, report: ReportStage, one_of: int) -> None:
         """Measure how long each stage of authentication takes, for a sample of the requests.
 
-        The parameter `one_of` is the sampling interval: if it is 100, one request in 100 is timed. The durations are
-        passed to `report`. A request that reuses the parsed signature of a byte-identical earlier request does not
-        count towards the interval.
+        The durations are passed to `report`. `one_of` is the sampling interval: if it is 100, one request in 100 is
+        timed. Requests whose parsed signature is already cached (see `verify()`) are neither counted nor timed.
         """
         self._report_stage = report
         self._timing_interval = self._until_timed = one_of
@@ -250,8 +250,11 @@ class Authenticator:
     def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> ParsedSignature | None:
         """Parse a request's signature, so that byte-identical requests can be verified without parsing it again.
 
-        Return None if the result could not be reused. That includes requests with signed chunks, and header-signed
-        requests with a query. A presigned request must have no query parameters except those of its signature.
+        Return None for requests whose parsed signature cannot be reused, such as:
+
+         * a request whose body has signed chunks
+         * a request that has both an Authorization header and a query string
+         * a presigned request with query parameters other than those of the signature
 
         Raises: the same errors as `authenticate`, except that a wrong signature or an unknown access key is not
         detected here.
@@ -279,10 +282,10 @@ class Authenticator:
         return ParsedSignature(claim, text, mode, since_s, until_s, authorization is None, headers.get(TOKEN))
 
     def alike(self, method: str, headers: Mapping[str, str], proof: ParsedSignature) -> SignatureTemplate | None:
-        """Return a `SignatureTemplate`, which speeds up the parsing of later requests that resemble this one.
+        """Return a `SignatureTemplate`, which speeds up signature parsing for later requests with similar headers.
 
-        `proof` is this request's parsed signature. The request must have no query. Return None if the request was not
-        signed in the Authorization header, or if its signature does not cover x-amz-date.
+        `proof` is the parsed signature of the current request, which must have no query string. Return None unless the
+        request is signed in the Authorization header and its signature covers x-amz-date.
         """
         claim = proof.claim
         if claim is None or proof.is_presigned or "x-amz-date" not in claim.signed:
@@ -333,10 +336,11 @@ class Authenticator:
         return credential.principal
 
     def _is_timed(self) -> bool:
-        """Return whether the current request is due to have its authentication timed. Only a sample of requests is.
+        """Return whether to measure how long the current request takes to authenticate.
 
-        If the request is not due, count it towards the sampling interval. If it is due, the caller must pass it to
-        `authenticate`, which takes the measurements.
+        Only one request in each sampling interval is measured. A call that returns False advances the count towards the
+        next measurement. After a result of True, the caller must pass the request to `authenticate()`, which measures
+        it.
         """
         if self._report_stage is None:
             return False
@@ -409,7 +413,11 @@ def _signed_texts(method: str, path: str, headers: Mapping[str, str], claim: Cla
 def _derive(
     _access_key: str, _generation: int, secret_key: str, date: str, region: str, service: str = SERVICE
 ) -> bytes:
-    """Derive a signing key. This function is wrapped in a cache, and the unused arguments are part of the cache key."""
+    """Derive a signing key.
+
+    `Authenticator` wraps this function in `lru_cache`. `_access_key` and `_generation` serve only as part of the cache
+    key.
+    """
     return signing_key(secret_key, date, region, service)
 
 

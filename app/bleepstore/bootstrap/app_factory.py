@@ -128,7 +128,7 @@ def read_lifecycle_rules(document: bytes) -> Configuration:
 
 
 def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
-    """Register the collectors that run at each scrape, for metrics about the store's contents and the processes."""
+    """Register the metrics that are computed at each Prometheus scrape: those about the store and the processes."""
     from bleepstore.core.clock.store_clock import StoreClock
     from bleepstore.core.gc.quarantine import quarantines
     from bleepstore.observe.metrics.process_collector import ProcessCollector
@@ -150,8 +150,8 @@ def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
 def _health_checks(store: Store) -> HealthChecks:
     """Return the health checks for the metadata engine and every storage backend.
 
-    Of the backends, only the default for new buckets affects readiness. That is the main backend unless another is
-    configured. If any other backend fails, only its own buckets are unavailable, so the server stays ready.
+    Only one backend must be healthy for the server to report that it is ready: the backend on which new buckets are
+    created. By default, that is the main backend. A failure of any other backend affects only the buckets stored there.
     """
     from bleepstore.observe.health import HealthChecks
     from bleepstore.storage.base import MAIN
@@ -241,7 +241,10 @@ def _ignore(label: str) -> None:
 
 
 def _credential_finder(config: Config, store: Store) -> Callable[[str], Credential | None]:
-    """Return a function that looks up an access key in the configuration, then among the stored identities."""
+    """Return a function that looks up the credential for an access key.
+
+    The function searches the configuration first, and then the IAM identities stored in the metadata.
+    """
     fixed, has_identities = credentials(config).get, store.metadata.keeps_identities
 
     def find_credential(access_key: str) -> Credential | None:
@@ -251,9 +254,9 @@ def _credential_finder(config: Config, store: Store) -> Callable[[str], Credenti
 
 
 def _scrape_token_checker(config: Config, store: Store, proxies: TrustedProxies | None) -> Callable[[str], bool]:
-    """Return a function that checks whether a bearer token may read the metrics.
+    """Return a function that checks whether a bearer token grants access to the metrics.
 
-    The function is for the tokens that MinIO's client generates for Prometheus.
+    The function verifies the tokens that MinIO's client creates with `mc admin prometheus generate`.
     """
     find_credential = _credential_finder(config, store)
 

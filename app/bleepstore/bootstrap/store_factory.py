@@ -86,9 +86,9 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
 
 
 def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True, records: bool = True) -> None:
-    """Check that each master key in `encryption.keys` is the key that the store has used under that name.
+    """Check that no master key in `encryption.keys` differs from the key that was previously used under its name.
 
-    The metadata must be open. Raises: S3Error.
+    The store's metadata must be open. Raises: S3Error.
     """
     if config.encryption.keys:
         from bleepstore.core.encryption import key_checks
@@ -137,9 +137,9 @@ def if_enabled(counters: Metrics | NoMetrics | None) -> Metrics | None:
 def _identities(
     config: Config, metadata: MetadataStore, count: Callable[[str, str], object] | None
 ) -> Callable[[], Identities] | None:
-    """Return a function that returns the store's IAM identities, which are set up on its first call.
+    """Return a getter for the store's IAM identities, or None if the metadata engine cannot store identities.
 
-    Return None if the metadata engine cannot store identities.
+    The getter builds the `Identities` object on its first call.
     """
     from functools import cache
 
@@ -192,9 +192,9 @@ def _ring(encryption: Encryption) -> KeyRing:
 
 
 def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) -> MasterKeys | None:
-    """Return a client for the key management service named by `service`, "vault" or "aws", or None if it is not set.
+    """Return a client for a key management service (KMS), or None if no service is configured.
 
-    Raises: ConfigError if the service's package is not installed.
+    `service` is "vault" or "aws". Raises: ConfigError if the service's package is not installed.
     """
     from bleepstore.config.kinds import ConfigError
 
@@ -213,9 +213,9 @@ def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) 
 
 
 def _ownership_monitor(config: Config, metadata: MetadataStore) -> OwnershipMonitor:
-    """Return the monitor that checks that the storage locations belong to this store.
+    """Return the monitor that checks that no other installation owns the directories or buckets that hold the blobs.
 
-    The monitor starts out empty. Each location is added later, when its backend is built.
+    The monitor starts out empty. Each storage location is added later, when its backend is built.
     """
     import socket
 
@@ -235,9 +235,10 @@ def _guard(config: Config, monitor: OwnershipMonitor) -> Callable[[str, ObjectSt
     locations = places(config)
 
     def guard(name: str, storage: ObjectStorage) -> ObjectStorage:
-        """Wrap a backend in a guard that checks that its storage location belongs to this store.
+        """Wrap a backend in a guard that checks that the backend's directory or bucket belongs to this store.
 
-        A backend that cannot store an ownership marker is returned unwrapped.
+        The check relies on an ownership marker, a small document that is stored alongside the blobs and names their
+        owner. A backend that cannot store a marker is returned unwrapped.
         """
         if not storage.keeps_mark:
             return storage

@@ -83,9 +83,10 @@ def _data_problems(config: Config) -> Iterator[str]:
 
 
 def _check_existing(config: Config) -> bool:
-    """Run the startup checks on an existing store. Raises: S3Error, OSError.
+    """Run the startup checks on the stored data. Raises: S3Error, OSError.
 
-    Return False if the database server is healthy but holds no store yet, otherwise True.
+    Return False if there is nothing to check, because the database server is healthy but has no BleepStore data yet.
+    Otherwise return True.
     """
     store = build_store(config)
     try:

@@ -62,7 +62,8 @@ class Display:
 def share_of(report: BackupReport) -> float:
     """Return the completed fraction of the current step of a long command, from 0 to 1.
 
-    The result can be too low. If several objects share a blob, the total counts that blob once for each of them.
+    The result can be too low: a blob that several objects share is processed once, but the expected total counts it
+    once per object.
     """
     if not report.blobs:
         return min(report.share, 1.0)

@@ -15,11 +15,11 @@ _SECTIONS: Final = tuple(dict.fromkeys(each.path.partition(".")[0] for each in w
 
 
 def config_of(config: Config, backend: Backend) -> Config:
-    """Return a copy of `config` in which the `storage` section describes the named backend `backend`.
+    """Return a copy of `config` whose `storage` section describes `backend`, an entry of `storage.backends`.
 
-    A named backend does not inherit subsections such as `local` and `aws` from the main backend. Any of their settings
-    that it omits get their defaults. If they were inherited, two backends could end up sharing a storage location, and
-    each would delete the other's blobs as orphans.
+    In subsections such as `storage.local` and `storage.aws`, a setting that the entry omits gets its default value, not
+    the main backend's value. Otherwise two backends could end up sharing a directory or bucket, and each would delete
+    the other's blobs as unreferenced.
     """
     common = replace(config.storage, backend=backend.kind, backends=(), garbage_grace_s="auto")
     blank = Storage()

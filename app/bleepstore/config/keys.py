@@ -30,11 +30,11 @@ class MasterKey:
 class MasterKeyRing:
     """Parses master keys: NAME:KEY entries, separated by commas or newlines or given as a YAML list.
 
-    A comment runs from # to the end of the line, with one exception. If a comma in the comment is followed by a valid
-    entry, that entry is still loaded, because objects may be encrypted with its key. For example, "#old:KEY,new:KEY"
-    ignores `old` but loads `new`.
+    A # starts a comment, which runs to the end of the line. However, a valid entry that follows a comma is loaded even
+    inside a comment, because objects may be encrypted with its key. For example, "#old:KEY,new:KEY" ignores `old` but
+    loads `new`.
 
-    Error messages never show values.
+    Error messages never include the keys.
     """
 
     def parse(self, value: object) -> tuple[MasterKey, ...]:

@@ -139,7 +139,10 @@ def nearest(name: str, known: Sequence[str]) -> str | None:
 
 
 def from_json(text: str, example: str) -> object:
-    """Parse the JSON in a variable or flag. Raises: ValueError, which shows `example` and never quotes the input."""
+    """Parse the JSON value of an environment variable or flag.
+
+    Raises: ValueError. Its message shows `example`, and never quotes the input.
+    """
     try:
         return json.loads(text)
     except json.JSONDecodeError as error:
@@ -270,7 +273,7 @@ def host_and_port(text: str) -> tuple[str, int]:
 
 
 def chosen(value: int | Auto, automatic: T) -> int | T:
-    """Resolve a setting that may be "auto": return the parameter `automatic` in that case, and otherwise `value`."""
+    """Return `value`, or return `automatic` if the value is "auto"."""
     return automatic if value == "auto" else value
 
 
@@ -289,7 +292,10 @@ class TextList:
 
 
 def shown(value: object) -> str:
-    """Format a rejected value for the end of an error message, as ", not VALUE". A long value is truncated."""
+    """Return the text ", not VALUE", to append to an error message such as "must be a number".
+
+    A long value is truncated.
+    """
     text = "nothing" if value is None else repr(value)
     return f", not {text if len(text) <= 60 else text[:57] + '...'}"
 

@@ -46,11 +46,12 @@ def load_with_places(
 ) -> tuple[Config, dict[str, str]]:
     """Load the configuration as `load_config` does, and also return where each setting was given.
 
-    The second result maps each dotted setting name to its source. Settings left at their defaults have no entry, except
-    for data paths. The parameter `defaults` holds command-specific defaults.
+    The second result maps each dotted setting name to its source. A setting that was not given has no entry, unless it
+    is a data path. A command can supply its own default values in `defaults`.
 
-    A relative data path has several possible base directories. If data exists under more than one of them, the path is
-    ambiguous and loading fails. A command that does not read the data can pass `reads_data=False` to skip this check.
+    A relative data path is looked up in several directories. If more than one of them contains data at that path,
+    loading fails because the path is ambiguous. A command that does not read the data can pass `reads_data=False` to
+    skip this check.
     """
     environ = minio.with_env_file(os.environ if environ is None else environ)
     file, directory = config_file(path, environ), data_dir(overrides or {}, environ)

@@ -37,10 +37,12 @@ def places(config: Config) -> dict[str, str]:
 
 
 def origins(config: Config, given: Mapping[str, str]) -> dict[str, str]:
-    """Return the source (file, flag or default) that set the location of the metadata and of each storage backend.
+    """Return which file, flag or default configured the location of the metadata and of each storage backend.
 
-    The result has the same keys as the result of `places`. Example values are "b.yaml: storage.local.root_dir",
-    "--data-dir" and "default". The parameter `given` maps each setting to its source.
+    The keys are "metadata", "storage" and "storage.NAME", as in `places()`. Example values are "b.yaml:
+    storage.local.root_dir", "--data-dir" and "default".
+
+    `given` maps the name of each setting to the source of its value, in the same format.
     """
     storage = config.storage
     settings = {

@@ -53,11 +53,15 @@ _BETWEEN_BUCKETS = re.compile(r"[;\s]+")  # Bitnami's image accepts these separa
 
 
 def with_env_file(environ: Mapping[str, str]) -> Mapping[str, str]:
-    r"""Return the environment, overridden by the MINIO_ variables in the file that MINIO_CONFIG_ENV_FILE names.
+    r"""Return `environ`, overridden by the MINIO_ variables from the file at the path in MINIO_CONFIG_ENV_FILE.
 
-    A missing file is not an error, because MinIO's image names one that usually does not exist. As in MinIO, values are
-    literal except for surrounding quotes; shlex and dotenv would alter passwords that contain "\\" or " #". Raises:
-    ConfigError.
+    A missing file is not an error, because MinIO's container image sets the variable to a path that usually does not
+    exist.
+
+    As in MinIO, values are taken literally, except that surrounding quotes are removed. The file is not parsed with
+    shlex or dotenv, because they would alter passwords that contain "\\" or " #".
+
+    Raises: ConfigError.
     """
     path = environ.get(ENV_FILE, "")
     if not os.path.exists(path):
@@ -79,9 +83,9 @@ def with_env_file(environ: Mapping[str, str]) -> Mapping[str, str]:
 
 
 def check_env_file_remains(in_force: Config, wanted: Config) -> None:
-    """Reject a reload if the file that MINIO_CONFIG_ENV_FILE names has disappeared since the last load.
+    """Raise ConfigError on a reload if the file at the path in MINIO_CONFIG_ENV_FILE has disappeared.
 
-    The file may have held the root user's credentials. Raises: ConfigError.
+    The file may have held the root user's credentials, which the reloaded configuration would then lack.
     """
     if ENV_FILE in wanted.ignored_variables and ENV_FILE not in in_force.ignored_variables:
         raise ConfigError(f"{ENV_FILE}: the file is gone, or the server's user cannot access its directory")

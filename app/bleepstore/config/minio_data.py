@@ -101,8 +101,8 @@ def _folders(config: Config) -> list[os.DirEntry[str]]:
 def _obstacle(entry: os.DirEntry[str], config: Config) -> str | None:
     """Return the reason why a subdirectory of the data directory cannot become a bucket, or None if it can.
 
-    For a directory in which the server keeps its own data, the result is an empty string. Such a directory cannot
-    become a bucket either, but the operator needs no warning about it.
+    The reason is an empty string if the server keeps its own data in the subdirectory, because the operator needs no
+    warning in that case.
     """
     if any(f"{path}/".startswith(f"{entry.path}/") or entry.path == f"{path}.writers" for path in _in_use(config)):
         return ""

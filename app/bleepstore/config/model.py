@@ -275,7 +275,10 @@ class Metadata:
 
 
 def entry_settings() -> dict[str, Setting]:
-    """Return the settings that an entry of `storage.backends` may have, keyed by dotted name without "storage."."""
+    """Return the settings that each named backend in `storage.backends` accepts.
+
+    The keys are setting names without the "storage." prefix, such as "local.root_dir".
+    """
     return settings_of_entries(walk(Storage()))
 
 
@@ -431,11 +434,11 @@ class Config:
 
     @property
     def admin_address(self) -> str:
-        """The listen address of the administration API, or "" if the API has no address.
+        """The address on which the administration API listens, or "" if it does not listen.
 
-        The address has the same format as the setting `server.admin_bind`. If that setting is "auto", the port is
-        derived from the S3 port. On a machine that runs several servers, each server then has its own admin port, and
-        commands can find the right one.
+        This is the value of the setting `server.admin_bind`, unless that is "auto". With "auto", the port is derived
+        from the S3 port. Several servers on one machine therefore get different admin ports, and a command can work out
+        the admin port of each.
         """
         server = self.server
         if server.admin_bind != AUTO:
@@ -461,5 +464,5 @@ class Config:
 
 
 def all_settings() -> dict[str, Setting]:
-    """Return all settings, keyed by path, in declaration order."""
+    """Return all settings in declaration order, keyed by dotted name, such as "server.port"."""
     return {each.path: each for each in walk(Config())}

@@ -1,4 +1,7 @@
-"""The base class for background tasks that run in one process at a time, in batches, under a lease."""
+"""The base class for background tasks, which work in batches.
+
+A task runs in only one process at a time: the process that holds its lease, an expiring lock in the metadata.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +60,11 @@ class Background:
         self._holds_lease = False
 
     def run_forever(self, stop: Callable[[], bool] = lambda: False) -> None:
-        """Acquire the lease, and run the steps for as long as this process holds it. A failed step is retried later."""
+        """Run the task's periodic steps until `stop()` returns True. A failed step is retried later.
+
+        The steps run only while this process holds the task's lease, which the loop regularly tries to acquire or
+        renew.
+        """
         lease = Step("lease", self._take_lease, self.lease_every_s)
         while not stop():
             now_s = self._monotonic()
@@ -76,9 +83,9 @@ class Background:
                 self._sleep(BATCH_PAUSE_S)
 
     def _attempt(self, step: Step, now_s: float) -> bool:
-        """Run one batch of a step, and schedule the step's next run.
+        """Run one batch of a periodic job (`step`), and schedule the job's next run.
 
-        Return the step's result, which is True if more work may remain. Return False if the step raised an exception.
+        Return True if more work may remain. Return False if the work is done, or if the batch raised an exception.
         """
         if step.before is None:
             step.before, step.began_s = asdict(self._counts), now_s
@@ -115,7 +122,7 @@ class Background:
         step.before = None
 
     def _current_moment(self) -> Moment:
-        """Return the current time to pass to a step."""
+        """Return the current time, which the task passes to each of its periodic jobs (`Step.run`)."""
         return self._clock.read()
 
     def _take_lease(self, now: Moment) -> bool:
@@ -149,7 +156,7 @@ class Background:
             is_done = True
 
     def _attempted(self, now_s: float) -> None:
-        """Called after every attempt at a step, whether or not it succeeded. Subclasses may override this."""
+        """Hook for subclasses that is called after every run of a `Step`, whether or not the run succeeded."""
 
     def _lost(self) -> None:
         """Hook that is called when this process fails to get the task's lease, because another process holds it.

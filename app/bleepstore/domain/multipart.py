@@ -98,7 +98,7 @@ def locate(runs: Iterable[PartRun], start: int, length: int) -> list[Stretch]:
 
 
 def _append(stretches: list[Stretch], found: Stretch) -> None:
-    """Add a stretch, or extend the last one if the part numbers continue without a gap."""
+    """Append the range of parts `found` to the list, or merge it into the last range if its part numbers follow on."""
     if stretches and stretches[-1].last_number + 1 == found.first_number:
         before = stretches[-1]
         length_bytes = before.length_bytes + found.length_bytes

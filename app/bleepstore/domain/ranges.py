@@ -54,9 +54,9 @@ def parse_range(header: str | None, size_bytes: int) -> ByteRange | None:
 
 
 def parse_copy_source_range(header: str, size_bytes: int) -> ByteRange:
-    """Return the range of x-amz-copy-source-range, which must have the form bytes=first-last.
+    """Parse an x-amz-copy-source-range header, which must have the form bytes=first-last.
 
-    Raises: InvalidArgument for any other form, InvalidRange if it ends after the source's last byte.
+    Raises: InvalidArgument for any other form, InvalidRange if the range extends past the end of the source object.
     """
     first, last = _bounds(header) or (None, None)
     if first is None or last is None or last < first:
@@ -72,7 +72,10 @@ def parse_copy_source_range(header: str, size_bytes: int) -> ByteRange:
 
 
 def _bounds(header: str | None) -> tuple[int | None, int | None] | None:
-    """Return (first, last) for a well-formed single range, or None. An omitted bound is None."""
+    """Parse a Range header into (first, last). Return None unless the header contains exactly one well-formed range.
+
+    A bound that the header omits is None, so "bytes=5-" becomes (5, None).
+    """
     if header is None or len(header) > _HEADER_MAX:
         return None
     unit, _, span = header.partition("=")

@@ -46,9 +46,10 @@ class Rename(NamedTuple):
 
 
 def inherited_lock(lock: Lock | None, retention: Lock | None) -> Lock | None:
-    """Return the object lock for a version that is created by a rename or an append.
+    """Return the Object Lock settings for the new version that a rename or an append creates.
 
-    The version keeps the original's `lock`. If that lock has no retention, the bucket's default `retention` is added.
+    The new version inherits `lock`, the settings of the original version. If `lock` has no retention period, the new
+    version gets the bucket's default retention (`retention`).
     """
     if retention is None or (lock is not None and lock.mode is not None):
         return lock

@@ -115,9 +115,11 @@ class Call:
     def require(self, action: str, resource: str, keys: Keys = _NO_KEYS, named: str = "") -> None:
         """Check that the caller may perform `action`, such as "iam:CreateUser", on `resource`.
 
-        * `resource`: "*", an ARN, or the part of an ARN after ARN_PREFIX.
-        * `keys`: the values of policy condition keys, by lower-case name.
-        * `named`: a name to show in the error message instead of the ARN, which could reveal an identity's IAM path.
+        * `resource` is "*", an ARN, or the part of an ARN after ARN_PREFIX.
+        * `keys` holds the values of policy condition keys, by lower-case name.
+        * `named`, if given, replaces the ARN in the error message. Use it if the ARN would reveal the IAM path of a
+          user
+          or other identity.
 
         Raises: AccessDenied, MissingAuthenticationToken.
         """

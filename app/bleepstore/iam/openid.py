@@ -48,8 +48,9 @@ class WebIdentity(NamedTuple):
 
     `provider` is the issuer URL without its scheme, as it appears in the provider's ARN.
 
-    `configured` holds the provider's settings if the provider is defined in the server configuration, and is None if it
-    was created through IAM. A policy may also refer to a configured provider by its configured URL.
+    `configured` holds the provider's settings from the server configuration. It is None if the provider was created
+    through the IAM API instead. Policies may refer to the provider by the URL in these settings, as well as by
+    `provider`.
     """
 
     provider: str
@@ -58,10 +59,10 @@ class WebIdentity(NamedTuple):
 
     @property
     def provider_names(self) -> frozenset[str]:
-        """The names by which a trust policy may refer to the token's identity provider.
+        """The names by which a role's trust policy may refer to the token's identity provider.
 
-        Each name has the prefix PROVIDER, so that it can be compared with the entries of `Principals.roles`, where a
-        compiled trust policy lists its identity providers.
+        Each name starts with ":provider/", to match the form in which a compiled trust policy stores providers
+        (`Principals.roles`).
         """
         names = (self.provider, *(() if self.configured is None else (self.configured.name,)))
         return frozenset(f"{PROVIDER}{name}" for name in names)
@@ -76,7 +77,7 @@ class WebIdentity(NamedTuple):
         return _strings(self.claims.get("azp")) or _strings(self.claims["aud"]) or ("",)
 
     def values(self) -> dict[str, tuple[str, ...]]:
-        """Return the policy condition values that come from this token's claims, by condition key.
+        """Return the IAM condition keys that are derived from the token's claims, with their values.
 
         They apply to every request that is signed with the temporary credentials issued for the token.
         """
@@ -86,9 +87,9 @@ class WebIdentity(NamedTuple):
         return {name.lower(): values for name, values in found.items() if values}
 
     def all_values(self) -> dict[str, tuple[str, ...] | None]:
-        """Return the policy condition values against which a role's trust policy is evaluated, by condition key.
+        """Return the IAM condition keys and values with which a role's trust policy is evaluated.
 
-        They include every claim of the token, whereas the method `values` returns only selected claims.
+        They include every claim of the token, whereas `values()` returns only selected claims.
         """
         found = {f"{self.provider}:{name}".lower(): _strings(value) or None for name, value in self.claims.items()}
         return {**found, f"{self.provider}:oaud".lower(): _strings(self.claims["aud"]), **self.values()}

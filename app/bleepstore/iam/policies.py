@@ -84,10 +84,10 @@ def _in_full(found: ManagedPolicy, uses: Uses) -> str:
 
 
 class Uses(NamedTuple):
-    """Counts how many identities have each managed policy attached, and how many use it as a permissions boundary.
+    """The number of identities that have each managed policy attached, and that use it as a permissions boundary.
 
-    A customer-managed policy stores both counts in its own record. Built-in policies do not, so the `of` method
-    computes their counts by scanning all identities.
+    A customer-managed policy stores both counts in its own record. For built-in policies, `of()` computes the counts by
+    scanning all identities.
     """
 
     attached: Counter[str]
@@ -113,8 +113,8 @@ class Uses(NamedTuple):
 def all_policy_targets(identities: Identities, after: str = "", containing: str = "") -> Iterator[PolicyTarget]:
     """Yield all groups, roles and users, starting after the pagination marker `after` ("KIND/NAME").
 
-    If the string `containing` is not empty, identities whose stored record does not contain it are skipped (see
-    `Identities.all`).
+    `containing` is an optional quick filter: an identity is skipped unless the text of its stored record has that
+    substring.
     """
     kind, _, name = after.partition("/")
     kinds: tuple[type[PolicyTarget], ...] = (Group, Role, User)

@@ -42,8 +42,9 @@ _log = logging.getLogger("bleepstore.identities")
 class SessionSpec:
     """The specification of an STS session that is about to be issued. Most fields match those of `Session`.
 
-    `limits` holds the session policies. `origin` describes the credentials that requested the session. The session
-    inherits their policy restrictions too, and cannot outlive them.
+    `limits` holds the session policies. `origin` describes the credentials that requested the session. Any policies
+    that restrict those credentials also restrict the session, and the session expires no later than those credentials
+    do.
     """
 
     duration_s: int
@@ -121,7 +122,7 @@ def _session(spec: SessionSpec, now_s: int) -> Session:
 
 
 def require_user(call: Call) -> Origin:
-    """Check that the request is signed with a user's long-term access key, and return the `Origin` of that key.
+    """Check that the request is signed with a user's long-term access key. Return the key's owner and restrictions.
 
     Raises: AccessDenied for anonymous callers and for temporary credentials. Temporary credentials are rejected because
     they could otherwise be renewed indefinitely.
@@ -144,9 +145,9 @@ def reject_federated(call: Call) -> None:
 
 
 def origin_of(call: Call) -> Origin:
-    """Return the `Origin` of the caller's credentials, as determined when the request was authenticated.
+    """Return the user behind the caller's credentials, and the restrictions that a new session would inherit.
 
-    The origin identifies the user behind the credentials, and the restrictions that a new session inherits from them.
+    Both were determined when the request was authenticated.
     """
     caller = call.principal
     if caller.member is None and not caller.origin.user:  # an access key from the server configuration
@@ -223,9 +224,10 @@ class SessionTags(NamedTuple):
     transitive: Tags = ()
 
     def after(self, inherited: Tags) -> SessionTags:
-        """Return these tags plus the transitive tags inherited from the previous session.
+        """Return a copy with `inherited` added to the transitive tags, which carry over when a session assumes a role.
 
-        Raises: ValidationError if the request sets an inherited tag again.
+        `inherited` holds the transitive tags of the caller's own session.
+        Raises: ValidationError if the request sets one of the inherited tags again.
         """
         taken = {name.lower() for name, _ in inherited}
         if any(name.lower() in taken for name, _ in self.added):

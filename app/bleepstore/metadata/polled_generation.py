@@ -1,9 +1,10 @@
-"""Detects changes made on other machines, by polling a generation counter on the shared database server.
+"""Detects changes made on other machines, by polling a change counter (the *generation*) on the database server.
 
-Each process keeps a local copy of the counter, and refreshes it every REFRESH_S while it is in use. The copy expires
-LIFETIME_S after the read that fetched it began. A process that changes the counter waits LIFETIME_S before it
-acknowledges the change, so every copy of the old value has expired by then. Only durations matter, so the machines'
-clocks need not agree.
+Each process keeps a local copy of the counter. While the copy is in use, it is refreshed every REFRESH_S seconds. A
+copy is valid for LIFETIME_S seconds, counted from the start of the query that fetched it.
+
+A process that changes the counter waits LIFETIME_S seconds before it acknowledges the change. By then, every copy of
+the old value has expired. Only durations matter, so the machines' clocks need not agree.
 """
 
 from __future__ import annotations
@@ -41,10 +42,9 @@ class PolledGeneration:
         self._reading = Lock()
 
     def value(self) -> int:
-        """Return the current generation, or UNKNOWN if the local copy of the counter has expired. Never blocks.
+        """Return twice the counter's value, or UNKNOWN if the local copy of the counter has expired. Never blocks.
 
-        Callers treat an odd generation, such as UNKNOWN, as "do not cache". A known generation must therefore be even,
-        so this method returns the counter multiplied by two.
+        The value is doubled to make it even, because callers treat any odd number, such as UNKNOWN, as "do not cache".
         """
         now_s = self._used_s = self._monotonic()
         if not self._is_running:

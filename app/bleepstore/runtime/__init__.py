@@ -1,9 +1,11 @@
 """Thread pools, background tasks and cooperative multitasking. Outside server/, only this package depends on gevent.
 
-gevent is not used until `enable_gevent` is called. The command line and the tests run in plain threads, where `offload`
-simply calls its function. A worker calls `enable_gevent` once, after the fork. From then on, blocking work runs in
-pools of native threads, and the calling greenlet waits while the gevent hub (the event loop) serves other requests
-(I8).
+A worker process calls `enable_gevent` once, after the fork. From then on, blocking work runs in pools of native
+threads. The calling greenlet waits, while the gevent hub (the event loop) serves other requests. Nothing may block the
+hub for long (invariant I8 in app/DESIGN.md).
+
+The command line and the tests do not enable gevent. They run in plain threads, where `offload(function)` simply calls
+the function.
 """
 
 from __future__ import annotations
@@ -141,11 +143,15 @@ def sleep(seconds: float) -> None:
 
 
 class Yielder:
-    """Lets other requests run during long work on the gevent hub. Call `pause` between the steps of the work.
+    """Keeps a long computation from blocking the gevent hub. Call `pause()` between the steps of the computation.
 
-    `pause` switches to other greenlets only once the work has run for STEP_MAX_S. Outside the hub's thread, it does
-    nothing. An event loop callback cannot switch greenlets, so in a callback `pause` raises SlowDown when the time is
-    up. The caller must then do the work in a greenlet.
+    Most calls to `pause()` return immediately. Once the computation has run for STEP_MAX_S, the effect depends on the
+    caller:
+
+     * In a greenlet in the hub's thread, `pause()` lets other greenlets run.
+     * In an event loop callback, which cannot switch greenlets, `pause()` raises SlowDown. The caller must then do the
+       work in a greenlet instead.
+     * In any other thread, `pause()` does nothing.
     """
 
     __slots__ = ("_until_s",)
@@ -178,17 +184,19 @@ def now_ms() -> int:
 
 
 class SerialThread(QueueThread[T, R]):
-    """A native thread that processes submitted items in order, in batches called groups, while the submitters wait.
+    """A native thread that processes queued items in order, in batches. Callers submit items and wait for the results.
 
-    A submitter is a greenlet or a thread. If work on an item has not started by its deadline, the item is removed from
-    the queue and its submitter gets SlowDown. `QueueThread` describes the callbacks.
+    A caller can be a greenlet or a thread. If work on an item has not started by the item's deadline, the item is
+    removed from the queue and the caller gets SlowDown. The base class `QueueThread` describes the callbacks that
+    process a batch.
     """
 
     def submit(self, item: T, wait_max_s: float = QUEUE_WAIT_MAX_S) -> R:
         """Queue `item`, wait until it has been processed, and return its result. Any greenlet or thread may call this.
 
-        Raises: the item's error, or SlowDown if work on the item did not start within `wait_max_s`. For a greenlet, the
-        deadline is checked only every WITHDRAW_EVERY_S, so SlowDown can be raised that much later.
+        Raises: any error from processing the item, or SlowDown if processing did not start within `wait_max_s`. If the
+        caller is a greenlet, SlowDown can be up to WITHDRAW_EVERY_S late, because deadlines are checked at that
+        interval.
         """
         ticket: Ticket[T, R] = Ticket(item, time.monotonic() + wait_max_s)
         if _gevent is not None and _gevent.is_hub_thread():
@@ -244,11 +252,11 @@ class SerialThread(QueueThread[T, R]):
         return True
 
     def _put_from_hub(self, tickets: Sequence[Ticket[T, R]], gevent: GeventHub) -> None:
-        """Queue tickets, and wake the queue's thread at the end of the gevent hub's current loop iteration.
+        """Queue work items (`tickets`), but delay waking the processing thread until this event loop iteration ends.
 
-        All tickets of one iteration are therefore processed as one batch. If the thread woke earlier, it would compete
-        with the hub for the GIL while the batch fills. That contention would cost both threads more than the work
-        itself.
+        All items that are queued in one iteration are therefore processed as one batch. If the thread woke earlier, it
+        would compete with the gevent hub for the GIL while the batch fills. That contention would cost both threads
+        more than the work itself.
         """
         self._queue.extend(tickets)
         if self._is_idle and not self._will_ring:
@@ -272,9 +280,10 @@ class SerialThread(QueueThread[T, R]):
                 ticket.lock.acquire()
 
     def _withdraw_late(self) -> bool:
-        """Fail the queued tickets of greenlets whose deadline has passed.
+        """Fail with SlowDown every overdue item that a greenlet submitted and that is still in the queue.
 
-        This runs periodically on the gevent hub. Return False to stop the periodic check when the queue is empty.
+        A timer on the gevent hub calls this method periodically. Return False, which stops the timer, if the queue is
+        empty.
         """
         if not self._queue:
             self._is_watched = False
@@ -285,14 +294,17 @@ class SerialThread(QueueThread[T, R]):
         return True
 
     def _give_up(self, late: Sequence[Ticket[T, R]]) -> None:
-        """Remove these tickets from the queue and fail them with SlowDown. Skip any that the thread has started on."""
+        """Remove overdue work items from the queue and fail them with SlowDown.
+
+        Skip items whose processing has started.
+        """
         withdrawn = [ticket for ticket in late if self._withdraw(ticket)]
         for ticket in withdrawn:
             ticket.error = SlowDown("The metadata writer is busy. Please reduce your request rate.")
         self._complete(withdrawn)
 
     def _complete(self, tickets: list[Ticket[T, R]]) -> None:
-        """Wake the submitters of these tickets."""
+        """Wake the greenlets and threads that are waiting for these work items."""
         is_for_hub = False
         for ticket in tickets:
             if ticket.lock is None:

@@ -1,4 +1,4 @@
-"""The calls into gevent that `runtime` needs. gevent itself is imported only when a `GeventHub` is created."""
+"""Wraps the gevent calls that the `runtime` package needs. gevent is imported only when a `GeventHub` is created."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ class GeventHub:
             pool.kill(block=False)
 
     def repeat(self, function: Callable[[], bool], every_s: float) -> None:
-        """Call a function on the hub every `every_s` seconds until it returns False."""
+        """Call `function` in gevent's event loop every `every_s` seconds, until the function returns False."""
         timer = self.hub.loop.timer(every_s, every_s, ref=False)
 
         def tick() -> None:
@@ -79,9 +79,9 @@ class GeventHub:
         timer.start(tick)
 
     def park(self, ticket: Ticket[Any, Any]) -> None:
-        """Suspend the calling greenlet until the queued work in `ticket` is done.
+        """Suspend the calling greenlet until another thread has finished `ticket`, a queued work item.
 
-        The caller may be a plain greenlet or a gevent greenlet.
+        The caller may be a raw `greenlet.greenlet` or a `gevent.Greenlet`.
         """
         hub = self.hub
         assert ticket.greenlet is not hub, "the hub waits for nobody"
@@ -92,7 +92,10 @@ class GeventHub:
             ticket.greenlet = None  # a greenlet that was killed while it waited must not be woken
 
     def park_for(self, ticket: Ticket[Any, Any], seconds: float) -> bool:
-        """Like `park`, but wait for at most `seconds`. Return whether the ticket is done."""
+        """Suspend the calling greenlet until the work item `ticket` is done, but for at most `seconds`.
+
+        Return whether the work item is done.
+        """
         timeout = self.Timeout.start_new(seconds)
         try:
             self.park(ticket)
@@ -105,7 +108,10 @@ class GeventHub:
         return True
 
     def complete(self, tickets: list[Ticket[Any, Any]]) -> None:
-        """Wake the greenlets that wait for these tickets, in the next loop iteration. Safe to call from any thread."""
+        """Mark these work items as done, and wake the greenlets that are waiting for them.
+
+        Both happen in the next iteration of the event loop. This method is safe to call from any thread.
+        """
         self._completed.append(tickets)
         self._bell.send()
 

@@ -1,8 +1,8 @@
-"""The fast path, which passes frequent requests from the server directly to the pipeline, bypassing WSGI and Flask.
+"""The fast path, which lets the HTTP server handle frequent S3 requests without going through WSGI and Flask.
 
-Requests that the fast path does not accept go through WSGI and Flask unchanged. Both paths use the same pipeline, so
-routing, authentication, authorisation, views, metrics and log events are identical. The server also serialises their
-responses identically. The setting `server.short_way` enables the fast path.
+All other requests go through WSGI and Flask unchanged. Both paths end in the same request handler (`Pipeline`), so
+routing, authentication, authorisation, views, metrics and log events are identical. The server also serialises the
+responses of both paths identically. The setting `server.short_way` enables the fast path.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ Start = Callable[[str, list[tuple[str, str]]], object]  # WSGI's start_response,
 
 
 class FastPath:
-    """The interface through which the HTTP server calls the pipeline directly."""
+    """Lets the HTTP server call the S3 request handler (`Pipeline`) directly, bypassing WSGI and Flask."""
 
     def __init__(self, pipeline: Pipeline) -> None:
         self._pipeline = pipeline
@@ -50,7 +50,7 @@ class FastPath:
         return self._pipeline.route(method, raw_target, headers)
 
     def takes(self, routed: Routed) -> bool:
-        """Return whether the fast path handles this request. If it does not, the server must use the WSGI path."""
+        """Return whether this request may bypass WSGI and Flask. If not, the server must pass it to the WSGI app."""
         return routed.rule.operation in HOT_OPERATIONS
 
     def prove(self, routed: Routed, headers: Headers) -> Routed | None:

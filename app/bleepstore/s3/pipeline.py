@@ -1,4 +1,4 @@
-"""The request pipeline, which handles every S3 request on both the fast path and the WSGI path.
+"""The request pipeline, which handles every S3 request, whether the HTTP server calls it directly or through WSGI.
 
 The steps are: parse, route, authenticate, look up the bucket and version, authorise, and call the view. An S3 error at
 any step becomes the response.
@@ -108,8 +108,8 @@ class Settings:
 class Pipeline:
     """Runs S3 requests through routing, authentication, authorisation and their views.
 
-    The `handle` method serves any request. The `repeat` method is a shortcut that serves cached responses to simple
-    reads.
+    `handle()` serves any request. `repeat()` is faster, but only returns cached responses to reads of a whole object or
+    its tags.
     """
 
     _values: memoryview[float]  # the metric values; set when the first response is cached
@@ -195,9 +195,10 @@ class Pipeline:
         return routed._replace(proof=proof)
 
     def alike(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
-        """Return a `TemplateRouter` that quickly routes later reads with nearly the same headers as this request.
+        """Return a `TemplateRouter`, which reuses this request's routing to speed up later GET or HEAD requests.
 
-        Return None if this request is not signed in the Authorization header.
+        The later requests must have nearly the same headers as this one. Return None if this request is not signed in
+        the Authorization header.
         """
         method = routed.rule.method
         try:
@@ -213,9 +214,10 @@ class Pipeline:
     def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | None:
         """Return the cached response for a request that reads a whole object or its tags. This method never blocks.
 
-        Only requests for which `Routed.form` is set can have a cached response. The caller is authenticated and
-        authorised as in `handle`. The result is None both on a cache miss and if the request is rejected. Call `handle`
-        in either case, to get the response or the error.
+        The client is authenticated and authorised as in `handle()`.
+
+        Return None if the request is rejected, if its response is not cached, or if it has no cache key
+        (`routed.form`). The server must then call `handle()` to get the response or the error.
         """
         target, _, rule, form, proof, _ = routed
         if form is None:
@@ -257,10 +259,10 @@ class Pipeline:
         return CachedResponse(described, body, outcome, self._record, seconds)
 
     def handle(self, incoming: Incoming, routed: Routed | None = None) -> tuple[S3Response, RequestTracker]:
-        """Handle a request and return the response with its `RequestTracker`.
+        """Handle a request. Return the response, and a `RequestTracker` that records the request's outcome.
 
         The HTTP server must notify the tracker when it begins and finishes sending the response. If the server has
-        already called the method `route` or `prove` for this request, it passes that method's result as `routed`.
+        already routed the request, it passes the result of `route()` or `prove()` as `routed`.
         """
         remote_address = incoming.remote_address
         if self._proxies is not None:
@@ -422,10 +424,10 @@ class Pipeline:
     def _cache_response(
         self, request: S3Request, form: str | None, response: S3Response, outcome: HandledOutcome
     ) -> None:
-        """Cache the headers of a response to a simple read, so that the method `repeat` can serve the same read again.
+        """Cache the headers of a response, so that `repeat()` can serve later reads of the same object or its tags.
 
-        The headers are attached to the metadata engine's cache entry for the object. If the engine has no such entry,
-        nothing is cached.
+        `form` is the cache key, or None if the request cannot be cached. The headers are attached to the metadata
+        engine's cache entry for the object. If the engine has no entry for the object, nothing is cached.
         """
         found = request.looked_up
         if form is None or found is None or (found.described is not None and form in found.described):

@@ -197,8 +197,8 @@ class Query:
     def of_signature(cls, algorithm: str, credential: str, date: str, expires: str, signed_headers: str) -> Self:
         """Build the `Query` of a presigned URL that has only signature parameters.
 
-        This is a shortcut for a common case. The constructor would inspect each parameter to compute `is_plain` and
-        `in_headers`, whose values are known in advance here.
+        This is faster than the constructor, which would inspect every parameter to find out whether any is not part of
+        the signature.
         """
         query = cls.__new__(cls)
         query._values = {
@@ -253,7 +253,8 @@ class Target(NamedTuple):
 class S3Request:
     """An authenticated and authorised request, as passed to a view.
 
-    `looked_up` holds the bucket and object version that the pipeline looked up, as specified by `rule.needs`.
+    The bucket and the object version are read from the metadata before the view runs, and stored in `looked_up`. The
+    operation's routing rule (`rule.needs`) specifies which of them are read.
     """
 
     method: str
@@ -290,7 +291,11 @@ class S3Request:
 
     @property
     def policy_headers(self) -> Headers:
-        """The headers that policy conditions are evaluated against."""
+        """The headers that policy conditions are evaluated against.
+
+        These are normally the request's own headers. Some operations, such as a rename, substitute the headers of an
+        equivalent write by setting the field `described`.
+        """
         return self.described or self.headers
 
     @property
@@ -300,7 +305,7 @@ class S3Request:
 
     @property
     def bucket(self) -> Bucket:
-        """The bucket that the request names, as the pipeline looked it up."""
+        """The bucket that the request names, which was read from the metadata before the view was called."""
         if self.looked_up is None:
             raise InternalError
         return self.looked_up.bucket
@@ -315,7 +320,8 @@ class S3Request:
     def version(self) -> Version | None:
         """The object version that the request addresses, which may be a delete marker.
 
-        None if the version does not exist, or if the routing rule does not ask the pipeline to look it up.
+        None if the version does not exist. Also None if the operation does not have the version looked up in advance
+        (see `rule.needs`).
         """
         return None if self.looked_up is None else self.looked_up.version
 

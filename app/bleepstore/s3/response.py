@@ -1,4 +1,4 @@
-"""Adds the final headers to responses and prepares them for sending, on both the fast path and the WSGI path."""
+"""Adds the final headers to responses and prepares them for sending, either directly or through WSGI."""
 
 from __future__ import annotations
 
@@ -35,11 +35,11 @@ class SentBody:
 
     `length` is the response's Content-Length. For HEAD, this is the length of a body that is not sent.
 
-    A server can bypass iteration in two ways: by sending the file range in `span` directly, or by sending the bytes in
-    `whole` in one write. Such a server must:
+    Instead of iterating, an HTTP server may send the body directly from one of two attributes: `whole` (bytes, sent in
+    one write) or `span` (a range of a file). The server must then:
 
-    * call `begin` before the first byte, with the body's size if it is sent in one write, and otherwise with None
-    * set `sent` to the number of body bytes sent
+     * call `begin(len(whole))` or, for a file range, `begin(None)` before it sends the first byte
+     * set `sent` to the number of body bytes sent
     """
 
     __slots__ = ("_body", "_finish", "begin", "length", "sent", "span", "whole")
@@ -85,7 +85,7 @@ def _do_nothing(whole_bytes: int | None) -> None:
 
 
 def add_encrypted_at_rest(response: S3Response) -> None:
-    """Add the header that reports encrypted storage, unless the response already has an encryption header."""
+    """Add `x-amz-server-side-encryption: AES256`, unless the response already has an encryption header."""
     if not any(name.startswith(ENCRYPTED_AT_REST[0]) for name, _ in response.headers):
         response.headers.append(ENCRYPTED_AT_REST)
 

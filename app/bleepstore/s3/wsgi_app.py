@@ -1,8 +1,10 @@
 """The server's WSGI application, which loads Flask only when a request needs it.
 
-Flask and its dependencies account for a fifth of an idle server's memory. Frequent requests take the fast path, and
-this module serves health probes itself, so a server with one worker may never need to load Flask. If there are several
-workers, the master process calls `load`, so that the workers share Flask's memory.
+Flask and its dependencies account for a fifth of an idle server's memory. A server with one worker may never need to
+load Flask: the most frequent S3 requests bypass WSGI altogether, and this module serves health probes itself.
+
+If there are several workers, the master process loads Flask in advance (`WsgiApp.load`), so that the workers share that
+memory.
 """
 
 from __future__ import annotations
@@ -67,9 +69,10 @@ class WsgiApp:
 
     The constructor's arguments include:
 
-    * `lifecycle`: an object that is only stored here, for the worker process to use (see `bleepstore.Lifecycle`).
+    * `lifecycle`: the hooks that open and close a worker process's resources (see `bleepstore.Lifecycle`). This class
+      only keeps them in an attribute, where the worker finds them.
     * `health`: the health checks, or None if probes are disabled.
-    * `elsewhere`: the service paths, such as /metrics, that another listener serves instead of the S3 port.
+    * `elsewhere`: the non-S3 paths, such as /metrics, that are served on a separate port instead of the S3 port.
     """
 
     def __init__(
@@ -87,9 +90,9 @@ class WsgiApp:
     ) -> None:
         """Create the application without loading Flask.
 
-        * `count` is a callback that records metrics for requests to service paths, such as /health. It is not called
-          for S3 requests, which the pipeline counts.
-        * `greets_browsers` is true if a browser that opens "/" should be redirected to the start page.
+        * `count` is a callback that records metrics for the server's own endpoints, such as /health. S3 requests are
+          counted by the code that handles them.
+        * `greets_browsers` is true if a browser that opens "/" should be redirected to /docs.
         * `websites` serves buckets as static websites. It is None if no website domain or port is configured.
         * `make_administration` is called on first use to create the admin API. That API is a separate Flask
           application, because its code takes megabytes of memory and few servers need it.
@@ -105,7 +108,10 @@ class WsgiApp:
         self._websites = websites
 
     def load(self) -> S3Flask:
-        """Return the Flask application with all S3 and service routes."""
+        """Return the Flask application, which has the S3 routes and non-S3 routes such as /metrics.
+
+        Create it if needed.
+        """
         return self._flask.get()
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
@@ -157,10 +163,10 @@ class WsgiApp:
         return self._greets_browsers and is_browser_at_root(environ, self._domains)
 
     def _is_hidden(self, environ: Environ) -> bool:
-        """Return whether to respond with 404 to a request for a service path that another listener serves.
+        """Return whether to respond with 404 because the request arrived on the wrong port.
 
-        Such a path, for example /metrics, is hidden on the S3 port. The exception is a request that addresses a bucket
-        of the same name, which is handled as an S3 request.
+        Call this only for a path, such as /metrics, that is configured to be served on a separate port. A request for
+        that path on the S3 port gets a 404, unless it is an S3 request for a bucket of the same name.
         """
         return not environ.get(LISTENER) and asks_service(environ, self._domains)
 

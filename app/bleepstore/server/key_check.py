@@ -24,13 +24,13 @@ _ACCEPTED: Final = "accepted"
 
 
 def check_in_child(config: Config, *, has_new_keys: bool) -> None:
-    """Check the configured master keys and identity key against the store. Raises: ConfigError.
+    """Check the configured encryption keys (master keys and identity key) against the stored data. Raises: ConfigError.
 
     The check runs in a forked child process. Gunicorn's master must not open the database itself, because the workers
     would inherit the connection.
 
-    `has_new_keys` is True if the reload changes the master keys. It decides what happens if the metadata is
-    unreachable: a reload with new master keys is rejected, and any other reload is accepted.
+    `has_new_keys` is True if the configuration being reloaded changes the master keys. If the metadata store is
+    unreachable, the check fails when `has_new_keys` is True and passes otherwise.
     """
     reading, writing = os.pipe()
     child = os.fork()
@@ -51,7 +51,7 @@ def check_in_child(config: Config, *, has_new_keys: bool) -> None:
 
 
 def _check(config: Config, has_new_keys: bool) -> str:
-    """Return _ACCEPTED, or the reason why the keys are rejected."""
+    """Check the configured encryption keys against the stored data. Return _ACCEPTED, or the reason for rejection."""
     store = build_store(config)
     try:
         store.metadata.open()

@@ -26,7 +26,8 @@ SERVICE_CONNECTIONS_MAX: Final = 64
 class Listener:
     """An address on which the server listens. `bind` is in Gunicorn's format, "host:port" or "[host]:port".
 
-    s3/routing/service_paths.py defines which paths are served for each `name`.
+    `name` is the listener's purpose, such as "metrics" or "console". It determines which URL paths are served on the
+    address (see s3/routing/service_paths.py).
     """
 
     name: str
@@ -52,10 +53,11 @@ def listeners(config: Config) -> tuple[Listener, ...]:
 
 
 def names_of(binds: Sequence[str], *configs: Config) -> tuple[str, ...]:
-    """Return the listener name for each address in `binds`. An unknown address counts as S3.
+    """Return the name of the listener (such as "metrics" or "console") for each address in `binds`.
 
-    Each name comes from the first of `configs` that contains the address. The caller passes several configurations
-    because a reload can change the configured addresses while the old sockets stay open.
+    Each name comes from the first of `configs` that contains the address. An address that is in none of them is treated
+    as the S3 listener. The caller passes several configurations because a reload can change the configured addresses
+    while the old sockets stay open.
     """
     names = {each.bind: each.name for config in reversed(configs) for each in listeners(config)}
     return tuple(names.get(bind, S3) for bind in binds)

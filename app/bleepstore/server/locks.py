@@ -47,10 +47,11 @@ class DataLock:
     def share(self, server_id: str | None, wait_ms: int = WAIT_MS) -> None:
         """Take the lock in shared mode.
 
-        A worker passes the id of its server as `server_id`, which must match the id in the lock file. A tool that may
-        run alongside any server passes None to skip that comparison.
+        A worker passes `server_id`, which identifies the current run of its server. A tool that may run alongside any
+        server passes None.
 
-        Raises: DataLocked if the directory is locked exclusively, or if the two server ids differ.
+        Raises: DataLocked if the directory is locked exclusively, or if `server_id` is given and the lock file contains
+        a different id.
         """
         self._take(fcntl.LOCK_SH, wait_ms)
         owner = self._read()

@@ -1,6 +1,7 @@
 """Gunicorn's hooks in the master process. They run recovery before the server listens, and pass state to the workers.
 
-The master opens no connection, thread, gevent hub or lock, because every worker would inherit it.
+The master must not create database connections, threads, locks or a gevent event loop, because every forked worker
+would inherit them.
 """
 
 from __future__ import annotations
@@ -190,10 +191,10 @@ def _share_modules(server: Any, config: Config) -> None:
 
 
 def _setup_keeping_listeners(server: Any, setup: Callable[[Any], None], app: Any) -> None:
-    """Run Gunicorn's `setup` for a reload, but keep the old listen addresses if only some of them have changed.
+    """Run Gunicorn's `setup()` for a reload, but ignore new listen addresses if they overlap with the old ones.
 
     When any address changes, Gunicorn binds all addresses again. Binding an unchanged address would fail, because the
-    workers still listen on it, and that failure would stop the master.
+    workers still listen on it, and that failure would stop the master. In that case the whole old list is kept.
     """
     bound = list(server.cfg.bind)
     setup(app)

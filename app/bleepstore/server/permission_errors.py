@@ -1,4 +1,7 @@
-"""Explains why the server cannot write its data: which user it runs as, who owns the directory, and how to fix it."""
+"""Builds the error messages for a data directory that the server cannot write to.
+
+A message names the user that the server runs as, the owner of the directory, and a command that fixes the problem.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +18,8 @@ if TYPE_CHECKING:
 def write_problem(config: Config) -> str | None:
     """Return why this process cannot write to the configured data directories, or None if no problem is found.
 
-    If the store already exists, only its lock file is checked, because every start writes that file. The metadata
-    engine and the storage backends check their own files.
+    In a data directory that has been used before, only the lock file is checked, because the server writes that file at
+    every start. The metadata engine and the storage backends check their own files.
     """
     if config.data_dir is not None:
         directory = os.path.abspath(config.data_dir)
@@ -35,9 +38,9 @@ def write_problem(config: Config) -> str | None:
 
 
 def with_path(reason: str, error: Exception) -> str:
-    """Return the message `reason`, with the file system path that caused `error` appended if there is one.
+    """Return the message `reason`, followed by the path from the OSError that caused `error`, if there is such a path.
 
-    The messages of S3 errors omit paths, because clients see them. The path comes from the underlying OSError.
+    The path has to be added separately because S3 errors, which clients see, leave paths out of their messages.
     """
     path = error.__cause__.filename if isinstance(error.__cause__, OSError) else None
     return f"{reason.removesuffix('.')}: {path}" if path and str(path) not in reason else reason

@@ -1,7 +1,8 @@
-"""Recovery prepares the data directory for serving. It runs once at every start, before any worker exists.
+"""Startup recovery, which prepares the data directory for serving. It runs at every start, before any worker exists.
 
-The master runs recovery in a child process. If the master opened the database itself, every worker would inherit it.
-The child is created with fork and no exec, because importing everything again would add a third to the startup time.
+The master process runs recovery in a child process. If the master opened the database itself, every worker would
+inherit the connection. The child is created with fork and no exec, because importing everything again would add a third
+to the startup time.
 """
 
 from __future__ import annotations
@@ -104,7 +105,10 @@ def _migrate(metadata: MetadataStore, master_pid: int | None) -> None:
 
 
 def _warn_of_unread_sqlite(config: Config, metadata: MetadataStore) -> None:
-    """Warn if the configured engine is empty but a SQLite database exists, as after a change of metadata.engine."""
+    """Warn if the configured metadata engine has no buckets while an unused SQLite metadata database exists.
+
+    This happens if the operator changes the setting `metadata.engine` without migrating the data.
+    """
     engine, path = config.metadata.engine, config.metadata.sqlite.path
     if engine not in ("sqlite", "memory") and os.path.exists(path) and not metadata.usage(0).buckets:
         _print(

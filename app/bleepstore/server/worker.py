@@ -141,10 +141,12 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         self._is_troubled = bool(trouble)
 
     def _services(self, lifecycle: Lifecycle | None) -> dict[str, Service]:
-        """Return a `Service` for each listener, by listener name.
+        """Return a mapping from each listener's name to its `Service`, the state that the listener's connections share.
 
-        Only the S3 listener uses the fast path. The S3 and website listeners each get the configured connection limit,
-        reduced if the process has too few file descriptors. Every other listener has its own small limit.
+        Only the S3 listener gets the fast path, which serves requests without going through WSGI.
+
+        The S3 and website listeners each get the configured connection limit, reduced if the process has too few file
+        descriptors. Every other listener has its own small limit.
         """
         tls = _tls_context(self.cfg.certfile, self.cfg.keyfile) if self.cfg.is_ssl else None
         has_websites = WEBSITE in self.listener_names
@@ -177,7 +179,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     def notify(self) -> None:
         """Send Gunicorn's heartbeat, and exit if the master has died.
 
-        The lifeline pipe normally reports the master's death. This check covers a worker that has no such pipe.
+        A worker normally notices the master's death when a pipe from the master (`lifeline`) closes. The check here is
+        for a worker that has no such pipe.
         """
         self.tmp.notify()
         if self.ppid != os.getppid():
@@ -191,7 +194,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     def _end_as_orphan(self) -> NoReturn:
         """Exit because the master has died.
 
-        Nothing else would stop this worker, and it holds the port and the data lock.
+        Without a master, nothing would ever stop this worker, and it would keep the port and the data directory locked.
         """
         _log.info("worker.orphaned", extra={"pid": os.getpid()})
         _exit(0)
@@ -242,14 +245,14 @@ def _open(application: Any) -> None:
 def _lifecycle_of(application: object) -> Lifecycle | None:
     """Return the application's `lifecycle` attribute, or None for a plain WSGI application that has none.
 
-    If the application is wrapped in middleware, the middleware may forward the attribute.
+    This also works through middleware, if the middleware forwards the attribute.
     """
     lifecycle = getattr(application, "lifecycle", None)
     return lifecycle if isinstance(lifecycle, Lifecycle) else None
 
 
 def _is_outdated(lifecycle: Lifecycle) -> bool:
-    """Return whether the metadata was rolled back to an earlier state while this worker was running."""
+    """Return whether the metadata database has reverted to an older state since this worker started."""
     gate = lifecycle.store.delete_gate
     return isinstance(gate, OwnershipMonitor) and gate.is_outdated
 

@@ -34,10 +34,12 @@ class OwnershipChecks(Protocol):
 
 
 class GuardedBackend(ObjectStorage):
-    """Wraps a backend, and forwards calls to it only while its storage location exists and belongs to this store.
+    """Wraps a storage backend, and blocks calls while its storage location is missing or belongs to another store.
 
-    The parameter `below` is the wrapped backend, and `backend` is its name in the metadata. Blob references passed to
-    this class must not include the prefix with the backend's name (`name:`).
+    The storage location is where the backend keeps its data, such as a directory.
+
+    `below` is the wrapped backend, and `backend` is its name. The metadata prefixes blob references with that name
+    (`name:`). Remove the prefix before passing a reference to this class.
     """
 
     def __init__(
@@ -130,7 +132,8 @@ class GuardedBackend(ObjectStorage):
     def _call(self, use: Callable[[ObjectStorage], T]) -> T:
         """Call the function `use` with the wrapped backend, and return its result.
 
-        If the call raises PlaceGone but the storage location is available again, reopen the backend and retry once.
+        If the backend reports that its storage location has disappeared or been replaced (PlaceGone), check the
+        location. If the location is usable, reopen the backend and retry once.
 
         Raises: any error from `use`, or the error that explains why the location cannot be used.
         """

@@ -24,8 +24,8 @@ def file_mode(directory: str | os.PathLike[str]) -> int:
 def open_file(path: str | os.PathLike[str], flags: int) -> int:
     """Open a file, creating it if it is missing, and return its descriptor. Raises: OSError.
 
-    `flags` are additional flags for `os.open`. If the process runs as root, a new file is given to the owner of its
-    directory. Otherwise a command run as root could create files that the server cannot open.
+    `flags` are additional flags for `os.open`. If the process runs as root, a new file gets the same owner as its
+    directory. This prevents a command run as root from creating files that the server cannot open.
     """
     path = os.path.abspath(path)
     directory = os.path.dirname(path)
@@ -80,7 +80,7 @@ def make_directories(path: str | os.PathLike[str]) -> None:
 
 
 def restrict(path: str | os.PathLike[str]) -> None:
-    """Remove any permissions from an existing file or directory that this module would not grant to a new one.
+    """Tighten the mode of an existing file or directory, so that it allows no more access than a new one would.
 
     This is needed because older releases created files with wider permissions. Do nothing if the path is missing,
     belongs to another user or is on a read-only file system.
@@ -110,7 +110,7 @@ def with_user_advice(reason: str) -> str:
 
 
 def root_advice() -> str:
-    """Return a line to append to an error message, which explains how to run the command as root in the container.
+    """Return a hint on how to run the command as root in the container, for appending to an error message.
 
     Return "" if the process is not running in BleepStore's container image, or already runs as root.
     """

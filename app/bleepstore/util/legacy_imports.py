@@ -56,10 +56,10 @@ def install() -> None:
 
 
 def forward_missing_names(package: str) -> Callable[[str], object]:
-    """Return a module-level `__getattr__` for a package that was a single module in an earlier release.
+    """Return a module-level `__getattr__` that keeps `from package import name` working for names that have moved.
 
-    That module's code has moved elsewhere, but old programs still import its names from the package. If the package
-    lacks an attribute, the returned function therefore looks it up in the module that contains the moved code.
+    It is for a package whose import path belonged to a plain module in an earlier release. If the package lacks a name,
+    the returned function looks the name up in that module, at the module's current path.
     """
 
     def forward(name: str) -> object:

@@ -88,8 +88,11 @@ def _seal(header: bytes, text: bytes, secret_key: str) -> bytes:
 def _derive_cipher(header: bytes, secret_key: str) -> tuple[AESGCM | ChaCha20Poly1305, bytes, bytes]:
     """Derive a message's encryption key from `secret_key` and the salt in the message's `header`.
 
-    Return a cipher that uses the derived key, the message's nonce, and the authentication tag that is part of every
-    chunk's associated data. The module's docstring describes the message format.
+    Return a tuple of three values, which the module's docstring explains:
+
+    * a cipher that uses the derived key
+    * the message's nonce
+    * the authentication tag that is part of every chunk's associated data
     """
     from argon2.low_level import Type, hash_secret_raw
 

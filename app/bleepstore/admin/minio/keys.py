@@ -99,9 +99,10 @@ def info(call: Call) -> S3Response:
 
 
 def info_of_session(call: Call) -> S3Response:
-    """Respond to a query about temporary credentials. Always raise NoSuchEntity, because they are not stored.
+    """Handle a request for information about temporary credentials, by always raising NoSuchEntity.
 
-    `mc admin accesskey info` sends this query after the ordinary access key lookup (`info`) has failed.
+    The server does not store temporary credentials, so it cannot look them up. `mc admin accesskey info` sends this
+    request when its lookup of an ordinary access key has failed.
     """
     raise NoSuchEntity(f"There is no access key {call.need('accessKey')}. Temporary credentials are not stored.")
 
@@ -173,8 +174,8 @@ def _expiration(key: AccessKey) -> str:
 def _policy(fields: Fields, name: str) -> str | None:
     """Return the policy in the field `name` as a string, or None if the field is absent.
 
-    The client may send the policy as a JSON object or as a string. To indicate that an access key has no policy of its
-    own, MinIO's clients send a document without statements. Return "" in that case.
+    The client may send the policy as a JSON object or as a string. Return "" for a policy without statements, which
+    MinIO's clients send to mean that the access key has no policy of its own.
     """
     value = fields.values.get(name)
     if not value:

@@ -16,9 +16,11 @@ from bleepstore.s3.request import S3Response
 class Operation(NamedTuple):
     """One operation of MinIO's admin API.
 
-    The field `actions` lists policy actions, and the caller must have permission for at least one of them. If the
-    required action depends on the request's parameters, the view checks that action itself. The field `absent` is the
-    error code to return if the request names an identity that does not exist.
+    The caller must have permission for at least one of the policy actions in `actions`. For some operations, the
+    request's parameters determine which of these actions is required, and the view makes that further check.
+
+    The field `absent` is the error code to return if the request names a user, group, policy or key that does not
+    exist.
     """
 
     name: str

@@ -184,8 +184,8 @@ def _change(
     def permitted(before: Sequence[str]) -> list[str]:
         """Authorise the change, and return the names of the policies that the user or group will have afterwards.
 
-        The caller needs permission for every policy that the request names or removes. This holds even if nothing
-        changes for that policy, for example because it is already attached.
+        The client needs permission for every policy that the request names or removes. For example, attaching a policy
+        requires permission even if that policy is already attached.
         """
         after = dict.fromkeys(edit_names(before))
         touched = dict.fromkeys((*named, *(each for each in before if each not in after)))

@@ -72,9 +72,10 @@ def locked_for_reading(target: Repository) -> Iterator[Callable[[], object]]:
 
 @contextmanager
 def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
-    """Provide a temporary directory for this backup. First remove temporary directories left by killed backups.
+    """Yield a new temporary directory under `parent`, after removing any that killed backups left there.
 
-    Raises: BackupError if the free disk space is less than `needed_bytes` plus the default reserve.
+    Raises: BackupError if using `needed_bytes` would leave less free disk space than the safety margin that
+    `default_reserve_bytes()` returns.
     """
     place = os.path.join(parent, SCRATCH)
     file_modes.make_directories(place)

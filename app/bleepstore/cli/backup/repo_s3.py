@@ -88,7 +88,7 @@ class S3Repository(Repository):
         """Do nothing: a file is durable as soon as the service has confirmed it."""
 
     def clean_up(self) -> None:
-        """Abort the multipart uploads that killed backups left behind."""
+        """Abort the unfinished multipart uploads of backup runs that were killed."""
         client, where = self._upstream.client, {"Bucket": self._bucket, "Prefix": self._prefix}
 
         def is_ours(key: str) -> bool:

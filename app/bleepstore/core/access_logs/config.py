@@ -45,9 +45,11 @@ def put_configuration(
 ) -> None:
     """Replace the bucket's logging configuration. Passing None disables access logging.
 
-    `permit` is called with the target bucket and a sample log object, and may raise an error to deny the change.
+    `permit` is an authorisation callback, which raises an error to deny the change. It receives the bucket that the
+    logs will be written to, and an example of a log object.
+
     Raises: InvalidTargetBucketForLogging, AccessControlListNotSupported, AccessDenied, InvalidArgument,
-    KeyTooLongError, S3NotImplemented (the server has no directory for the spool), NoSuchBucket.
+    KeyTooLongError, NoSuchBucket, or S3NotImplemented if the server has no directory for undelivered log records.
     """
     text = None
     if new is not None:
@@ -103,9 +105,9 @@ def log_action(store: Store, bucket: Bucket, operation: str, key: str, version_i
 
 
 def source_of(bucket: Bucket, text: str) -> Source:
-    """Return the `Source` that identifies a bucket in the spool of undelivered access log records.
+    """Return a `Source`, which labels queued access log records with the bucket that they came from.
 
-    The parameter `text` is the bucket's serialised logging configuration.
+    The parameter `text` is the bucket's logging configuration as JSON.
     """
     return Source(bucket.name, bucket.owner_id, bucket.region, text)
 

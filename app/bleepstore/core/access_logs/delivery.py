@@ -1,7 +1,7 @@
-"""Delivers access log records from the spool to their target buckets.
+"""Delivers access log records to their target buckets from the spool, a local directory in which they are queued.
 
-Only the process that holds the lock file `.lock` in the spool directory delivers records, and it does so for the whole
-server. It first stores a spool file's records as log objects, and then deletes the file. If it is killed between these
+One process delivers the records of the whole server: the process that holds the lock on the spool's `.lock` file. It
+first stores a spool file's records as log objects, and then deletes the file. If the process is killed between these
 two steps, the records are delivered twice.
 
 If a target bucket does not accept records, delivery is retried for KEEP_S seconds or until the spool is full. After
@@ -105,10 +105,10 @@ class Deliverer(Background):
         return Moment(int(self._monotonic() * 1_000), self._store.now_ms(), ())
 
     def _take_lease(self, now: Moment) -> bool:
-        """Try to lock the spool's `.lock` file, and return whether this process may deliver logs.
+        """Try to become the one process that delivers access logs, and return whether this process has that role.
 
-        Other background tasks take a lease in the metadata, so that only one process runs them. This task uses the file
-        lock instead. The kernel releases the lock when this process exits or dies.
+        Other background tasks choose their process with a lease in the metadata. This task instead locks the file
+        `.lock` in the directory of undelivered records. The kernel releases the lock when the process exits or dies.
         """
         if self._lock_fd >= 0:
             return True
@@ -204,7 +204,10 @@ class Deliverer(Background):
 
 
 def grouped(files: Sequence[SpoolFile]) -> list[Group]:
-    """Read spool files, and return one group of records for each log object. Records stay in the order of writing."""
+    """Read the access log records in `files`, and split them into one group for each log object to be written.
+
+    Within a group, records stay in the order in which they were written.
+    """
     groups: dict[tuple[Source, int], Group] = {}
     configurations: dict[Source, Configuration | None] = {}
     for file in files:

@@ -138,10 +138,10 @@ class _Archive:
         yield batch
 
     def _read_all(self, batch: list[Found]) -> Iterator[Read]:
-        """Read a batch of objects. Objects that are not stored inline are read concurrently.
+        """Read a batch of objects, and yield an (object, result) pair for each.
 
-        Each object is yielded with its bytes, with the error that reading it raised, or with None if it is too large to
-        buffer.
+        The result is the object's bytes, the error that the read raised, or None if the object is too large to buffer.
+        Objects whose bytes are in a storage backend, rather than in the metadata, are read concurrently.
         """
         blob_reads = [partial(self._read, found) for found in batch if not found.version.content.is_inline]
         read = iter(runtime.gather(blob_reads, READS_MAX))
@@ -171,8 +171,8 @@ class _Archive:
     def _open(self, found: Found) -> tuple[Found, Body]:
         """Open an object for reading, and return the version that was opened together with its body.
 
-        If the object was replaced after the lookup, the sweep may have deleted its blob (I4). The current version is
-        then opened instead.
+        If the object was overwritten after `found` was looked up, garbage collection may already have deleted the old
+        content (invariant I4 in app/DESIGN.md). The current version is then opened instead.
         """
         try:
             return found, self._content(found)

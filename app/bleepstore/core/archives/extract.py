@@ -1,10 +1,10 @@
 """Extracts an uploaded tar archive, storing each file as an object.
 
 The whole archive is received and verified before it is parsed, and all its file names are checked before the first
-object is published. A damaged, truncated or unauthorised archive therefore changes nothing.
+object is stored. A damaged, truncated or unauthorised archive therefore changes nothing.
 
 Until it is extracted, a large archive is held in a temporary blob that no metadata row refers to. If the process dies,
-the sweep deletes that blob like any other orphan. Source: specs/archives.md.
+garbage collection deletes that blob like any other unreferenced blob. Source: specs/archives.md.
 """
 
 from __future__ import annotations
@@ -59,9 +59,10 @@ class Archive:
     def __init__(self, store: Store, like: NewObject, payload: Payload, require_client: Callable[[], None]) -> None:
         """Receive and verify the archive, and store it temporarily.
 
-        The temporary copy gets the backend and the encryption that the object described by the parameter `like` would
-        get. During a long extraction, the callback `require_client` is called regularly. If the client has
-        disconnected, that callback raises an S3 error to abort the extraction.
+        The archive is stored with the same backend and encryption as the object that `like` describes.
+
+        The callback `require_client` is called regularly during a long extraction. It must raise an S3 error if the
+        client has disconnected, which aborts the extraction.
 
         Raises: any error of `ingest.receive_body`.
         """
@@ -98,7 +99,10 @@ class Archive:
         ingest.discard_blob(self._store, self._version.content.blob)
 
     def check(self, to_object: EntryMapper, *, ignores_errors: bool) -> None:
-        """Read all headers and, unless `ignores_errors` is set, validate each entry. Call this before `unpack`.
+        """Validate the archive without storing any objects. Call this before `unpack()`.
+
+        This reads the tar header of every entry. If `ignores_errors` is set, an entry that cannot be stored is not an
+        error.
 
         Raises: InvalidRequest, EntityTooLarge, and any error of `to_object`.
         """
@@ -200,10 +204,11 @@ class _Groups:
         self._is_ended = False
 
     def require_client(self) -> None:
-        """Abort the extraction if the client has disconnected and more than YIELD_AFTER_BYTES have been processed.
+        """Abort a long extraction if the client has disconnected.
 
-        A shorter extraction always finishes, because a client that seems to be gone may only have half-closed the
-        connection and still be waiting for the response.
+        The connection is not checked until more than YIELD_AFTER_BYTES have been processed, so a short extraction
+        always finishes. This helps clients that half-close the connection: they appear to have disconnected, but are
+        still waiting for the response.
         """
         if self.reader.work_bytes > YIELD_AFTER_BYTES:
             self._require_client()
@@ -211,7 +216,8 @@ class _Groups:
     def headers(self) -> Files | None:
         """Return the next group of entries without their data, or None at the end of the archive.
 
-        The group is empty if the whole call was spent skipping over the data of a large file.
+        Each call does a limited amount of work. The group can therefore be empty while a large file's data is being
+        skipped.
         """
         return None if self._is_ended else [(file, _NOTHING) for file in self._next_batch()]
 

@@ -23,7 +23,7 @@ is_digest = re.compile(rf"[0-9a-f]{{32}}|{CRC}:[A-Za-z0-9+/=]+", re.ASCII).fullm
 
 
 class Damaged(Exception):
-    """A blob cannot be read, or does not match its row. The message says what is wrong."""
+    """A blob cannot be read, or its size or digest differs from the metadata. The message says what is wrong."""
 
 
 class Gone(Damaged):
@@ -103,9 +103,10 @@ def _stored(repository: Repository, name: str) -> Iterator[bytes]:
 
 
 def _readable(chunks: Iterator[bytes]) -> Iterator[bytes]:
-    """Yield a blob's chunks, and raise Damaged if reading fails.
+    """Yield a blob's chunks, and convert read errors to Damaged.
 
-    A copy reads the blob while it writes to the repository. The separate error type shows which of the two failed.
+    A backup reads the blob and writes it to the repository in one call. The conversion lets the caller tell a failed
+    read from a failed write.
     """
     try:
         yield from chunks

@@ -1,12 +1,16 @@
 """Backs up a store while it is in use. A snapshot contains everything that the store held at one point in time.
 
-A backup first copies the metadata, which fixes that point in time. It then saves every referenced blob that the
-repository lacks, then the metadata copy, and finally the manifest. The snapshot exists only once its manifest does.
+A backup first copies the metadata, which fixes that point in time. It then writes the following to the backup
+repository, in order:
 
-While the backup runs, the sweep could delete a blob that has not been copied yet. A GC pin (core/gc/pins.py) prevents
-that, but only for FIRST_PIN_MAX_S, so that garbage does not pile up for days. If a needed blob is deleted after the pin
-ends, the backup starts a new round with a fresh copy of the metadata. Each round has less to copy and keeps its pin
-twice as long, so the backup eventually succeeds.
+1. every blob that the metadata copy refers to and that the repository lacks;
+2. the metadata copy;
+3. the snapshot's manifest. The snapshot does not exist until its manifest has been written.
+
+Garbage collection could delete a blob before the backup has copied it. The backup therefore holds off garbage
+collection with a "GC pin" (core/gc/pins.py). The pin expires after FIRST_PIN_MAX_S, so that garbage does not pile up
+for days. If a needed blob is deleted after that, the backup starts again with a fresh copy of the metadata. Each new
+attempt has less to copy and keeps its pin twice as long, so the backup eventually succeeds.
 """
 
 from __future__ import annotations
@@ -84,7 +88,10 @@ class Backup:
         )
 
     def tick(self) -> None:
-        """Renew the GC pin and the repository lock when due, and report progress. Call this about once a second."""
+        """Report progress, and renew the backup's two leases if they are due. Call this about once a second.
+
+        The leases are the lock on the backup repository, and the pin that holds off garbage collection in the store.
+        """
         self.repository_lock.renew()
         self._pin.renew()
         self._progress(self.report)
@@ -102,10 +109,11 @@ class Backup:
     def _save_objects(self, copy: MetadataCopy) -> dict[str, str] | None:
         """Copy the blobs that the backup repository does not have yet.
 
-        Return a dictionary that maps the name of each blob that could not be copied to an error message.
+        Return the failures, as a dictionary from blob name to error message.
 
-        If blobs are missing from the store and the GC pin has lapsed, the sweep may have deleted them. In that case
-        return None: the backup must start again with a fresh copy of the metadata.
+        Return None if the backup must start again with a fresh copy of the metadata. That happens when blobs are
+        missing and the backup's hold on garbage collection (the GC pin) has expired, because the blobs may simply have
+        been collected.
         """
         self._begin("copying objects")
         self.report.blobs_total, self.report.total_bytes = copy.total()

@@ -46,8 +46,8 @@ def prune(
 
     A snapshot is intact if its backup did not have to skip any damaged objects.
 
-    The parameter `has_objects` selects the kind of snapshot that is counted and removed: full snapshots if it is True,
-    and metadata-only snapshots if it is False. Complete snapshots of the other kind are kept.
+    `has_objects` selects the kind of snapshot to prune: snapshots with object data if it is True, and metadata-only
+    snapshots if it is False. Snapshots of the other kind are kept. Unfinished snapshots of either kind are removed.
 
     Raises: BackupError.
     """

@@ -54,9 +54,9 @@ class RepositoryLock:
 
     @property
     def suffix(self) -> str:
-        """The last digits of this backup run's name. They are also used as the last digits of the snapshot's id.
+        """The last few hexadecimal digits of this backup run's name. The id of the snapshot ends with the same digits.
 
-        The method `enter` ensures that no other active run in the repository has the same suffix.
+        `enter()` ensures that no other active run in the repository has the same suffix.
         """
         return self._run[-SUFFIX_DIGITS:]
 
@@ -93,9 +93,10 @@ class RepositoryLock:
             self._put()
 
     def may_delete(self) -> bool:
-        """Return whether this backup run may delete files, which it may only if no other run is using the repository.
+        """Announce that this backup run wants to delete files, and return whether it may do so.
 
-        This first writes a `.deletes` lock file, which makes any run that starts later wait for the deletion.
+        It may delete only if no other run is using the repository. The announcement is a `.deletes` lock file, which
+        makes any run that starts later wait for the deletion.
         """
         self._names.append(f"running/{self._run}{DELETES}")
         self._put()

@@ -1,11 +1,11 @@
 """Reads a backup, to verify it or to restore a store from it.
 
-The blobs are restored first, and each is checked for its size and digest. The metadata is then restored in one step. An
-interrupted restore therefore leaves no store that could be served, and resumes when it is run again.
+The blobs are restored first, and the size and digest of each are checked. The metadata is restored last, in one step,
+so a server cannot serve a half-restored store. An interrupted restore resumes when it is run again.
 
-During a restore, a `RestoreMarker` file names the snapshot. If a backend already has blobs and this file exists, the
-blobs come from an interrupted restore. If the file does not exist, they belong to an existing store, and the restore is
-rejected.
+A restore may find blobs already in a storage backend. A marker file (`RestoreMarker`), which names the snapshot while a
+restore is unfinished, shows where they came from. If the file exists, the blobs come from an interrupted restore.
+Otherwise they belong to an existing store, and the restore is rejected.
 """
 
 from __future__ import annotations
@@ -208,11 +208,11 @@ class Restore:
 
 
 def notes_for_full_restore(notes: Mapping[str, str]) -> dict[str, str]:
-    """Return the system properties to keep when both the metadata and the blobs are restored.
+    """Return the system properties (store-wide metadata values) to keep when both metadata and blobs are restored.
 
-    The result omits the ownership records, which link the backed-up store to its storage locations. The restored store
-    does not need them: when its server starts, it finds blobs in each location that its metadata refers to, and so
-    recognises the location as its own.
+    The result omits the records of which storage locations the backed-up store owned. The restored store does not need
+    those records. At start-up, its server recognises a location as its own because the location contains blobs that the
+    restored metadata refers to.
     """
     return {
         name: text
@@ -222,14 +222,14 @@ def notes_for_full_restore(notes: Mapping[str, str]) -> dict[str, str]:
 
 
 def notes_for_metadata_restore(notes: Mapping[str, str]) -> dict[str, str]:
-    """Return the system properties to keep when only the metadata is restored.
+    """Return the system properties (store-wide metadata values) to keep when only the metadata is restored.
 
-    The storage may hold blobs that were written after the backup. The restored metadata does not refer to them, so the
-    sweep would delete them as orphans.
+    The storage may hold blobs that were written after the backup. The restored metadata does not refer to them, so
+    garbage collection would delete them.
 
-    To prevent that, this function clears the session ids (the ids of server runs) in the ownership records. At its next
-    start, the server therefore does not recognise the session that last used each storage location. It suspends deletes
-    there until the operator decides how to proceed. This happens even if the backup is very recent.
+    To prevent that, the result omits the ids of the server runs that last used each storage location. At its next
+    start, the server therefore concludes that an unknown server has used the location. It suspends deletes there until
+    the operator decides how to proceed. This happens even if the backup is very recent.
     """
     kept = {name: text for name, text in notes.items() if name != PINS and not name.startswith(ORPHANS)}
     return kept | {name: _without_session(text) for name, text in kept.items() if name.startswith(OWNERSHIP_RECORDS)}

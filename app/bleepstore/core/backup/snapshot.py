@@ -34,10 +34,10 @@ READ_BYTES: Final = 1 << 20
 
 
 class Origin(NamedTuple):
-    """Identifies where and when a snapshot was taken.
+    """Identifies where and when a backup snapshot was taken.
 
-    The fields are the store's id, the name of its metadata engine, the time, and the suffix for the snapshot id
-    (`RepositoryLock.suffix`).
+    The fields are the store's id, the name of its metadata engine, the time, and the last digits of the snapshot's id.
+    Those digits distinguish backups that run at the same time (see `RepositoryLock.suffix`).
     """
 
     store: str
@@ -66,10 +66,12 @@ class SnapshotWriter:
         self._tick = tick
 
     def write(self, copy: MetadataCopy, origin: Origin, without: Collection[str] | None) -> Manifest:
-        """Write a snapshot and return its manifest.
+        """Write a backup snapshot and return its manifest.
 
-        The parameter `without` names the damaged blobs to omit. If it is None, the snapshot is metadata-only and lists
-        no blobs. Raises: RepositoryError.
+        `without` names the damaged blobs, which are left out of the snapshot. Pass an empty collection to include every
+        blob, or None for a metadata-only snapshot, which lists no blobs at all.
+
+        Raises: RepositoryError.
         """
         others = backup_format.snapshot_files(self._repository)
         snapshot = backup_format.new_id(origin.now_ms, others, origin.suffix)

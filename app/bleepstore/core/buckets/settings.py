@@ -1,7 +1,7 @@
 """Single-value bucket settings: Requester Pays, transfer acceleration, tag-based access control and MFA Delete.
 
-Each setting is stored as a bucket configuration document that contains a single word. If a setting has its default
-value, no document is stored, so requests to the bucket have nothing to inspect. Source: specs/public-access.md.
+Each setting is stored as a single word in `Bucket.documents`. A setting that has its default value is not stored, which
+saves requests the work of inspecting it. Source: specs/public-access.md.
 """
 
 from __future__ import annotations

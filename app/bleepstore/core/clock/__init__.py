@@ -1,5 +1,5 @@
-"""The store's own clock and its progress counter.
+"""Protection against wrong system clocks and against metadata that has reverted to an older state.
 
-The clock protects data from being deleted early because a system clock is wrong. The counter detects that the metadata
-database has been rolled back to an older state.
+* The server keeps its own clock in the metadata, so that a wrong system clock cannot cause data to be deleted early.
+* A progress counter in the metadata only ever increases, so a lower value reveals that the database was rolled back.
 """

@@ -1,13 +1,13 @@
-"""A point in time on the store's clock (store_clock.py), used to compute the age of timestamps on rows and files.
+"""Computes the age of rows and files from their timestamps, even if the wall clock has jumped since they were written.
 
-Timestamps come from the wall clock, which can jump. Ages are measured in steady time, which is counted with monotonic
-clocks. A list of spans maps one to the other:
+Timestamps come from the wall clock. Ages are measured in *steady time*, a counter that is driven by monotonic clocks
+and never goes back (see store_clock.py).
+
+To convert between the two, steady time is divided into periods called *spans*. Each span records what the wall clock
+showed during that period. When the wall clock jumps, a new span begins:
 
   steady time   ├──── S ────────┼─ gap ─┼──────── S' ─────────>      counted, never goes back
   wall clock    W, W+1, W+2 …     W…?     W', W'+1, W'+2 …           one span for each period without a jump
-
-Each span records what the wall clock showed during a period of steady time. A jump of the wall clock therefore does not
-change the age of anything.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ JUMP_MIN_MS: Final = 1_000  # a larger drift between the wall clock and steady t
 
 
 class Span(NamedTuple):
-    """Records what the wall clock showed during one period of steady time (monotonic time, which never jumps).
+    """One period in the history of the wall clock. The period lasts until the next `Span` starts.
 
-    The period begins at the steady time `start_ms`, and lasts until the next span starts. No timestamp written during
-    the period is earlier than the wall-clock time `wall_ms`. If `is_steady` is True, the wall clock showed exactly
-    `wall_ms` at the start of the period and did not jump during it.
+    * `start_ms`: the start of the period in steady time, which is a monotonic counter.
+    * `wall_ms`: a lower bound for the wall-clock timestamps that were written during the period.
+    * `is_steady`: True if the wall clock showed exactly `wall_ms` at the start, and did not jump during the period.
     """
 
     start_ms: int
@@ -33,14 +33,13 @@ class Span(NamedTuple):
 
 
 class Moment(NamedTuple):
-    """A point in time on the store's clock, with the history of the wall clock (`spans`) up to that point.
+    """A point in time, with the clock readings that are needed to compute ages even if the wall clock has jumped.
 
-    The other fields are:
-
-     * `steady_ms`: the steady time, which is counted with monotonic clocks and never goes back.
-     * `wall_ms`: a lower bound for the timestamps that the store's machines write at this moment.
-     * `date_ms`: the store's estimate of the current date and time, which is never later than the true time.
-     * `is_ahead`: True if this machine's wall clock is far ahead of another machine's.
+    * `steady_ms`: the value of a counter that is driven by monotonic clocks and never goes back ("steady time").
+    * `wall_ms`: a lower bound for the timestamps that any of the store's machines writes at this point.
+    * `spans`: the history of the wall clock up to this point.
+    * `date_ms`: a conservative estimate of the real date and time. It is never later than the true time.
+    * `is_ahead`: True if this machine's wall clock is far ahead of another machine's.
     """
 
     steady_ms: int
@@ -50,9 +49,10 @@ class Moment(NamedTuple):
     is_ahead: bool = False
 
     def before(self, age_s: float) -> int:
-        """Return a cut-off time in ms. Any row or file with an earlier timestamp is at least `age_s` old.
+        """Return a cut-off timestamp in ms. Any row or file with an earlier timestamp is at least `age_s` seconds old.
 
-        Returns 0 if the store's clock has been running for less than `age_s`.
+        Return 0, so that nothing counts as old enough, if the recorded history of the wall clock covers less than
+        `age_s`.
         """
         since_ms = self.steady_ms - int(age_s * 1_000)
         if since_ms < self.spans[0].start_ms:
@@ -67,19 +67,20 @@ class Moment(NamedTuple):
         return min((last_ms, *earlier_ms))
 
     def was_ahead(self) -> bool:
-        """Return whether the wall clock has been set back from a time that it has not yet reached again.
+        """Return whether the wall clock once showed a later time than it shows at this moment.
 
-        If so, rows that were written before the clock was set back may have timestamps that are still in the future.
+        This happens when the clock is set back. Rows that were written before then may have timestamps in the future.
         """
         reached_ms = (span.wall_ms + end_ms - span.start_ms for span, end_ms in self._ended() if span.is_steady)
         return max(reached_ms, default=0) > self.wall_ms + JUMP_MIN_MS
 
     def is_past(self, stamp_ms: int, age_s: float) -> bool:
-        """Return whether a row is at least `age_s` seconds old, although its timestamp (`stamp_ms`) is in the future.
+        """Return whether a row with a timestamp in the future (`stamp_ms`) is in fact at least `age_s` seconds old.
 
-        A row has such a timestamp if the wall clock was ahead when the row was written, and was set back later. The
-        row's real age is then derived from the history of the wall clock. The result is always False if `stamp_ms` is
-        not in the future.
+        A timestamp can be in the future if the wall clock was set back after the row was written. This method finds the
+        row's real age from the history of the wall clock.
+
+        Return False for any timestamp that is not in the future. Use `before()` for those timestamps.
         """
         latest_ms = None
         for span, end_ms in self._ended():
@@ -94,9 +95,10 @@ class Moment(NamedTuple):
         return is_to_come and latest_ms is not None and latest_ms <= self.steady_ms - age_s * 1_000
 
     def _ended(self) -> Iterator[tuple[Span, int]]:
-        """Return a (span, end time in steady time) pair for each span.
+        """Yield each period in the wall clock's history (`spans`), paired with the time at which the period ended.
 
-        A span ends when the next span starts. The last span ends at this moment.
+        End times use the same monotonic scale as `steady_ms`. A period ends when the next one starts, and the last
+        period ends at `steady_ms`.
         """
         return zip(self.spans, [*(span.start_ms for span in self.spans[1:]), self.steady_ms], strict=True)
 

@@ -1,15 +1,16 @@
-"""The store's own clock, kept in the metadata. It decides when grace periods and locks end and when objects expire.
+"""The store's clock, which all servers share through the metadata. It protects them against wrong wall clocks.
 
 Any wall clock can be wrong or jump, for example because of a dead battery, the first NTP reply or an operator's
 mistake. Elapsed time is therefore measured with each machine's monotonic clock, which is compared only with its own
 earlier readings. The store's clock has two values:
 
-* *Steady time* measures grace periods and leases. It advances while some process reads the clock regularly. After a
-  long gap between two readings, it advances by at most UNWATCHED_MAX_MS milliseconds. If the store has only one
-  machine, steady time does not advance across a reboot.
-* The *date* determines when object locks end and when lifecycle rules apply. It advances with steady time, and is
-  corrected towards the wall clocks only as far as is safe. The correction is slow on a single machine. It is immediate
-  if two machines agree, or if the operator accepts a machine's clock.
+* *Steady time* counts elapsed time, and decides when grace periods and leases end. It advances while some process reads
+  the clock regularly. After a long gap between two readings, it advances by at most UNWATCHED_MAX_MS milliseconds. If
+  the store has only one machine, steady time does not advance across a reboot.
+* The *date* is an estimate of the real date and time. It decides when object locks end and when lifecycle rules apply.
+  It advances with steady time, and is also corrected towards the wall clocks. On a single machine the correction is
+  slow, in case the wall clock is wrong. It is immediate if two machines agree, or if the operator confirms that a
+  machine's clock is right.
 
 docs/clocks.md states what the clock guarantees, and the limits of that guarantee.
 """
@@ -60,18 +61,24 @@ class Reading(NamedTuple):
 
 
 class Machine(NamedTuple):
-    """A machine's latest clock reading, and the store's steady time when that reading was taken."""
+    """A machine's latest reading of its own clocks, and the time at which that reading was taken.
+
+    That time, `steady_ms`, is in steady time: a count of elapsed milliseconds that all machines of the store share.
+    """
 
     reading: Reading
     steady_ms: int
 
     def wall_at(self, steady_ms: int) -> int:
-        """Return the time that this machine's wall clock would show at the given steady time."""
+        """Return the time that this machine's wall clock would show at `steady_ms`, extrapolated from its last reading.
+
+        `steady_ms` is in steady time: a count of elapsed milliseconds that all machines of the store share.
+        """
         return self.reading.wall_ms + steady_ms - self.steady_ms
 
 
 class State(NamedTuple):
-    """The state of the store's clock, as saved in the metadata.
+    """The state of the clock that all machines of a store share, as saved in the metadata.
 
     The field `machines` is ordered by when each machine last read the clock, with the most recent reader last.
     """
@@ -90,23 +97,28 @@ class State(NamedTuple):
     def wall_ms(self) -> int:
         """A lower bound for any timestamp that any machine writes at this moment.
 
-        This is the earliest time on any machine's wall clock. With several machines, LAG_MAX_MS is subtracted, because
-        their steady times can differ by that much.
+        This is the time on the wall clock that is furthest behind. With several machines, LAG_MAX_MS is subtracted as a
+        safety margin, because their counts of elapsed time can differ by that much.
         """
         return self.earliest_ms - (LAG_MAX_MS if len(self.machines) > 1 else 0)
 
     def moment(self) -> Moment:
-        """Return this state as a `Moment`, from the viewpoint of the machine that read the clock most recently."""
+        """Return this state as a `Moment`, the form in which other modules use the current time.
+
+        `Moment.is_ahead` is set if the wall clock of the machine that took the latest reading is far ahead of another
+        machine's.
+        """
         is_ahead = self.machines[-1].reading.wall_ms - self.earliest_ms > DIFFERENCE_MAX_MS
         return Moment(self.steady_ms, self.wall_ms, self.spans, min(self.date_ms, self.earliest_ms), is_ahead)
 
 
 class StoreClock:
-    """Reads and updates the store's clock. Any process may use this class.
+    """Reads and updates the store's clock, the time that all servers share through the metadata.
 
-    The parameter `boot` identifies the machine's current boot (see `boot_id`). Every reading also updates the process's
-    `LocalClock`. All methods can raise the errors of `MetadataStore.note`, because the clock is stored as a system
-    property.
+    Any process may use this class. The parameter `boot` identifies the machine's current boot (see `boot_id`). Every
+    reading also updates `LocalClock`, which estimates the time in this process between readings.
+
+    The clock's state is read with `MetadataStore.note()`, so every method can raise that call's errors.
     """
 
     def __init__(self, store: Store, *, boot: str | None = None) -> None:
@@ -116,9 +128,13 @@ class StoreClock:
         self._text: str | None = None  # the state, for engines without system properties
 
     def read(self) -> Moment:
-        """Return the current time on the store's clock.
+        """Return the current time on the clock that all of the store's servers share.
 
-        The clock's updated state is also saved in the metadata, but only if other processes need the update.
+        The reading is also saved in the metadata in these cases:
+
+        * The saved state has no reading from this machine.
+        * A wall clock has jumped.
+        * At least SAVE_EVERY_MS has passed since this machine's last saved reading.
         """
         for _ in range(TRIES_MAX):
             text, previous, state = self._load()
@@ -134,20 +150,22 @@ class StoreClock:
         return state.moment()
 
     def peek(self) -> State:
-        """Return the current state without saving it."""
+        """Return the clock's state, advanced to the present time, without saving it in the metadata."""
         *_, state = self._load()
         self._update_local_clock(state)
         return state
 
     def difference_s(self) -> float:
-        """Return how many seconds this machine's wall clock is ahead of the store's date."""
+        """Return how many seconds this machine's wall clock is ahead of the store's own estimate of the real time."""
         *_, state = self._load()
         return (state.machines[-1].reading.wall_ms - state.date_ms) / 1_000
 
     def accept(self) -> State:
-        """Set the store's date to this machine's wall clock, which the operator vouches for. Return the new state.
+        """Set the store's estimate of the real time to this machine's wall clock, and return the clock's new state.
 
-        Other machines are dropped from the state, because they may be gone. Running ones rejoin at their next reading.
+        This is for an operator who has confirmed that the wall clock is right. The saved readings of other machines are
+        dropped, because those machines may be gone. A machine that is still running is added again when it next reads
+        the clock.
         """
         for _ in range(TRIES_MAX):
             text, _, state = self._load()
@@ -184,9 +202,10 @@ class StoreClock:
 
 
 def advanced(state: State | None, now: Reading) -> State:
-    """Return the state of the store's clock, advanced to the time of a new reading of this machine's clocks (`now`).
+    """Return the state of the store's shared clock, advanced to the time of the reading `now`.
 
-    The parameter `state` is the previous state, or None if the store's clock has never been read.
+    `now` is a new reading of this machine's monotonic and wall clocks. `state` is the previous state, or None if the
+    shared clock has never been read.
     """
     if state is None:
         return State(now.wall_ms, now.wall_ms, (Machine(now, now.wall_ms),), (Span(now.wall_ms, now.wall_ms, True),))
@@ -210,11 +229,12 @@ def advanced(state: State | None, now: Reading) -> State:
 
 
 def _corrected(state: State, witnesses: Sequence[Machine], watched_ms: int) -> int:
-    """Return the date of the store's clock, corrected towards the wall clocks of the machines that use the store.
+    """Return the store's estimate of the real time (`state.date_ms`), corrected towards the machines' wall clocks.
 
-    The correction is limited, so that a single wrong wall clock cannot make the date jump. The parameter `witnesses`
-    lists the other machines that have saved the clock's state since this machine last read the clock. If there are any,
-    the date is moved into the range of their wall clocks and this machine's.
+    The correction is limited, so that a single wrong wall clock cannot make the estimate jump.
+
+    `witnesses` lists the other machines that have saved a clock reading since this machine's previous reading. If there
+    are any, the estimate is moved into the range spanned by the witnesses' wall clocks and this machine's.
     """
     now = state.machines[-1].reading
     if witnesses:  # at least one clock is right, so the true date is within their range
@@ -228,10 +248,10 @@ def _corrected(state: State, witnesses: Sequence[Machine], watched_ms: int) -> i
 
 
 def _with_spans(previous: State, now: State, elapsed_ms: int) -> State:
-    """Return the clock state `now`, with a record of any wall-clock jump that has happened since the state `previous`.
+    """Return the clock state `now`, with any wall-clock jump since the state `previous` added to its history.
 
-    A jump is recorded by adding spans, which store what the wall clock showed during each period of steady time. If
-    several machines use the store, jumps are detected on the wall clock that shows the earliest time.
+    The history is the field `spans`. Each span records what the wall clock showed during one period. If several
+    machines use the store, only the wall clock that is furthest behind is checked for jumps.
     """
     last = previous.spans[-1]
     if abs(now.wall_ms - (last.wall_ms + now.steady_ms - last.start_ms)) <= JUMP_MIN_MS:
@@ -242,10 +262,10 @@ def _with_spans(previous: State, now: State, elapsed_ms: int) -> State:
 
 
 def _bounded(spans: tuple[Span, ...]) -> tuple[Span, ...]:
-    """Limit the history of the wall clock (`spans`) to SPANS_MAX entries, by merging the oldest spans.
+    """Limit the history of the wall clock (`spans`) to SPANS_MAX entries, by merging the oldest entries.
 
-    A span's wall-clock time is a lower bound for the timestamps written during that span, so a merged span keeps the
-    lower of the two times.
+    Each entry covers one period, and its `wall_ms` is a lower bound for the timestamps written during that period. A
+    merged entry therefore keeps the lower of the two values.
     """
     while len(spans) > SPANS_MAX:
         first, second, *rest = spans
@@ -260,7 +280,7 @@ def _must_be_saved(previous: State, now: State) -> bool:
 
 
 def _warn(previous: State | None, now: State) -> None:
-    """Log a warning if any machine's wall clock is far from the store's date.
+    """Log a warning if any machine's wall clock is far from the store's own estimate of the real time.
 
     The warning is logged when a wall clock has jumped or a machine has joined, and is then repeated once an hour.
     """
@@ -298,7 +318,8 @@ def loaded(text: str | None) -> State | None:
 def _loaded_former(text: str | None) -> State | None:
     """Parse the clock state in the format of earlier releases, or return None if it is missing or unreadable.
 
-    That format has a single reading and no date, so the reading's wall-clock time is used as the date.
+    That format holds a single clock reading and lacks the field `date_ms`, so the reading's wall-clock time is used for
+    that field.
     """
     try:
         steady_ms, reading, spans = json.loads(text or "null")
@@ -310,9 +331,13 @@ def _loaded_former(text: str | None) -> State | None:
 def boot_id() -> str:
     """Return an id for this process's monotonic clock. Processes that share that clock get the same id.
 
-    The id is the kernel's boot id, followed by a slash and the process's time namespace if the kernel supports time
-    namespaces. Containers on one kernel may have separate monotonic clocks, but they share a wall clock, so the part
-    before the slash identifies the wall clock. If the kernel's boot id cannot be read, the result is a random id.
+    The id has the form "BOOT/NAMESPACE":
+
+    * BOOT is the kernel's boot id. It identifies the wall clock, which all containers on one kernel share.
+    * NAMESPACE is the process's time namespace, because a container may have its own monotonic clock. This part and the
+      slash are omitted if the kernel has no time namespaces.
+
+    If the kernel's boot id cannot be read, the result is a random id.
     """
     try:
         with open("/proc/sys/kernel/random/boot_id") as file:

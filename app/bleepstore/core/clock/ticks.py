@@ -1,17 +1,15 @@
 """The progress counter, which detects that the metadata was rolled back to an older state.
 
-The counter is stored in the metadata and only ever increases, so a lower value reveals a rollback. It is used with
-engines that do not implement `MetadataStore.progress`.
+The counter is stored in the metadata and only ever increases. Copies of its value are kept outside the metadata, so a
+stored value that is lower than a copy reveals a rollback. Each process keeps a copy in memory. Another copy survives
+restarts: it is in the ownership marker, a small document that is stored alongside the blobs.
 
-Each session (one run of a server) has its own count. The system property "ticks" maps each of the last SESSIONS_MAX
-sessions to its highest count, in ascending order of count.
+Each session (one run of a server) has its own count. If all sessions shared one count, a server that started on
+restored metadata could increment that count until it reached the marker's copy, which would hide the rollback. With
+separate counts, the old session's count stays too low.
 
-To detect a rollback, the stored count is compared with an earlier count that was kept outside the metadata. Each
-process keeps such a count in memory. Each ownership marker also contains a count, which outlives the server.
-
-With a single count for all sessions, a server that started on restored metadata could catch up with the count in a
-marker, and so hide the rollback. Separate counts prevent this, because the server increments only the count of its new
-session.
+The counts of the last SESSIONS_MAX sessions are stored in ascending order under the name "ticks" (see
+`MetadataStore.note`). Engines that implement `MetadataStore.progress` do not need this counter.
 """
 
 from __future__ import annotations
@@ -45,11 +43,14 @@ class Ticks:
         self._after_last_advance: dict[str, int] | None = None
 
     def read(self) -> dict[str, int]:
-        """Return the progress counter's value for each recent session, by session id."""
+        """Return the stored counts, which reveal metadata rollbacks, by the id of each recent server run (session)."""
         return self._read()[1]
 
     def count(self, session: str) -> int:
-        """Increment a session's count and return it, or return 0 if the engine needs no counter. Raises: SlowDown."""
+        """Increment the rollback-detection counter for one server run (`session`), and return the new count.
+
+        Return 0 if the metadata engine needs no such counter. Raises: SlowDown.
+        """
         for _ in attempts_at("the store's counter") if self.is_needed else ():
             text, counts = self._read()
             count = max(counts.values(), default=0) + 1
@@ -62,20 +63,23 @@ class Ticks:
         return 0
 
     def advance(self, session: str) -> None:
-        """Increment the progress counter, unless another process has incremented it since the previous call.
+        """Increment the rollback-detection counter, unless another process has done so since this method's last call.
 
-        With a remote metadata engine, every worker calls this once per TICK_S. However many workers there are, the
-        counter is written about once in that time.
+        With a remote metadata engine, every worker calls this once per TICK_S. Because a worker skips the write when
+        another has made it, the counter is written only about once per TICK_S in total.
         """
         if self.read() == self._after_last_advance:
             self.count(session)
         self._after_last_advance = self._seen
 
     def is_behind(self, marker: OwnershipMarker) -> bool:
-        """Return whether the metadata is older than an ownership marker, judging by their progress counters.
+        """Return whether the metadata has been rolled back to a state from before `marker` was written.
 
-        The caller must have read `marker` before this call. Otherwise a marker written in between would look like a
-        rollback.
+        The marker is stored alongside the blobs, and holds copies of counters in the metadata that only ever increase.
+        A lower value in the metadata therefore reveals a rollback.
+
+        Read `marker` before calling this method. A marker that was read after the metadata could hold newer values,
+        which would look like a rollback.
         """
         return _lacks(self.read(), marker.session, marker.ticks) or marker.progress > self._metadata.progress()
 
@@ -91,11 +95,11 @@ class Ticks:
 
 
 def _lacks(counts: dict[str, int], session: str, count: int) -> bool:
-    """Return whether the stored progress counters (`counts`) show that `session` has not reached the value `count`.
+    """Return whether the count that `counts` holds for a server run (`session`) is lower than `count`.
 
-    At most SESSIONS_MAX sessions are stored, and those with the lowest counts are dropped to make room. If `counts` is
-    full and does not contain the session, the session may have been dropped. Its count was then below all the remaining
-    counts, so the lowest of those is used in its place.
+    A missing session normally counts as 0. However, `counts` keeps only the SESSIONS_MAX highest counts, so if it is
+    full, the session may have been dropped. The lowest remaining count is then used, as an upper bound for the dropped
+    one.
     """
     dropped_below = min(counts.values()) if len(counts) >= SESSIONS_MAX else 0
     return counts.get(session, dropped_below) < count

@@ -1,8 +1,10 @@
 """Encrypts and decrypts blobs in fixed-size frames with AES-256-GCM.
 
 Each blob has its own key, derived from the object's data key and a random salt. A frame's number is its nonce, so
-frames cannot be reordered. The metadata row records the blob's length, so truncation is detected. This code runs in
-threads, except for inline objects.
+frames cannot be reordered. The metadata row records the blob's length, so truncation is detected.
+
+Blobs are processed in threads. Small objects that are stored inline in the metadata are processed directly by the
+caller.
 """
 
 from __future__ import annotations
@@ -84,7 +86,7 @@ def seal_inline(data_key: bytes, plain: bytes) -> tuple[bytes, Seal]:
 
 
 def open_inline(data_key: bytes, seal: Seal, sealed: bytes) -> bytes:
-    """Decrypt the bytes of an inline object. Raises: InternalError if they are damaged."""
+    """Decrypt a small object that is stored inline in the metadata. Raises: InternalError if its bytes are damaged."""
     cipher = Cipher(data_key, base64.b64decode(seal.salt))
     return cipher.open(_frames(sealed, len(sealed)), 0, plain_bytes(len(sealed)))
 

@@ -48,7 +48,7 @@ class _CachedKey(NamedTuple):
 
 
 class Keys:
-    """Wraps and unwraps data keys with the store's master keys.
+    """Wraps (encrypts) and unwraps objects' data keys with the store's master keys.
 
     The constructor takes up to three providers of master keys:
 

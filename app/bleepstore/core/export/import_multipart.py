@@ -34,14 +34,16 @@ def publish_version(
     shared: Mapping[int, Part] | None,
     salt: str,
 ) -> None:
-    """Publish a multipart version, first creating and completing its upload if the store does not have it yet.
+    """Import an object version that consists of uploaded parts. Create and complete its upload first, if necessary.
 
-    Several versions, such as copies and appended versions, can share one upload. Normally the first of them
-    completes the upload, which turns the parts that it does not use into garbage. If later versions need those
-    parts, the upload is completed by a temporary placeholder version that uses all of them. `shared` holds
-    the parts that the later versions need, by part number, or is None if there are no such versions.
+    Several versions can share the parts of one upload, for example after a copy or an append. `shared` holds the parts
+    that versions later in the import need, by part number. It is None if there are no such versions.
 
-    If `salt` is not empty, the upload gets a new id derived from it, so that it cannot collide with an existing upload.
+    Completing an upload discards every part that the completed version does not use. If `shared` is given, the upload
+    is therefore completed as a temporary version that uses both `parts` and `shared`.
+
+    If `salt` is not empty, the upload gets a new id derived from the salt, to avoid a collision with an existing
+    upload.
     """
     if salt:
         upload_id = hashlib.sha256(f"{salt}{manifest.upload_id}".encode()).hexdigest()[:32]
@@ -79,7 +81,7 @@ def fill_upload(metadata: MetadataStore, upload: Upload, parts: Sequence[Part]) 
 
 
 def _try_publish(metadata: MetadataStore, new: NewVersion) -> bool:
-    """Publish a multipart version. Return False if the store does not have its upload yet."""
+    """Commit a version that refers to an upload's parts. Return False if that upload has not been imported yet."""
     try:
         metadata.publish(new, None, new_op_id())
     except BlobCondemned:

@@ -1,7 +1,7 @@
-"""Deletes garbage (blobs that have lost their last reference) after a grace period (I4).
+"""Deletes garbage (blobs that are no longer referenced) after a grace period. See invariant I4 in DESIGN.md.
 
-If a backend is unavailable or its deletes are blocked, its garbage is deferred until all other garbage is gone. One
-backend therefore cannot delay the others.
+A storage backend may be unavailable, or deleting from it may be suspended. That backend's garbage is then retried only
+after all other garbage is gone, so that it does not delay the other backends.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ _log = logging.getLogger("bleepstore.sweep")
 
 
 class GarbageCollector:
-    """Deletes garbage in batches, and counts the deleted blobs in `report`. Not thread-safe or greenlet-safe."""
+    """Deletes unreferenced blobs in batches, and counts them in `report`. Not thread-safe or greenlet-safe."""
 
     def __init__(
         self,
@@ -68,10 +68,12 @@ class GarbageCollector:
         self._concurrency = CONCURRENCY_MAX if is_remote else 1
 
     def run(self, now: Moment) -> bool:
-        """Delete one batch of the garbage that is older than the grace period. Return whether more may remain.
+        """Delete one batch of the blobs that have been unreferenced for the grace period.
 
-        If deleting fails, the first error is raised. With several backends, that error is held back until the garbage
-        on the working backends has been deleted.
+        Return whether more may remain.
+
+        With one storage backend, a failed delete raises its error immediately. With several, the first error is saved.
+        A later call raises it, once the garbage on the working backends has been deleted.
         """
         if is_pinned(self._store.metadata, self._store.now_ms()):
             return False  # a backup is running
@@ -99,11 +101,10 @@ class GarbageCollector:
         return all(self._guard.rejection(name) is not None for name in self._refused)
 
     def _collect_some(self, rows: Sequence[Garbage], now: Moment) -> None:
-        """Delete the blobs of the garbage rows in `rows`, and stop after roughly one batch of work.
+        """Delete the unreferenced blobs that `rows` list, stopping at the batch's time limit or blob limit.
 
-        An error is normally raised immediately. If the store has several backends and a backend fails, the error is
-        saved instead, so that deleting can continue on the other backends. The method `run` raises the saved error
-        later.
+        An error is normally raised immediately. If one of several storage backends fails, the error is saved instead,
+        so that deleting can continue on the others. `run()` raises the saved error later.
         """
         self._allowed.clear()
         deadline_s = self._monotonic() + BATCH_MAX_S
@@ -118,9 +119,10 @@ class GarbageCollector:
                 break
 
     def _collect(self, row: Garbage, now: Moment) -> int | Exception:
-        """Delete one batch of a garbage row's blobs. Return the number deleted, or an error for the caller to raise.
+        """Delete one batch of the unreferenced blobs that `row` lists.
 
-        The row itself is deleted when it has no more blobs to condemn.
+        Return the number of blobs deleted, or an error for the caller to raise. The row itself is deleted when it has
+        no blobs left.
         """
         names: set[str] = set()
         blobs: Sequence[BlobRef] = ()
@@ -156,7 +158,7 @@ class GarbageCollector:
         return len(blobs)
 
     def _recheck(self, row: Garbage) -> None:
-        """Ask the metadata engine to double-check that no object needs a garbage row's blobs before they are deleted.
+        """Ask the metadata engine to confirm that no object needs the blobs that `row` lists for deletion.
 
         If a blob is still needed, the engine keeps it, and this method logs an error.
         """
@@ -166,10 +168,7 @@ class GarbageCollector:
             _log.error("sweep.garbage_spared", extra={"kind": row.kind.value, "ref": row.ref, "advice": advice})
 
     def _must_wait(self, row: Garbage) -> bool:
-        """Return whether a garbage row must be left for later, because a backend cannot delete blobs at the moment.
-
-        This applies if any of the row's blobs may be stored on such a backend.
-        """
+        """Return whether to postpone `row`, because some of its blobs may be on a backend that cannot delete right now."""
         if row.kind is GarbageKind.BLOB:
             return self._is_blocked(name_in(BlobRef(row.ref)))
         closed = {name for name in self._names if self._is_blocked(name)}
@@ -179,9 +178,9 @@ class GarbageCollector:
         return closed == self._names or row.kind is GarbageKind.BUCKET or has_parts_on(self._store, row.ref, closed)
 
     def _is_blocked(self, name: str) -> bool:
-        """Return whether the sweep must skip the backend `name` for now.
+        """Return whether garbage collection must skip the storage backend `name` for now.
 
-        A backend is skipped if it has failed, or if the sweep's safety checks (`_guard`) do not allow deletes on it.
+        A backend is skipped if it has failed, or if the safety checks in `DeleteGuard` do not allow deletes on it.
         """
         if name in self._unavailable or name in self._refused:
             return True
@@ -216,8 +215,8 @@ def rows_older_than(read: Callable[[int, int], Sequence[Row]], now: Moment, age_
 
     The rows are fetched by calling `read(before_ms, limit)`.
 
-    If the wall clock was once set too far ahead, rows from that time may still have timestamps in the future, even
-    though `age_s` seconds have really passed. Such rows are returned only when no other old rows are left.
+    A row that was written while the wall clock was too far ahead can be old enough and still have a timestamp in the
+    future. These rows are returned too, but only when no correctly dated row is old enough.
     """
     rows = read(now.before(age_s), limit)
     if rows or not now.was_ahead():
@@ -238,9 +237,9 @@ def has_parts_on(store: Store, upload_id: str, names: Collection[str]) -> bool:
 def delete_all(storage: ObjectStorage, blobs: Sequence[BlobRef], until_s: float) -> Sequence[BlobRef]:
     """Delete blobs until the monotonic clock reaches `until_s`. Return the blobs that were deleted.
 
-    The deadline matters if this process is suspended after condemning the blobs and resumes hours later. In the
-    meantime, an operator may have restored older metadata that still refers to the blobs. Blobs that miss the deadline
-    are left for a later batch, which repeats all the checks before it condemns them again.
+    The caller has checked that the blobs are safe to delete, and the deadline limits how long that check is trusted.
+    This process could be suspended for hours, while an operator restores older metadata that still refers to the blobs.
+    Blobs that miss the deadline are left for a later batch, which checks them again.
     """
     for count, blob in enumerate(blobs):
         if time.monotonic() > until_s:

@@ -1,15 +1,18 @@
-"""The orphan quarantine, which delays the deletion of orphans, and suspends deletion if too many appear at once.
+"""Delays the deletion of orphans (blobs that no metadata row refers to), and suspends it if too many appear at once.
 
-An orphan is usually left by a killed write. However, if metadata rows are lost, their blobs look like orphans too. The
-sweep therefore lists each backend's orphans in a system property, and deletes only those that have been listed for
-`orphan_keep_s`.
+An orphan is usually left by a write that was killed. However, if metadata rows are lost, their blobs look like orphans
+too, and deleting them would destroy data. The garbage collector therefore keeps a list of each backend's orphans,
+called the quarantine. It deletes an orphan only after the orphan has been listed for `orphan_keep_s`.
 
-Until then an orphan is not condemned, so a restored row or a row created by `fsck --adopt` can refer to it. Each
-complete scan rewrites the list, and drops the blobs that have a row again. The property is JSON:
+While a blob is in quarantine, it can still be recovered: a restored row, or a row created by `fsck --adopt`, may refer
+to it. Each complete scan of the backend rewrites the list, and leaves out the blobs that have a row again.
+
+The list is stored in the metadata as a system property (a named string) that contains JSON:
 
     {"found": {STEADY_MS: DIGESTS, …}, "unlisted": N, "expected": N, "expected_ms": STEADY_MS, "is_suspended": BOOL}
 
-DIGESTS is the concatenated digests of the references found at that time, each DIGEST_CHARS characters long.
+STEADY_MS is a timestamp. DIGESTS identifies the orphans found at that time: it has one hash of DIGEST_CHARS characters
+for each blob reference, without separators. The class `Quarantine` explains the other fields.
 """
 
 from __future__ import annotations
@@ -38,9 +41,10 @@ KILLED_MAX: Final = 500
 
 
 class Quarantine(NamedTuple):
-    """The quarantined orphans of one backend, as of its last complete scan.
+    """One backend's orphans (blobs that no metadata row refers to), which are kept for a while before deletion.
 
-    All times are in steady time (see core/clock/store_clock.py), not wall-clock time.
+    The list reflects the last complete scan of the backend. Its timestamps are not wall-clock times. They come from a
+    monotonic clock that is kept in the metadata ("steady time" in core/clock/store_clock.py).
     """
 
     found: Mapping[str, int] = {}  # when each orphan was found, keyed by the digest of its reference
@@ -61,7 +65,7 @@ class Quarantine(NamedTuple):
         return self._replace(found={digest: ms for digest, ms in self.found.items() if digest not in gone})
 
     def advice(self) -> str:
-        """Return a message that explains why orphan deletion is suspended and what the operator can do."""
+        """Return a message that tells the operator why unreferenced blobs are not being deleted, and what to do."""
         return (
             f"{self.orphans} blobs have no object, which is more than killed writes can explain. Metadata may have "
             "been lost or rolled back. No orphan is deleted until you decide. Restore the right metadata, or turn the "
@@ -71,7 +75,10 @@ class Quarantine(NamedTuple):
 
 
 class Census:
-    """Collects the orphans that one scan of a backend finds. Keeps at most 2 * LISTED_MAX references in memory."""
+    """Collects the orphans (blobs that no metadata row refers to) that one scan of a storage backend finds.
+
+    It counts all orphans, but keeps at most 2 * LISTED_MAX of their references in memory.
+    """
 
     def __init__(self, store: Store, name: str, now: Moment) -> None:
         self._store = store
@@ -84,7 +91,10 @@ class Census:
         self._others: list[BlobRef] = []
 
     def add(self, blobs: int, orphans: Sequence[BlobRef]) -> None:
-        """Record one batch of a backend's scan. `blobs` is the number of blobs in the batch, including its `orphans`."""
+        """Record the result of scanning one batch of blobs.
+
+        `blobs` is the total number of blobs in the batch. `orphans` lists the ones that no metadata row refers to.
+        """
         self._blobs += blobs
         self._orphans += len(orphans)
         for blob in orphans:
@@ -93,9 +103,9 @@ class Census:
                 kept.append(blob)
 
     def conclude(self, now: Moment) -> tuple[Quarantine, int, list[BlobRef]]:
-        """Save the result of a complete scan.
+        """Save the orphans (unreferenced blobs) that a complete scan found as the backend's new quarantine list.
 
-        Returns the new quarantine state, the number of new orphans, and the orphans whose quarantine has ended.
+        Return the saved state, the number of new orphans, and the orphans that have been listed long enough to delete.
         """
         limits = self._store.limits
         blobs = {_digest(blob): blob for blob in islice(chain(self._listed, self._others), LISTED_MAX)}
@@ -124,36 +134,39 @@ class Census:
 
 
 def suspension_threshold(blobs: int) -> int:
-    """Return the largest number of new orphans that one scan may find without suspending orphan deletion.
+    """Return the most new orphans (unreferenced blobs) that one scan may find without suspending their deletion.
 
     A write that is killed can leave an orphan, so a few orphans are normal. A number above the threshold suggests that
     metadata was lost instead.
 
-    The parameter `blobs` is the number of blobs on the backend, orphans included. The threshold is 1% of that number,
-    but at least KILLED_OF_ONE_CLIENT and at most KILLED_MAX. It is also capped at half of the blobs, so that a small
-    store cannot lose most of them unnoticed. One orphan is always tolerated.
+    `blobs` is the number of blobs on the backend, orphans included. The threshold is computed in three steps:
+
+     1. Take 1% of `blobs`, but at least KILLED_OF_ONE_CLIENT and at most KILLED_MAX.
+     2. Cap the result at half of `blobs`, so that a small store cannot lose most of its blobs unnoticed.
+     3. If the result is 0, use 1.
     """
     return min(max(blobs // 100, KILLED_OF_ONE_CLIENT), KILLED_MAX, max(blobs // 2, 1))
 
 
 def quarantines(store: Store) -> dict[str, Quarantine]:
-    """Return the quarantine of each configured backend, by name."""
+    """Return each configured backend's quarantine (its unreferenced blobs that await deletion), by backend name."""
     return {name: read(store.metadata, name) for name in store.storage.members()}
 
 
 def suspensions(store: Store) -> dict[str, Quarantine]:
-    """Return the quarantines that have suspended orphan deletion, by backend name.
+    """Return the quarantine state of each backend on which a scan found suspiciously many unreferenced blobs.
 
-    A suspension suggests that metadata rows were lost, which can affect every backend. If the result is not empty, no
-    orphans are deleted on any backend.
+    The keys are backend names. So many unreferenced blobs suggest that metadata rows were lost, which can affect every
+    backend. While the result is not empty, unreferenced blobs are therefore not deleted on any backend.
     """
     return {name: state for name, state in quarantines(store).items() if state.is_suspended}
 
 
 def confirm(store: Store) -> int:
-    """Resume orphan deletion on every backend where it is suspended, and return the number of orphans on them.
+    """Allow orphans (unreferenced blobs) to be deleted again on every backend where their deletion was suspended.
 
-    This does not shorten the quarantine: each orphan is still kept until its own quarantine period ends.
+    Return the total number of orphans on those backends. They are not deleted at once: each orphan is still kept until
+    its own waiting period (`orphan_keep_s`) ends.
     """
     return sum(
         change(store.metadata, name, lambda old: old._replace(is_suspended=False)).orphans
@@ -162,9 +175,11 @@ def confirm(store: Store) -> int:
 
 
 def expect(metadata: MetadataStore, name: str, count: int, now: Moment) -> None:
-    """Record that the sweep could not delete `count` garbage blobs, because their backend is not configured.
+    """Record that garbage collection had to leave `count` unused blobs on a backend that is not configured.
 
-    If the backend is configured again, a scan finds those blobs as orphans. They do not count towards a suspension.
+    If the backend is configured again, a scan will find these blobs, and no metadata row will refer to them. A large
+    number of unreferenced blobs is normally taken as a sign of lost metadata, and stops their deletion. The recorded
+    number is subtracted first, so that these blobs do not cause a false alarm.
     """
     change(metadata, name, lambda old: old._replace(expected=old.expected + count, expected_ms=now.steady_ms))
 
@@ -174,7 +189,12 @@ def read(metadata: MetadataStore, name: str) -> Quarantine:
 
 
 def change(metadata: MetadataStore, name: str, changed: Callable[[Quarantine], Quarantine]) -> Quarantine:
-    """Atomically replace a backend's quarantine with `changed(old)`, and return the result. Raises: SlowDown."""
+    """Atomically update the stored list of unreferenced blobs (the quarantine) of the backend `name`.
+
+    The function `changed` receives the old state and returns the new state, which is saved and returned.
+
+    Raises: SlowDown.
+    """
     for _ in range(TRIES_MAX):
         text = metadata.note(NOTE + name)
         old = _loaded(text)
@@ -197,7 +217,11 @@ def _dumped(state: Quarantine) -> str:
 
 
 def _loaded(text: str | None) -> Quarantine:
-    """Parse the stored state. If it is missing or unreadable, return an empty one, so all orphans count as new."""
+    """Parse a quarantine (a backend's list of unreferenced blobs) from its stored JSON.
+
+    If `text` is None or unreadable, return an empty quarantine. The next scan then treats every unreferenced blob as
+    newly found.
+    """
     try:
         fields = json.loads(text or "null")
         fields["found"] = {

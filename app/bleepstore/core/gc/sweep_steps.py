@@ -1,4 +1,4 @@
-"""Building blocks of the sweep and other background work: steps that run in batches, and their counters."""
+"""Periodic background tasks (steps) that run in batches, such as garbage collection, and their counters."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ BACKOFF_MAX_S = 300.0
 
 @dataclass(slots=True)
 class SweepReport:
-    """Counters for the work that a sweep has done so far."""
+    """Counters for the work that garbage collection (the sweep) has done so far."""
 
     uploads_expired: int = 0
     blobs_deleted: int = 0  # garbage: versions that were overwritten or deleted, parts of aborted uploads, …
@@ -26,9 +26,9 @@ class SweepReport:
 
 
 class StepObserver(Protocol):
-    """Receives the metrics of background steps: the duration of each run, the failures and the actions performed.
+    """Receives the metrics of periodic background tasks (`Step`): run durations, failures and actions performed.
 
-    A run is a series of consecutive batches of one step. It ends when the step has no work left.
+    A task works in batches. One run consists of consecutive batches, and ends when the task has no work left.
     """
 
     def ran(self, seconds: float) -> None: ...

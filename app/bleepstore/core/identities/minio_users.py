@@ -1,6 +1,7 @@
 """Manages users in the way that MinIO does, where a user's name is also their access key id.
 
-This module also changes several of an identity's policies, or several of a group's members, in one call.
+It also has bulk operations, which attach or detach several policies, or add or remove several group members, in one
+call.
 """
 
 from __future__ import annotations

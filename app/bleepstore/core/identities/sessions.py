@@ -35,11 +35,12 @@ _TIES: Final = "Ties"
 class Ties(NamedTuple):
     """Identifies the user, role and access key from which a session (a set of temporary credentials) was created.
 
-    The field `role_id` is the unique id of the session's role. The field `inherited` says how many entries at the start
-    of `Session.limits` are passed on to any session that is created from this one. The other fields have the same
-    meaning as the fields of `Origin`.
+    * `role_id`: the unique id of the session's role.
+    * `inherited`: the number of policy sets, counted from the start of `Session.limits`, that also restrict any session
+      created from this one.
 
-    Session tokens that release 0.2 issued do not contain this record.
+    The other fields have the same meaning as in `Origin`. Session tokens issued by release 0.2 do not contain this
+    record.
     """
 
     user: str
@@ -134,9 +135,9 @@ def packed(key: AccessKey) -> PolicyLimits:
 
 
 def unpacked(limits: PolicyLimits, find_key: Callable[[str], AccessKey | None]) -> PolicyLimits | None:
-    """Return the policies that restrict a session, given the `limits` stored in its token. This reverses `packed`.
+    """Return the policies that restrict a session, given the `limits` stored in its token. This reverses `packed()`.
 
-    Instead of an access key's long policies, a token may contain a reference to that access key as its first entry.
+    If an access key's policies were too long for the token, the first entry of `limits` is a reference to that key.
     This function replaces the reference with the key's current policies. It returns None if the key has been deleted.
     """
     first = limits[0][0] if limits and limits[0] else ""

@@ -41,7 +41,7 @@ class Scan(NamedTuple):
 
 
 def scans_of(rules: Configuration) -> Iterator[Scan]:
-    """Return the scans that a bucket's enabled rules need, without duplicates."""
+    """Return one `Scan` for each distinct age or date at which the bucket's enabled lifecycle rules take effect."""
     return iter(dict.fromkeys(_scans(rules)))
 
 
@@ -61,9 +61,10 @@ def _scans(rules: Configuration) -> Iterator[Scan]:
 
 
 class ScanCursors:
-    """The position of each lifecycle scan in each bucket, stored in a system property.
+    """Records how far the search for versions that are due under lifecycle rules has got in each bucket.
 
-    Changing a bucket's rules resets its cursors, so all its versions are scanned again.
+    Each search, or scan, has a cursor from which it resumes. All cursors are stored in the metadata as one JSON
+    document. Changing a bucket's rules resets that bucket's cursors, so all its versions are scanned again.
     """
 
     def __init__(self, metadata: MetadataStore) -> None:
@@ -73,10 +74,12 @@ class ScanCursors:
         self._used: set[str] = set()
 
     def of(self, bucket_id: int, rules: str) -> dict[str, int | str]:
-        """Return a bucket's cursors by scan name, as a dictionary that the caller updates in place.
+        """Return how far each lifecycle scan of a bucket has got, as a dictionary from scan name to position.
 
-        `rules` is the text of the bucket's lifecycle configuration. If it has changed since the last scan, the cursors
-        are reset.
+        The caller records progress by modifying this dictionary.
+
+        `rules` is the text of the bucket's lifecycle configuration. If the text has changed since the last scan, all
+        positions are reset.
         """
         name, digest = str(bucket_id), hashlib.sha256(rules.encode()).hexdigest()[:16]
         self._used.add(name)
@@ -85,15 +88,17 @@ class ScanCursors:
         return self._cursors[name]
 
     def drop_others(self) -> None:
-        """Drop the scan cursors of buckets that no longer have lifecycle rules.
+        """Drop the saved scan positions of every bucket that has not been passed to `of()`.
 
-        Call this only after the method `of` has been called for every bucket that has rules. The cursors of all other
-        buckets are dropped.
+        This cleans up after buckets whose lifecycle rules were removed. First call `of()` for every bucket that still
+        has rules.
         """
         self._cursors = {name: cursors for name, cursors in self._cursors.items() if name in self._used}
 
     def save(self) -> bool:
-        """Save the cursors. Return False if another process has changed the stored cursors since they were loaded.
+        """Write the scan positions to the metadata, and return whether that succeeded.
+
+        The result is False if another process has changed the stored positions since they were loaded.
 
         Raises: the errors of `MetadataStore.put_note`.
         """

@@ -1,11 +1,11 @@
 """Moves objects between storage classes that have their own backend, and implements RestoreObject for those classes.
 
-A transition works like a bucket move (core/maintenance/move_bucket.py). Each blob is copied, verified against its row
-and replaced by the copy. The row gets its new class only after that. If a transition is interrupted, it is run again
-and skips the blobs that were already moved.
+A transition works like a bucket move (core/maintenance/move_bucket.py). Each of the object's blobs is copied and
+verified, and the metadata is pointed at the copy. The object's storage class changes only after all its blobs have
+moved. If a transition is interrupted, it is run again and skips the blobs that were already moved.
 
-Inline objects stay in the metadata, and only their class changes. If several objects share the parts of one upload,
-moving the parts moves them for all those objects.
+Small objects that are stored inline in the metadata stay there, and only their class changes. If several objects share
+the parts of one upload, moving the parts moves them for all those objects.
 """
 
 from __future__ import annotations
@@ -31,13 +31,14 @@ SOON_MS = 60_000
 
 
 class VersionChanged(Exception):
-    """The version was deleted, replaced or changed after the rules were evaluated for it."""
+    """The version was deleted, replaced or changed after the lifecycle rules were evaluated for it."""
 
 
 def move(store: Store, version: Version, storage_class: str) -> None:
-    """Move a version to a storage class.
+    """Change a version's storage class, and move its blobs to the backend for that class.
 
-    Raises: VersionChanged, WrongBytes (the blob does not match its row and is not moved), ServiceUnavailable, SlowDown.
+    Raises: VersionChanged, ServiceUnavailable, SlowDown. WrongBytes if a blob's content does not match its metadata, in
+    which case the blob is not moved.
     """
     attributes = version.attributes._replace(storage_class=storage_class, restored=None)
     _move(store, version, store.storage_for(version.bucket, storage_class), attributes)
@@ -60,10 +61,12 @@ def follow_restore(store: Store, version: Version, date_ms: int) -> None:
 
 
 def restore(store: Store, version: Version, days: int) -> bool:
-    """Start a temporary restore of an object (RestoreObject) from its storage class's backend to its bucket's backend.
+    """Handle RestoreObject: schedule a temporary move of an object from its storage class's backend to the bucket's.
 
-    The object stays on the bucket's backend for `days` days, rounded up to the next midnight. Returns True if the
-    object is already restored, in which case only the expiry time changes.
+    The object stays on the bucket's backend for `days` days, rounded up to the next midnight.
+
+    Return False if a new restore was scheduled. Return True if the object is already restored, in which case only the
+    expiry time changes.
 
     Raises: InvalidObjectState (the object's class has no backend of its own), RestoreAlreadyInProgress, NoSuchVersion.
     """

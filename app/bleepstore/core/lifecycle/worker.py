@@ -1,10 +1,13 @@
-"""The background worker that applies lifecycle rules. It runs in one of the store's processes at a time.
+"""The background worker that applies lifecycle rules. Only one server process runs it at a time.
 
-The worker stores its position in the metadata. If the process is killed, its successor harmlessly repeats the last few
-seconds of work. The store's date (core/clock/store_clock.py), never a wall clock, decides when an action is due.
+The worker saves its progress in the metadata. If its process is killed, the process that takes over harmlessly repeats
+the last few seconds of work.
 
-An object can change between the evaluation of the rules and its deletion. Each deletion therefore includes the
-conditions that made it due (`Premise`), and the commit rejects it if they no longer hold.
+A machine's wall clock can be wrong, so it never decides when an action is due. The worker instead uses the date that
+all servers share through the metadata (core/clock/store_clock.py).
+
+An object can change after the rules were evaluated and before it is deleted. Each deletion therefore includes the
+conditions that made it due (`Premise`). The commit rejects the deletion if those conditions are no longer true.
 """
 
 from __future__ import annotations
@@ -81,9 +84,10 @@ _COUNTED: Final = {
 
 
 class DueDeletion(NamedTuple):
-    """A version that the lifecycle rules say must be deleted or expired now.
+    """An object version that is due to be deleted or expired under the lifecycle rules.
 
-    `newest` is the sequence number of the key's newest version at the time when the rules were evaluated.
+    The field `newest` identifies the latest version that the object had when the rules were evaluated, by its sequence
+    number.
     """
 
     verdict: Verdict
@@ -135,7 +139,10 @@ class LifecycleRunner(Background):
         self._done: dict[tuple[int, str, str], int] = {}  # the day on which each scan last finished
 
     def run(self, now: Moment) -> bool:
-        """Run the next batch of a round over all buckets that have rules. Return whether more work remains."""
+        """Apply the lifecycle rules to the next batch of objects. Return whether more work remains.
+
+        Successive calls work through all the buckets that have rules.
+        """
         if now.is_ahead:
             return False
         if self._batches is None or now.date_ms < self._date_ms - JUMP_MIN_MS:  # restart if the date went back
@@ -151,9 +158,10 @@ class LifecycleRunner(Background):
         return True
 
     def _take_lease(self, now: Moment) -> bool:
-        """Take the lease, unless this machine's clock is far ahead of another machine's.
+        """Try to take the lease that allows this process to apply the lifecycle rules. Return whether it was taken.
 
-        Such a machine would give future timestamps to the delete markers and garbage rows that it creates.
+        The lease is not taken if this machine's clock is far ahead of another machine's. This process would otherwise
+        write future timestamps on delete markers and on the rows that queue blobs for deletion.
         """
         if now.is_ahead:
             self._lost()
@@ -177,7 +185,10 @@ class LifecycleRunner(Background):
         cursors.save()
 
     def _names(self) -> Iterator[str]:
-        """Yield the names of the buckets that have rules or scheduled rechecks, in ascending order."""
+        """Yield, in ascending order, the names of the buckets that have lifecycle work to check.
+
+        These are the buckets that have lifecycle rules, or that have object keys scheduled to be evaluated again.
+        """
         metadata = self._store.metadata
         yield from heapq.merge(
             _paged(partial(metadata.configured, DOCUMENT)),
@@ -227,7 +238,10 @@ class LifecycleRunner(Background):
 
     @contextmanager
     def _postponing(self, bucket: str) -> Iterator[None]:
-        """Return a context that logs and suppresses `MovesPostponed`. The next round retries the interrupted work."""
+        """Return a context manager that logs and suppresses `MovesPostponed`.
+
+        The interrupted transitions and restores are retried on the next pass over the buckets.
+        """
         try:
             yield
         except MovesPostponed as wait:
@@ -270,7 +284,7 @@ class _BucketWork:
     # -- finding the versions to evaluate --------------------------------------------------------------------------
 
     def rechecks(self) -> Iterator[None]:
-        """Evaluate the keys whose scheduled recheck (`Reminder`) is due."""
+        """Apply the rules to the object keys that are due to be evaluated again (`Reminder`)."""
         while reminders := self._metadata.reminders(self._bucket, self._date_ms, REMOVALS_MAX):
             self._seen.clear()
             for each in reminders:
@@ -281,9 +295,10 @@ class _BucketWork:
         self._seen.clear()
 
     def scan(self, scan: Scan, cursor: int) -> Iterator[int]:
-        """Apply the rules to the versions that were written after `cursor` and have reached the age that `scan` needs.
+        """Apply the rules to the bucket's versions that are at least `scan.days` days old, in the order of writing.
 
-        After each batch, yield the cursor from which the scan can resume.
+        `cursor` is the sequence number after which to start. After each batch, yield the value to pass as `cursor` in
+        order to resume from that point.
         """
         at, first_waiting = cursor, None
         while True:
@@ -333,10 +348,10 @@ class _BucketWork:
     # -- applying actions ------------------------------------------------------------------------------------------
 
     def _due(self, version: Version) -> Iterator[DueDeletion | DueMove]:
-        """Return the actions that are due for any version of the object key that `version` belongs to.
+        """Evaluate all versions of the object that `version` belongs to, and return the lifecycle actions that are due.
 
-        A scan can reach the same key once for each of its versions. If `version` has already been evaluated together
-        with the key's other versions, return nothing.
+        The caller may pass several versions of one object in turn. To avoid duplicate actions, the result is empty if
+        an earlier evaluation of the object already covered `version`.
         """
         if self._bucket.versioning is Versioning.UNVERSIONED:
             return self._chosen(evaluate(self._rules, [version], self._day_ms))
@@ -405,10 +420,11 @@ class _BucketWork:
                 runtime.gather([partial(self._move, each) for each in moves], MOVES_MAX)
 
     def _removal(self, deletion: DueDeletion, generation: int) -> Removal:
-        """Build the `Removal` for a due deletion, with the conditions that the commit must check.
+        """Build the request (`Removal`) that deletes a version, provided that the deletion is still due at commit time.
 
-        The parameter `generation` is the bucket's generation counter. It must have been read while the bucket still had
-        the rules that made the deletion due, so that the commit fails if the rules have changed since.
+        `generation` is the value of `Bucket.generation`, a counter that increases with every change to the bucket. The
+        commit fails if the counter has changed. The caller must read the value while the bucket still has the rules
+        that made the deletion due.
         """
         verdict, version, newest = deletion
         newer_min = 1 + verdict.newer_noncurrent if verdict.action is Action.DELETE_VERSION else 0
@@ -427,7 +443,10 @@ class _BucketWork:
         )
 
     def _recheck_later(self, key: str) -> None:
-        """Schedule a key to be evaluated again in the next round, because it changed before its action was applied."""
+        """Schedule an object key to be evaluated again on the next pass over the buckets.
+
+        Call this if the object changed before its lifecycle action could be applied.
+        """
         self._schedule_rechecks([Reminder(self._date_ms, key)])
 
     def _move(self, move: DueMove) -> None:

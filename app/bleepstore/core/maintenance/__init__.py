@@ -1,1 +1,5 @@
-"""Maintenance that can run alongside a server: fsck, adopting orphans, and moving a bucket between backends."""
+"""Maintenance that can run while a server is running.
+
+It includes checking consistency (fsck), recovering unreferenced blobs as objects, and moving a bucket to another
+storage backend.
+"""

@@ -1,12 +1,12 @@
 """Moves a bucket's blobs to another backend while the bucket is in use.
 
 The bucket's configuration is changed first, so that new writes go to the new backend. Each blob that is not yet on that
-backend is then copied and verified against its row. One commit, invisible to clients, points the row at the copy. The
-old blob becomes garbage, and its grace period lets readers finish. If several objects share the parts of one upload,
-moving the parts moves them for all those objects.
+backend is then copied, and verified against the metadata row that refers to it. One commit, invisible to clients,
+points the row at the copy. The garbage collector deletes the old blob after a grace period, which lets readers finish.
+If several objects share the parts of one upload, moving the parts moves them for all those objects.
 
-The move keeps no state of its own. A second run sees from the rows which blobs were moved, and skips them. If a run is
-killed, its unused copies become orphans for the sweep.
+The move keeps no state of its own. A second run sees from the rows which blobs were moved, and skips them. A killed run
+may leave copies that no row refers to, and the garbage collector deletes those too.
 
 Writes that were in flight when the configuration changed can still reach the old backend. The move therefore makes
 repeated passes over the bucket, until a pass finds nothing to move.
@@ -158,7 +158,12 @@ class Mover:
             busy[row.blob] = pool.submit(self._move_with_retries, row, copy)
 
     def _wait_for_one(self, busy: dict[BlobRef, Future[Outcome]]) -> None:
-        """Wait until at least one running move has finished, and count it. Raises: the error of a failed move."""
+        """Wait until at least one move in `busy` has finished.
+
+        Remove finished moves from `busy` and add them to the report.
+
+        If a move failed, its exception is raised here.
+        """
         done, _ = wait(busy.values(), return_when=FIRST_COMPLETED)
         for blob in [blob for blob, future in busy.items() if future in done]:
             self._count(busy.pop(blob).result())
@@ -184,7 +189,10 @@ class Mover:
     # -- in a worker thread ----------------------------------------------------------------------------------------
 
     def _move_with_retries(self, row: Row, copy: BlobRef | None) -> Outcome:
-        """Call `_move` with retries, so that a briefly unavailable or busy backend does not end days of work."""
+        """Call `_move()`, and retry if a backend is briefly unavailable or busy.
+
+        Moving a bucket can take days, so a short outage should not abort it.
+        """
         for pause_s in PAUSES_S:
             try:
                 return self._move(row, copy)
@@ -197,8 +205,8 @@ class Mover:
     def _move(self, row: Row, copy: BlobRef | None) -> Outcome:
         """Copy a row's blob to the target backend, and point the row at the copy.
 
-        If the blob was already copied for another row that shares it, `copy` is that copy. It is reused if it still
-        exists.
+        Several rows can share a blob. If the blob was already copied for another row, pass the existing copy as `copy`.
+        A new copy is then made only if the existing one has since been deleted.
         """
         if copy is not None:
             try:

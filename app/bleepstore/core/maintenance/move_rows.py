@@ -23,7 +23,8 @@ class Exchange(Protocol):
     def __call__(self, new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
         """Update a metadata row to refer to `new`, a copy of its blob. Return whether that succeeded.
 
-        See `MetadataStore.move_blob` for the rules.
+        `sure_until_s` is the deadline that `copy_blob()` returned with the copy. See `MetadataStore.move_blob()` for
+        the rules.
         """
 
 
@@ -71,9 +72,10 @@ class Rows:
                 yield from self._rows_of_parts(upload.upload_id, [PartRun(1, PART_NUMBER_MAX, 0)])
 
     def _rows_of_parts(self, upload_id: str, runs: Iterable[PartRun]) -> Iterator[Row]:
-        """Yield a `Row` for each of an upload's parts in `runs`, skipping parts that an earlier call yielded.
+        """Yield a `Row` for each part of an upload whose number is in one of the ranges `runs`.
 
-        After appends, several versions can share one upload while each uses a different range of its parts.
+        Parts that an earlier call yielded are skipped. The ranges of different calls can overlap, because the versions
+        created by appending to an object share one upload.
         """
         for run in runs:
             seen = self._uploads.get(upload_id, 0)

@@ -1,8 +1,8 @@
-"""Appends to objects. The new bytes become an additional part, and the existing bytes are not moved.
+"""Appends data to existing objects. The new bytes become an additional part, and the existing bytes are not moved.
 
 The first append creates an internal multipart upload whose parts are the object's existing blobs. Later appends add
 parts to that upload, so each append is one commit of a few rows. All versions and copies of the object share the
-upload. Each has its own manifest, which lists the parts that belong to it.
+upload. Each version or copy has a manifest that lists which of the upload's parts it contains.
 """
 
 from __future__ import annotations
@@ -55,10 +55,10 @@ PARTS_PAGE = 1_000
 
 
 class Base(NamedTuple):
-    """The starting point of an append: the internal multipart upload that receives the new part.
+    """The state of an object before an append: its parts, and the internal multipart upload that holds them.
 
-    The field `runs` lists the parts that the object already has. The field `is_new` is true if the upload was created
-    for this append, in which case no version refers to it yet.
+    The field `runs` lists the object's parts as ranges of part numbers. The field `is_new` is true if the upload was
+    created for this append, in which case no version refers to the upload yet.
     """
 
     upload_id: str
@@ -75,13 +75,14 @@ def append_object(
     data_key: bytes | None,
     writer: str | None = None,
 ) -> Stored:
-    """Receive a request body, append it to the object `version`, and publish the result.
+    """Receive a request body, append it to the object `version`, and commit the extended object.
 
-    If the object is stored inline, `version` must include its bytes. An encrypted object needs its `data_key`. After
-    the append, the whole object counts towards the quota of the user `writer`.
+    If the object's content is stored in the metadata database (inline), `version` must include that content. For an
+    encrypted object, pass its `data_key`. After the append, the whole object counts towards the quota of the user
+    `writer`.
 
-    The result has a full-object checksum if the object's old checksum can be combined with the checksum of the new
-    bytes. Otherwise the result has no checksum.
+    The extended object has a full-object checksum if the old checksum can be combined with the checksum of the new
+    bytes. Otherwise it has no checksum.
 
     Raises: InvalidWriteOffset (the object changed concurrently), TooManyParts, InvalidRequest (empty body), and any
     error of `ingest.receive_body` or `Appending.append`.
@@ -146,7 +147,10 @@ def _publish(
 def _next(
     store: Store, bucket: Bucket, version: Version, base: Base, received: ReceivedBody, condition: Condition | None
 ) -> Append:
-    """Build the `Append` that adds a received body as the next part. Raises: TooManyParts."""
+    """Return the metadata change that adds the request body `received` to the object as its next part.
+
+    Raises: TooManyParts.
+    """
     assert received.content.blob is not None, "a part is never inline"
     now_ms = store.now_ms()
     number = _free_number(store, base)
@@ -178,10 +182,10 @@ def _next(
 
 
 def _free_number(store: Store, base: Base) -> int:
-    """Return the next unused part number of the upload. Raises: TooManyParts.
+    """Return the part number for the data being appended. Raises: TooManyParts.
 
-    Other versions of the object share the upload and may have added their own parts. There may therefore be a gap
-    between this version's last part number and the result.
+    All versions of the object keep their parts in one internal multipart upload. Part numbers that other versions have
+    used are skipped, so this version's part numbers may have gaps.
     """
     number = base.runs[-1].first_number + base.runs[-1].count if base.runs else 1
     while number <= PART_NUMBER_MAX and (
@@ -239,9 +243,9 @@ def _base_of(store: Store, version: Version, data_key: bytes | None) -> Base:
 
 
 def _own_upload(store: Store, version: Version, data_key: bytes | None) -> Base:
-    """Create an internal multipart upload whose parts are the object's existing blobs.
+    """Create an internal multipart upload whose parts are the object's existing blobs, so that more can be appended.
 
-    If this process dies before the append is published, the upload expires like any other abandoned upload.
+    If this process dies before the append is committed, the upload expires like any other abandoned upload.
     """
     created_ms = store.now_ms()
     upload = Upload(

@@ -1,7 +1,7 @@
-"""CopyObject. A copy is normally a new metadata row that shares the source's bytes, regardless of their size.
+"""Implements CopyObject. A copy is normally just a new metadata row that points to the source's stored bytes.
 
-If the destination bucket is on another backend, the bytes are streamed to it. UploadPartCopy always streams (see
-core/objects/multipart.py).
+No data is copied, regardless of the object's size. But if the destination bucket is on another storage backend, the
+bytes are read and written again. UploadPartCopy always copies the bytes (see core/objects/multipart.py).
 """
 
 from __future__ import annotations
@@ -33,21 +33,25 @@ def copy_object(
     algorithm: str | None,
     source_key: bytes | None = None,
 ) -> Stored:
-    """Publish a copy of `source`. The copy normally shares the source's bytes and has its ETag, parts and checksum.
+    """Create the object `new` as a copy of `source`.
 
-    If the source is stored inline, `source` must include its bytes. If the source is encrypted, `source_key` must be
-    its data key. An encrypted copy of an encrypted source reuses that data key, so `new.data_key` must wrap
-    `source_key`. If `algorithm` differs from the source's checksum algorithm, the bytes are read once to compute the
-    new checksum.
+    Normally no data is copied. The new object points to the source's stored bytes, and has the same ETag, parts and
+    checksum. If `algorithm` differs from the source's checksum algorithm, the bytes are read once to compute the new
+    checksum.
 
-    The bytes are streamed instead of shared in these cases:
+    In the following cases the bytes are read and written again. The copy then has no parts, and gets the ETag that
+    PutObject would give it.
 
     * The copy goes to another backend.
     * The source is encrypted and the copy is not, or the reverse.
     * The copy needs an MD5 as its ETag, and the source's ETag is not an MD5.
     * The source has the maximum number of parts.
 
-    A streamed copy has no parts, and gets the ETag that PutObject would give it.
+    The caller must provide the following:
+
+    * If the source's bytes are stored in the metadata database (inline), `source` must include them.
+    * If the source is encrypted, `source_key` must be its data key.
+    * If the copy is encrypted too, it reuses that data key, so `new.data_key` must wrap `source_key`.
 
     Raises: InvalidRequest (over 5 GiB), InternalError (the source's bytes do not match its metadata), and any error of
     `MetadataStore.publish`.
@@ -85,18 +89,19 @@ def copy_object(
 
 
 def _must_be_md5(encryption: Encryption | None, source: Version) -> bool:
-    """Return whether the copy cannot reuse the source's ETag, and needs a newly computed MD5 instead.
+    """Return whether the copy needs a newly computed MD5 as its ETag, instead of the source's ETag.
 
-    This happens when the source's type of encryption gave it a random ETag, while the copy is unencrypted or uses
-    SSE-S3 and must therefore have the MD5 of its bytes as its ETag.
+    An unencrypted or SSE-S3 copy must have the MD5 of its bytes as its ETag. The source cannot supply that MD5 if it
+    uses another type of encryption, which gives it a random ETag. `encryption` describes the copy.
     """
     return source.content.manifest is None and is_md5(encryption) and not is_md5(source.encryption)
 
 
 def _is_on(store: Store, storage: ObjectStorage, content: Content) -> bool:
-    """Return whether the content is stored inline or all of its blobs are on the backend `storage`.
+    """Return whether all of an object's blobs are on the backend `storage`.
 
-    Every part is checked, because an object's parts can be on different backends while its bucket is being moved.
+    The result is also true for an object that has no blobs because its bytes are stored in the metadata database. Every
+    part is checked, because an object's parts can be on different backends while its bucket is being moved.
     """
     holder = store.storage.holder
     if content.manifest is None:
@@ -120,7 +125,7 @@ def _stream(
     algorithm: str | None,
     source_key: bytes | None,
 ) -> Stored:
-    """Copy the source's bytes to `storage` and publish them as an independent object."""
+    """Write the source's bytes to `storage`, and commit them as a new object that shares no data with the source."""
     payload = SourcePayload(store, source, 0, source.size_bytes, source_key)
     try:
         received = ingest.receive_body(
@@ -160,9 +165,10 @@ def _compute(store: Store, version: Version, algorithm: str, data_key: bytes | N
 
 
 class SourcePayload:
-    """Adapts a byte range of a stored version to the `Payload` interface, so that it can be written like an upload.
+    """Reads a byte range of a stored object through `Payload`, the interface of request bodies.
 
-    An encrypted version needs its `data_key`. The caller must call `close`.
+    This lets the code that stores uploads store copies too. If the object is encrypted, pass its `data_key`. The caller
+    must call `close()`.
     """
 
     def __init__(self, store: Store, version: Version, start: int, length: int, data_key: bytes | None = None) -> None:
@@ -198,10 +204,9 @@ class SourcePayload:
 
 
 def apply_copy_directives(new: NewObject, source: Version, *, attributes: bool, tags: bool) -> NewObject:
-    """Apply CopyObject's metadata and tagging directives to `new`, the description of the copy, and return the result.
+    """Return `new` (the destination of a CopyObject) with the source's metadata, tags, or both.
 
-    If the flag `attributes` is true, the copy takes the source's attributes. If the flag `tags` is true, it takes the
-    source's tags. A flag is true when the corresponding directive has the value COPY.
+    `attributes` is true if the metadata directive is COPY, and `tags` is true if the tagging directive is COPY.
 
     The S3 Bucket Key header is never taken from the source, because it describes the copy's own encryption.
     """

@@ -1,7 +1,10 @@
-"""Receives a request body into a blob or into memory, and verifies its declared length and digests (I10).
+"""Receives a request body into a blob or into memory, and verifies its declared length and digests.
 
-Small bodies are hashed on the gevent hub. Larger bodies are decoded, hashed and written in a thread, but only the hub
-ever waits for the client to send more (I8). If receiving fails, no blob is left behind.
+Small bodies are hashed on the event loop (the gevent hub). Larger bodies are decoded, hashed and written in a thread.
+That thread never waits for the client: when no data is available, the event loop does the waiting. If receiving fails,
+no blob is left behind.
+
+See invariants I8 and I10 in app/DESIGN.md.
 """
 
 from __future__ import annotations
@@ -27,7 +30,10 @@ YIELD_AFTER_BYTES = 8 << 20  # a thread reads this much from one client, and is 
 
 
 class ReceivedBody(NamedTuple):
-    """A received body, held in a durable blob or as inline bytes. `declared` is the checksum that the client sent."""
+    """A request body that has been received, either into a durable blob or, if it is small, into memory.
+
+    `declared` is the checksum that the client sent.
+    """
 
     size_bytes: int
     md5_hex: str
@@ -47,10 +53,13 @@ def receive_body(
     algorithm: str | None,
     data_key: bytes | None = None,
 ) -> ReceivedBody:
-    """Receive and verify a whole body. If the body is too large to be stored inline, write it to `storage`.
+    """Receive and verify a whole request body.
 
-    With a `data_key`, the bytes are stored encrypted, but all digests are computed over the plaintext. The stored
-    checksum uses `algorithm`. If that is None, it uses the algorithm that the client declared, or CRC64NVME by default.
+    A body of up to `inline_max_bytes` is returned in memory, to be stored in the metadata. A larger body is written to
+    `storage`. With a `data_key`, the bytes are encrypted, but all digests are computed over the plaintext.
+
+    `algorithm` selects the checksum to store with the object. If it is None, the algorithm that the client declared is
+    used, or CRC64NVME if the client declared none.
 
     Raises: EntityTooLarge, IncompleteBody, BadDigest, XAmzContentSHA256Mismatch, and any error raised by `payload`.
     """
@@ -89,10 +98,10 @@ def _sealed(storage: ObjectStorage, data_key: bytes) -> SealedStorage:
 
 
 def discard_blob(store: Store, blob: BlobRef | None) -> None:
-    """Delete a new blob after the metadata commit that would have published it was rejected.
+    """Delete a newly written blob that no object refers to, for example because the metadata commit was rejected.
 
-    Never call this if the commit's outcome is unknown. The commit may have succeeded, and a row would then refer to the
-    blob (I9).
+    Never call this if the commit's outcome is unknown. If the commit did succeed, the new object would lose its data
+    (invariant I9 in app/DESIGN.md).
     """
     if blob is not None:
         storage = store.storage.holder(blob)
@@ -122,7 +131,7 @@ def _receive_small(payload: Payload, digests: Digests, chunks: list[bytes], limi
 class _BlobReceiver:
     """Receives one large request body and stores it as a blob.
 
-    The gevent hub waits for data from the client, and a thread decodes, hashes and writes that data.
+    The event loop (the gevent hub) waits for data from the client, and a thread decodes, hashes and writes that data.
     """
 
     def __init__(

@@ -202,7 +202,9 @@ def complete_upload(
     condition: Condition | None,
     lock_configuration: Configuration | None = None,
 ) -> Stored:
-    """Publish the listed parts as one object. This takes a single commit, however many parts there are (I5).
+    """Complete a multipart upload by creating one object from the listed parts.
+
+    This takes a single commit, however many parts there are (invariant I5 in DESIGN.md).
 
     `lock_configuration` is the bucket's Object Lock configuration. If the upload was already completed with the same
     part list, the original result is returned and `condition` is ignored.
@@ -363,10 +365,10 @@ def _object_checksum(upload: Upload, parts: Sequence[Part], claimed: ExpectedObj
 
 
 def _undeclared_type(algorithm: str) -> str:
-    """Return the checksum type to use if the client chose no checksum algorithm when it created the upload.
+    """Return the checksum type for an upload whose CreateMultipartUpload request named no checksum algorithm.
 
-    `algorithm` is the algorithm that the parts used. The type is FULL_OBJECT if that algorithm supports it, and
-    otherwise the first type that it supports.
+    `algorithm` is the algorithm of the checksums on the individual parts. Prefer FULL_OBJECT, and fall back to the
+    first type that the algorithm supports.
     """
     types = digests.allowed_types(algorithm)
     return digests.FULL_OBJECT if digests.FULL_OBJECT in types else types[0]

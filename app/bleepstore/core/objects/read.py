@@ -1,4 +1,4 @@
-"""Reads a version's bytes from its metadata row (inline), from a blob, or from the blobs of its parts."""
+"""Reads the bytes of an object version, whether they are in the metadata row, in one blob, or in one blob per part."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def chunks(body: Body) -> Chunks:
 class OpenBody(NamedTuple):
     """A response body that is ready to be read, together with the thread pool in which its blocking reads run.
 
-    If the field `is_slow` is true, the reader fetches the next chunk in the background while the current one is sent.
+    If `is_slow` is true, each chunk is prefetched in the background while the previous chunk is being sent.
     """
 
     body: Body
@@ -65,9 +65,10 @@ class OpenBody(NamedTuple):
 
 
 class Chunks:
-    """An iterator over the chunks of several bodies, one body after another.
+    """An iterator over the chunks of several response bodies, one body after another.
 
-    Reads that may block run in a thread pool, so that they do not stall the gevent hub (invariant I8).
+    Reads that may block run in a thread pool, so that they do not stall gevent's event loop (invariant I8 in
+    DESIGN.md).
     """
 
     def __init__(self, first: OpenBody, rest: Iterator[OpenBody]) -> None:
@@ -133,7 +134,10 @@ def _plain_inline(version: Version, inline: bytes, data_key: bytes | None) -> by
 
 
 class StoredBlob(NamedTuple):
-    """A blob, with the size and digests that its metadata row records. `seal` is set if the blob is encrypted."""
+    """A blob, with the size and digests that its metadata row records.
+
+    For an encrypted blob, `seal` holds the salt and the checksum of the ciphertext. Otherwise it is None.
+    """
 
     ref: BlobRef
     size_bytes: int
@@ -169,10 +173,10 @@ def _open_blob(store: Store, blob: StoredBlob, start: int, length: int, data_key
 def _part_bodies(
     store: Store, manifest: Manifest, start: int, length: int, data_key: bytes | None
 ) -> Iterator[OpenBody]:
-    """Yield one body for each part that overlaps the byte range. Each part is opened only when it is needed.
+    """Yield one body for each part of a multipart object that overlaps the byte range. Parts are opened lazily.
 
-    Only the part numbers in the manifest are read. The upload may also have rows for parts that the client uploaded but
-    did not list in CompleteMultipartUpload.
+    `manifest` lists the parts that make up the object. Any other parts of the upload are ignored: a client may upload a
+    part and then omit it from CompleteMultipartUpload.
     """
     for stretch in multipart.locate(manifest.runs, start, length):
         skip_bytes, left_bytes = stretch.skip_bytes, stretch.length_bytes
@@ -183,7 +187,7 @@ def _part_bodies(
 
 
 def _open_part(store: Store, upload_id: str, part: Part, start: int, length: int, data_key: bytes | None) -> OpenBody:
-    """Open a range of a part. Raises: BlobMissing."""
+    """Open a byte range within one part of a multipart upload. Raises: BlobMissing."""
     stored = StoredBlob(part.blob, part.size_bytes, part.etag, part.checksum, part.seal)
     try:
         return _open_blob(store, stored, start, length, data_key)

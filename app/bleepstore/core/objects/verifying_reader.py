@@ -22,8 +22,9 @@ def read_whole(storage: ObjectStorage, ref: BlobRef, length: int, etag: str, che
     """Read a whole blob, and verify it against its stored digest if the backend sets `verifies_reads`.
 
     A blob that fits in one chunk is verified before this function returns. For a longer blob, the result is an iterator
-    that holds back the last chunk until all bytes are verified, so a damaged body ends early. Both the call and the
-    iteration block, so run them in a thread.
+    that verifies the digest before it yields the last chunk. A client therefore never receives a damaged blob in full.
+
+    Both the call and the iteration block, so run them in a thread.
 
     Raises: InternalError if the bytes do not match, and any error of `storage.read`.
     """

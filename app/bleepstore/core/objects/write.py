@@ -1,4 +1,4 @@
-"""PutObject and DeleteObject, and the code that publishes a new version, which other write operations also use."""
+"""PutObject, DeleteObject, and the shared code with which write operations commit a new version to the metadata."""
 
 from __future__ import annotations
 
@@ -60,7 +60,9 @@ class Stored(NamedTuple):
 
 
 def put_object(store: Store, new: NewObject, payload: Payload, condition: Condition | None) -> Stored:
-    """Receive the body, make it durable, and publish it in one commit (I2, I3).
+    """Store an object: receive its body, make the body durable, and then make the object visible.
+
+    The object becomes visible in a single metadata commit (invariants I2 and I3 in app/DESIGN.md).
 
     Raises: any error of `ingest.receive_body` or `MetadataStore.publish`.
     """
@@ -80,7 +82,7 @@ def put_object(store: Store, new: NewObject, payload: Payload, condition: Condit
 
 
 def publish_received(store: Store, new: NewObject, received: ReceivedBody, condition: Condition | None) -> Stored:
-    """Publish a received body as a new version of the object. Raises: any error of `publish`."""
+    """Make a fully received body visible as a new version of the object. Raises: any error of `publish()`."""
     encryption = None if new.data_key is None else new.data_key.encryption._replace(seal=received.seal)
     etag = received.md5_hex if is_md5(encryption) else secrets.token_hex(16)
     published = publish(
@@ -101,10 +103,12 @@ def publish(
     *,
     is_fresh: bool = True,
 ) -> Published:
-    """Publish `content` as a new version of an object. `encryption` describes how the content is encrypted.
+    """Commit a new version of an object to the metadata, which makes `content` visible to readers.
 
-    Set `is_fresh` if the blob was written for this version and nothing else refers to it. If the commit is rejected,
-    such a blob is deleted immediately.
+    `encryption` describes how the content is encrypted.
+
+    `is_fresh` means that the content's blob was written for this version and that nothing else refers to it. A fresh
+    blob is deleted immediately if the commit is rejected.
     """
     now_ms = store.now_ms()
     version = NewVersion(

@@ -1,4 +1,4 @@
-"""Verifies that each storage location belongs to this store before blobs are written or deleted there.
+"""Verifies that a backend's directory, file or bucket belongs to this store before blobs are written or deleted there.
 
 See specs/places.md.
 """

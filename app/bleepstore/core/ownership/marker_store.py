@@ -1,6 +1,7 @@
-"""Reads and writes the documents that record which store owns a storage location. marker.py defines them.
+"""Reads and writes the documents that record which BleepStore installation owns a directory or bucket of blobs.
 
-Ownership markers are stored in the storage locations. The other documents are stored in the metadata.
+One document, the ownership marker, is stored next to the blobs. The others are stored in the metadata database.
+marker.py defines all of them.
 """
 
 from __future__ import annotations
@@ -31,10 +32,18 @@ HEARTBEATS_MIN: Final = 3
 
 
 class MarkerStore:
-    """Reads and writes ownership markers, ownership records and the current session.
+    """Reads and writes the documents that record which installation owns each storage location.
 
-    `home` is called when a session begins, and returns the value for `ServerRun.home`. `seen_as` describes where this
-    store's metadata is. It is written into each marker, so that the operator of another server can identify the owner.
+    A storage location is the directory, bucket or file in which a backend keeps its blobs. There are three documents:
+
+      * The ownership marker is stored in the location, and names the owner.
+      * The ownership record is stored in the metadata, and identifies the location that a backend uses.
+      * `ServerRun` is stored in the metadata, and identifies the most recent run of a server.
+
+    The callback `home` is called when a run begins. It returns a string that identifies the server's lock file.
+
+    `seen_as` describes where this installation keeps its metadata. It is written into each marker, so that the operator
+    of another server can identify the owner.
     """
 
     def __init__(
@@ -55,14 +64,17 @@ class MarkerStore:
         return found
 
     def begin(self) -> None:
-        """Begin a new session. Call this when a server starts, or after its metadata was rolled back."""
+        """Record in the metadata that a new run of the server has begun, with a new random id.
+
+        Call this when a server starts, or after its metadata was rolled back.
+        """
         run = dump(ServerRun(secrets.token_hex(8), self._home(), self._now_ms()))
         for _ in attempts_at("the store's session"):
             if self._metadata.put_note(RUN, run, self._metadata.note(RUN)):
                 return
 
     def run(self) -> ServerRun:
-        """Return the most recent session, beginning one if there is none."""
+        """Return the record of the most recent run of a server, creating one if the metadata has none."""
         text = self._metadata.note(RUN)
         if text is None:
             self.begin()
@@ -74,7 +86,11 @@ class MarkerStore:
         return None if text is None else load(OwnershipRecord, text)
 
     def change(self, backend: str, old: OwnershipRecord | None, new: OwnershipRecord) -> OwnershipRecord:
-        """Replace a backend's ownership record with `new`, if it still equals `old`. Return the record now stored."""
+        """Compare and swap the metadata's record of the storage location that a backend uses.
+
+        `new` is stored only if the current record equals `old`. In either case, return the record that is stored
+        afterwards.
+        """
         name = record_key(backend)
         text = self._metadata.note(name)
         if (None if text is None else load(OwnershipRecord, text)) == old:
@@ -82,7 +98,7 @@ class MarkerStore:
         return self.record(backend) or new
 
     def known_as(self, location_id: str) -> str | None:
-        """Return the name of the backend whose location has this id, or None if the id is not on record."""
+        """Return the name of the backend whose storage location has this id, or None if the metadata knows of none."""
         for name in (MAIN, *self._metadata.backends()):
             record = self.record(name)
             if record is not None and record.place == location_id:
@@ -90,7 +106,10 @@ class MarkerStore:
         return None
 
     def read_marker(self, location: StorageLocation) -> OwnershipMarker | None:
-        """Read a location's marker, if it has one. Raises: UnreadableMark, and any error from the backend."""
+        """Read the ownership marker, a document next to the blobs that names their owner. Return None if there is none.
+
+        Raises: UnreadableMark, and any error from the backend.
+        """
         return parse_marker(location.storage.read_mark())
 
     def write(
@@ -102,10 +121,10 @@ class MarkerStore:
         is_disputed: bool = False,
         ticks: int = 0,
     ) -> None:
-        """Write a location's ownership marker, which names this store as the owner.
+        """Write the ownership marker, a document next to the blobs that names this installation as their owner.
 
-        The marker also records the metadata's progress counter, so that a later rollback of the metadata can be
-        detected.
+        The marker includes a copy of the metadata's change counter. If the metadata's own counter is later found to be
+        lower than that copy, the metadata has been rolled back.
         """
         marker = OwnershipMarker(
             place=record.place,
@@ -125,10 +144,11 @@ class MarkerStore:
 
 
 def home_in(data_dir: str | None) -> str:
-    """Return a string that identifies the lock file in `data_dir` until the machine reboots, or "" if that fails.
+    """Return a string that identifies the server's lock file in `data_dir`, or "" if the file cannot be identified.
 
-    The string is stored as `ServerRun.home`. Only one server at a time can lock the file, so a new server that finds
-    its own string there knows that the earlier server is dead.
+    The string stays the same until the machine reboots. A server stores it in the metadata at start-up, as
+    `ServerRun.home`. If the next server computes the same string, both servers use the same lock file. Only one can
+    hold the lock, so the earlier server must have stopped.
     """
     if data_dir is None:
         return ""

@@ -33,11 +33,11 @@ class Verdict(enum.Enum):
 class Principals:
     """The callers that a policy statement names: everybody, the root user, roles, or users by canonical id or name.
 
-    `roles` holds role names, and "ROLE/SESSION" for a single session of a role. In a trust policy it also holds
+    `roles` holds role names, and "ROLE/SESSION" for a single session of a role. In a trust policy, `roles` also holds
     identity providers.
 
-    `are_federated` is true if a statement in a bucket policy names an identity provider. Such a principal never matches
-    a caller on this server. It is recorded because AWS considers the policy public.
+    `are_federated` is true if a statement in a bucket policy names an identity provider. The flag never makes a caller
+    match. It is needed only because AWS counts a bucket policy that allows access to an identity provider as public.
     """
 
     everybody: bool = False
@@ -87,7 +87,10 @@ class PatternSet:
         return bool(self._variable_patterns)
 
     def holds(self, text: str) -> bool:
-        """Return whether the set contains `text`. Patterns with policy variables are ignored (see `asked_by`)."""
+        """Return whether the set contains `text`, ignoring patterns with policy variables such as ${aws:username}.
+
+        To match those patterns too, use `asked_by()`.
+        """
         return self._constant_globs.matches(text) != self.negated
 
     def holds_below(self, text: str) -> bool:
@@ -143,7 +146,8 @@ class Statement:
     def is_public(self) -> bool:
         """Whether the statement allows something to everybody, with no condition that restricts the callers.
 
-        The definition comes from the AWS document that is cited at `condition_keys.NARROWING`.
+        Source: "The meaning of 'public'" in "Blocking public access to your Amazon S3 storage", AWS S3 user guide.
+        `condition_keys.NARROWING` lists the condition keys that can restrict the callers.
         """
         if self.denies or not (self.principals.everybody or self.principals.are_federated):
             return False
@@ -178,11 +182,11 @@ class PolicyEvaluator:
         ]
 
     def verdict(self, resource: str, late_values: Values | None = None) -> Verdict:
-        """Return the verdict for `resource`, which is "bucket" or "bucket/key".
+        """Return whether the policy allows, denies or does not cover `resource`, which is "bucket" or "bucket/key".
 
-        Some condition keys may be "late": their values were not known when the evaluator was created. The callback
-        `late_values` must return the value of any condition key, late or not. If it is omitted, the late keys are
-        assumed to have the values that are most favourable to the caller.
+        A condition key is "late" if its value was not known when the evaluator was created. To supply those values,
+        pass the callback `late_values`, which must be able to look up every condition key, not only the late ones.
+        Without the callback, the late keys are assumed to have the values that are most favourable to the caller.
         """
         verdict = Verdict.SILENT
         for statement in self._statements:
@@ -261,7 +265,7 @@ class Policy:
     size_chars: int = 0
 
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> PolicyEvaluator:
-        """Return an evaluator that decides this caller's action for any number of resources."""
+        """Return a `PolicyEvaluator` that checks, resource by resource, whether the caller may perform `action`."""
         lower = action.lower()
         applicable = [each for each in self.statements if each.is_about(principal, lower)]
         # Several statements may use the same value, and long values are slow to decode.
@@ -270,18 +274,18 @@ class Policy:
     def verdict(
         self, principal: Principal, action: str, resource: str, values: Values, late: tuple[str, ...] = ()
     ) -> Verdict:
-        """Return this policy's verdict on one action on one resource.
+        """Return whether this policy allows, denies or does not cover one action on one resource.
 
-        The values of some condition keys may not be known yet. The parameter `late` lists the prefixes of those keys.
-        They are assumed to have the values that are most favourable to the caller.
+        `late` lists the prefixes of condition keys whose values are not known yet. Those keys are assumed to have the
+        values that are most favourable to the caller.
         """
         return self.ruling(principal, action, values, late).verdict(resource)
 
     def might_allow(self, principal: Principal, action: str) -> bool:
         """Return whether any statement could allow the action on some object.
 
-        Some requests, such as DeleteObjects, list their object keys in the body. This check lets the server reject such
-        a request before it reads the body.
+        Some requests, such as DeleteObjects, list their object keys in the body. If no statement could allow the
+        action, the server can reject the request without reading the body.
         """
         return any(
             not statement.denies and statement.is_about(principal, action.lower()) for statement in self.statements

@@ -1,4 +1,4 @@
-"""Data types for objects: versions and their content, the mutations on them, and multipart uploads."""
+"""Data types for object versions, their content, requests to write or delete them, and multipart uploads."""
 
 from __future__ import annotations
 
@@ -102,7 +102,10 @@ class Content(NamedTuple):
 
 
 class NewVersion(NamedTuple):
-    """A version to be published. Unless versioning is enabled, the engine replaces `version_id` with "null"."""
+    """A new object version that is about to be committed to the metadata.
+
+    Unless the bucket has versioning enabled, the metadata engine replaces `version_id` with "null".
+    """
 
     bucket: str
     key: str
@@ -171,9 +174,9 @@ class Lookup:
 
     `version` is None if the object key or version id does not exist.
 
-    The field `described` is a cache of serialised response headers, which lasts as long as this `Lookup`. It serves
-    requests that read this version or its tags. It has one entry for each kind of request, such as GET or HEAD (see
-    `Routed.form` in `s3/routing/routed.py`).
+    The field `described` caches the serialised response headers for requests that read this version or its tags. Its
+    key is the kind of request, such as GET or HEAD (see `Routed.form` in `s3/routing/routed.py`). The cache lasts as
+    long as this `Lookup`.
     """
 
     bucket: Bucket
@@ -182,13 +185,14 @@ class Lookup:
 
 
 class Described(NamedTuple):
-    """Response headers that are cached in serialised form, ready to be sent again.
+    """The serialised headers of a response that returns a whole object version or its tags, cached for reuse.
 
-    They belong to a response that returns either a whole object version or that version's tags. For tags, the field
-    `document` also holds the XML body.
+    The request id differs in every response, so the headers are stored in two pieces around it:
 
-    The request id differs in every response, so the headers are stored in two pieces. The field `before` is sent before
-    the request id. The field `behind` is sent after it, and includes the empty line that ends the headers.
+     * `before`: the bytes that precede the request id.
+     * `behind`: the bytes that follow the request id, including the empty line that ends the headers.
+
+    For a response that returns tags, `document` holds the XML body.
     """
 
     before: bytes
@@ -208,15 +212,16 @@ class Published(NamedTuple):
 class Premise(NamedTuple):
     """The facts on which a lifecycle rule based its decision to remove a version.
 
-    These facts can change before the removal commits. The engine therefore compares this class's fields with the
-    metadata, and removes the version only if all of the following is still true:
+    These facts can change before the removal commits. The metadata engine therefore removes the version only if all of
+    the following is still true:
 
-     * The bucket's generation equals `generation`, so its lifecycle rules have not changed.
+     * The bucket's generation counter equals `generation`, so its lifecycle rules have not changed.
      * The version's sequence number and tags equal `sequence` and `tags`. The sequence number is used because a
        version id is not unique: the id "null" is reused.
      * If `newer_min` is 0, the version is the newest of its key.
-     * If `newer_min` is not 0, the key has at least that many newer versions. In addition, the version whose sequence
-       number is `Removal.newest` still exists, which proves that the version to be removed has not become current.
+     * If `newer_min` is not 0, the key has at least that many newer versions. One of them must be the version that
+       was the newest at the time of the decision (`Removal.newest`). This proves that the version to be removed has
+       not become current in the meantime.
      * If `is_alone` is true, the key has no older version.
     """
 
@@ -230,16 +235,15 @@ class Premise(NamedTuple):
 class Removal(NamedTuple):
     """The arguments of DeleteObject, which deletes the version `version_id` or, if that is None, the current object.
 
-    The optional field `newest` guards against concurrent changes. A caller that has already read the key can set it to
-    the sequence number of the newest version that it saw, which may be a delete marker. The engine then checks the
-    following:
+    The optional field `newest` guards against concurrent changes. It is the sequence number of the newest version or
+    delete marker that the caller saw when it read the key. If it is set, the metadata engine makes one of these checks:
 
-     * When deleting the current object: the version that the caller saw must still be the newest.
-     * When deleting a specific version: the version that the caller saw, or a later one, must exist. Otherwise the
-       newer versions have been removed, and the noncurrent version that the caller chose may have become current.
+     * To delete the current object, version `newest` must still be the newest.
+     * To delete a specific version, version `newest` or a later one must exist. Without this check, the caller could
+       choose a noncurrent version and delete it after it has become current.
 
-    The removal raises PreconditionFailed if this check fails, or if the facts in the field `premise` are no longer
-    true.
+    The optional field `premise` holds further preconditions, which lifecycle rules set. If any check fails, the removal
+    raises PreconditionFailed.
     """
 
     bucket: str
@@ -294,7 +298,7 @@ class Condition:
 
     @property
     def compares(self) -> bool:
-        """Whether the outcome depends on the object's ETag, size or date, and not just on its existence."""
+        """Whether the condition tests the object's ETag, size or date, and not just its existence."""
         if self.if_match not in (None, ("*",)) or self.if_none_match:
             return True
         asked = (

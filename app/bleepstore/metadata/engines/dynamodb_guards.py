@@ -1,26 +1,29 @@
 """Guard items, which let commits in one bucket run concurrently in DynamoDB.
 
 DynamoDB cancels a transaction if another running transaction uses one of its items, even if both only check that item.
-Nearly every commit checks the bucket's record, so concurrent commits would keep cancelling each other.
+Nearly every commit checks that the bucket's record is unchanged, so concurrent commits would keep cancelling each
+other.
 
-To avoid this, the record has several *guards* (their number is GUARDS; see the rows "B <number>" in
-metadata/kv/layout.py). A guard is an empty item that is written and deleted together with the record. It has the
-same token as the record, where a token is a value that changes with every write. A commit that only needs to check the
-record can therefore check one of the guards instead.
+To avoid this, a commit checks one of several *guards* instead of the record. A guard is an empty item that is written
+and deleted together with the record. Each write stores a new random *token* in the record and in all its guards, so an
+unchanged guard implies an unchanged record. GUARDS lists the guards' keys (the rows "B <number>" in
+metadata/kv/layout.py).
 
 The format of the record's token shows whether the guards may be used:
 
     <hex>+          The guards are enabled.
     <hex>-<time>    The guards are paused, so commits check the record itself.
-    <hex>           An earlier release wrote the record without guards. The first commit that collides on it adds them.
+    <hex>           An earlier release wrote the record without guards. The first commit that conflicts with another
+                    commit over the record adds the guards.
 
-Pausing lets a commit change the record of a busy bucket. Such a commit must write all the guards, but in a busy bucket
-another commit is always using one of them. The commit therefore pauses the guards first, and then competes with other
-commits only for the record. If it succeeds, the pause ends. If it gives up, any commit can end the pause after <time>.
+Pausing makes it possible to change the record of a busy bucket. The change must write all the guards, but in a busy
+bucket some other commit is always using one of them. The writer therefore pauses the guards first, and then competes
+with other commits only for the record. A successful change ends the pause. If the writer gives up, any commit can end
+the pause after <time>.
 
-A server that runs a release without guards changes the record but leaves the guards as they are, so checking a guard
-does not detect that change. A commit that relied on a guard therefore reads the record afterwards, and is not
-acknowledged if such a server has changed the record.
+A server of an earlier release may change the record without updating the guards. Checking a guard does not detect that
+change. A commit that checked a guard therefore reads the record afterwards, and is not acknowledged if an earlier
+release has changed the record.
 
 Source: "Transaction conflict handling in DynamoDB", Amazon DynamoDB developer guide.
 """
@@ -56,10 +59,11 @@ def is_of_earlier_release(token: int | str) -> bool:
 
 
 def with_guards(batch: Batch) -> Batch:
-    """Return the batch, rewritten to use the guard items that stand in for the bucket's record.
+    """Return the batch, rewritten so that concurrent commits do not all conflict on the bucket's record.
 
-    If the batch writes the record, it also writes all the guards. If it only checks the record, and the guards are
-    enabled, it checks one guard instead.
+    The record has several guards, which are empty items that change whenever the record does. A batch that writes the
+    record is extended to write all the guards. A batch that only checks the record checks one guard instead, provided
+    that the guards are enabled.
     """
     if BUCKET in batch.writes:
         return Batch(batch.checks, batch.writes | dict.fromkeys(GUARDS, None if batch.writes[BUCKET] is None else b""))
@@ -72,13 +76,13 @@ def with_guards(batch: Batch) -> Batch:
 
 
 def next_token(batch: Batch, busy: set[bytes], changed: set[bytes]) -> str | None:
-    """Decide whether to pause or enable a bucket's guard items after DynamoDB has cancelled a batch.
+    """Decide whether to pause or enable a bucket's guards after DynamoDB has cancelled `batch`.
 
-    The token of the bucket's record encodes whether the guards are paused or enabled. Return the new token, or None to
-    leave the guards as they are.
+    Guards are items that commits check instead of the bucket's record, to avoid conflicting with each other. A string
+    in the record, its token, says whether they are paused or enabled. Return the token to store, or None to change
+    nothing.
 
-    The set `busy` contains the batch's keys that another transaction was using. The set `changed` contains the keys
-    whose check failed.
+    `busy` contains the batch's keys that another transaction was using. `changed` contains the keys whose check failed.
     """
     if BUCKET in batch.writes:
         return paused_token() if BUCKET not in busy | changed and not busy.isdisjoint(GUARDS) else None

@@ -25,9 +25,9 @@ ScopedKey = tuple[bytes, bytes]  # scope and key
 
 
 class Commit(NamedTuple):
-    """The writes of one commit, in which a value of None deletes the key.
+    """The writes of one commit. In `writes`, a value of None deletes the key.
 
-    `number` is the commit's serial number. It becomes the `Entry.token` of every key that the commit writes.
+    `number` is the commit's serial number. It becomes the version (`Entry.token`) of every key that the commit writes.
     """
 
     number: int
@@ -127,9 +127,10 @@ class GroupedKeyspace(Keyspace):
             _fail_all(tickets, OutcomeUnknown("The metadata could not be written. The outcome is unknown."))
 
     def _current_token(self, written: Mapping[ScopedKey, int | None], scope: bytes, key: bytes) -> int | None:
-        """Return a key's `Entry.token` as the next commit should see it, or None if the key does not exist.
+        """Return a key's current version (`Entry.token`), or None if the key does not exist.
 
-        `written` contains the changes by earlier commits of the same group, which are not stored yet.
+        Several commits are written to disk as one group. `written` holds the versions set by the group's earlier
+        commits, which are not on disk yet, and takes precedence over the stored version.
         """
         if (scope, key) in written:
             return written[scope, key]

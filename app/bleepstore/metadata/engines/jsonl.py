@@ -25,7 +25,7 @@ _PAGE: Final = 1_000
 
 
 class LinesKeyspace(GroupedKeyspace):
-    """A keyspace that is kept in memory and persisted to a log of JSON Lines files.
+    """A key-value store that is kept in memory and persisted to a log of JSON Lines files.
 
     The log is compacted as it grows, but never while it is smaller than `compact_min_bytes`.
     """
@@ -115,7 +115,12 @@ class _Rows(MemoryKeyspace):
             self._apply(commit.scope, Batch(writes=dict(commit.writes)))
 
     def all(self) -> Iterator[Sequence[Commit]]:
-        """Yield all entries page by page, each entry as a `Commit` of its own. Other threads may write meanwhile."""
+        """Yield all key-value pairs in pages, for compaction.
+
+        Each pair is wrapped in a `Commit` that writes only that key.
+
+        Other threads may write during the iteration.
+        """
         with self._lock:
             scopes = list(self._scopes)
         for scope in scopes:

@@ -17,7 +17,10 @@ INLINE_MAX_BYTES = 131_072
 
 
 class MemoryKeyspace(Keyspace):
-    """A keyspace in dictionaries, with a sorted index of the keys. One lock is enough, because no operation blocks."""
+    """A key-value store held in dictionaries, with a sorted index of the keys.
+
+    One lock is enough, because no operation blocks.
+    """
 
     name = "memory"
     shared = False

@@ -170,8 +170,8 @@ class Pool:
     def find_stalled(self, connection: Connection) -> bool:
         """Return whether any commit is still waiting for a synchronous standby after its client gave up.
 
-        Each commit that this pool has abandoned keeps one of the pool's connection slots occupied. This method also
-        frees the slots of the abandoned commits that are no longer waiting.
+        If this pool lost a connection during a commit, that commit still counts against the pool's size limit. This
+        method also stops counting each such commit that is no longer waiting.
         """
         with self._lock:
             asked = set(self._abandoned)
@@ -187,7 +187,10 @@ class Pool:
         return bool(stalled)
 
     def renew(self) -> None:
-        """Stop reusing the existing connections. Call this when one is lost, as the others are probably dead too."""
+        """Stop reusing the existing connections.
+
+        Call this after losing a connection, as the rest are probably dead too.
+        """
         self._lost_s = time.monotonic()
 
     def close(self) -> None:
@@ -210,9 +213,10 @@ class Pool:
     def _abandon(self, pid: int) -> bool:
         """Record that the connection to the PostgreSQL server process `pid` was lost during a commit.
 
-        That process may still be running, so it continues to count against the pool's size limit. Return whether it was
-        recorded. It is not recorded if it is already known, or if the maximum number of such processes has been
-        reached.
+        The process may still be running, so it continues to count against the pool's size limit.
+
+        Return True if `pid` was added to the set of abandoned processes. Return False if the set already contains `pid`
+        or is full.
         """
         with self._lock:
             self.renew()

@@ -1,11 +1,15 @@
 """The metadata engine for Redis 6.2 and newer, Valkey, and compatible services.
 
+The metadata is divided into *scopes*, which are groups of keys that one commit can change atomically. A commit is one
+Lua script. Each scope uses these Redis keys:
+
     <prefix>{<scope>}k                  a sorted set of the scope's keys; all scores are equal, so they sort by bytes
-    <prefix>{<scope>}v                  a hash: key -> token and value
-    <prefix>{<scope>}n                  the scope's commit counter, which supplies the entries' tokens
+    <prefix>{<scope>}v                  a hash: key -> the number of the commit that wrote it ("token"), and the value
+    <prefix>{<scope>}n                  the counter that numbers the scope's commits
     <prefix>{<scope>}m<commit token>    one commit's outcome, kept for COMMIT_TOKEN_TTL_S: "begun", "done" or "never"
 
-The braces put a whole scope into one hash slot, so the layout also suits Redis Cluster. A commit is one Lua script.
+The commit token is a random id, with which the engine looks up a commit's outcome if the reply is lost. The braces put
+a whole scope into one hash slot, so the layout also suits Redis Cluster.
 
 After a failover, the old primary becomes a replica but keeps its connections open, so it may return stale data. To
 detect this, each read is followed by a no-op write in the same round trip. A replica rejects that write, and the engine
@@ -201,7 +205,10 @@ class RedisKeyspace(Keyspace):
         return _persistence_problem(client, info) if self._requires_persistence else ""
 
     def _was_applied(self, commit_token: bytes, sent_s: float, error: Exception) -> bool:
-        """Return whether a commit whose reply was lost was applied. If it was not, ensure that it never will be.
+        """Find out whether Redis applied a commit, after the reply to that commit was lost.
+
+        If the result is False, the commit has also been blocked, so that it cannot take effect if it reaches Redis
+        late.
 
         Raises: OutcomeUnknown.
         """

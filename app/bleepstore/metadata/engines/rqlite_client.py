@@ -54,8 +54,8 @@ Query = tuple[str, Mapping[str, Any]]
 class StatementFailed(Exception):
     """A statement failed and its transaction was rolled back. The message comes from SQLite.
 
-    If `is_in_doubt` is true, the transaction had been sent before without getting a response. That earlier attempt may
-    have been applied, or may still be in flight.
+    If `is_in_doubt` is true, the failed attempt was a retry, and the outcome of an earlier attempt is unknown. The
+    earlier attempt may have committed, or may still be in flight.
     """
 
     def __init__(self, message: str, *, is_in_doubt: bool) -> None:
@@ -143,11 +143,12 @@ class RqliteClient:
             self._close_idle(node)
 
     def _request(self, path: str, statements: Sequence[Query]) -> tuple[list[dict[str, Any]], bool]:
-        """Send a request to the leader. Return the results, and whether an earlier attempt may also have been applied.
+        """Send statements to the leader, with retries, and return (results, is_in_doubt).
 
-        A failed request is retried for DEADLINE_S, unless the cluster is already known to be down.
+        `is_in_doubt` is true if an earlier attempt failed with an unknown outcome, so the statements may have run
+        twice. Retries continue for DEADLINE_S. There are no retries if the cluster is already known to be down.
 
-        Raises: MetadataUnavailable if nothing was applied; OutcomeUnknown.
+        Raises: MetadataUnavailable if no attempt was applied, OutcomeUnknown if an attempt may have been applied.
         """
         body, is_unknown = _body(statements), False
         allowed_s = 0.0 if self._is_unavailable else DEADLINE_S
@@ -189,7 +190,10 @@ class RqliteClient:
         return reply
 
     def _find_leader(self) -> None:
-        """Query the nodes in turn for the leader's address. If none reports one, use the next configured node."""
+        """Update the cached address of the leader by querying the nodes one after another.
+
+        If no node reports a leader, assume that the next node in the configured list is the leader.
+        """
         for node in self._in_order():
             try:
                 reply = self._send(node, "GET", _NODES, None, CHECK_MAX_S)

@@ -50,9 +50,10 @@ _RENAME_OTHERS: Final = tuple(
 def recover_keys(client: RqliteClient) -> None:
     """Convert the object keys that rqlite stored as binary values back to strings, and log each converted key.
 
-    Each key is converted in its own commit, and several servers may do this concurrently. A server running an older
-    release may store a converted key as binary again. That key is left until the next start, because each key is tried
-    only once.
+    Each key is converted in its own commit, and several servers may do this concurrently.
+
+    A call converts each key at most once. If a server with an older release stores the key as binary again in the
+    meantime, the key stays binary until the next start-up.
 
     Raises: the errors of `RqliteClient.execute`.
     """

@@ -1,8 +1,8 @@
-"""The engine interface for annotations: named pieces of text that are attached to one version of an object.
+"""The metadata engine's interface for annotations: named pieces of text attached to one version of an object.
 
 Changing an annotation does not create a new version. When any operation deletes a version, its annotations become
-invisible immediately. The sweep deletes their rows later, in batches, because one version can have a gigabyte of
-annotations.
+invisible immediately. Garbage collection deletes their rows later, in batches, because one version can have a gigabyte
+of annotations.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ STAGED_MS: Final = 3_600_000  # staged annotations expire if their version is no
 
 
 class Annotations:
-    """Optional engine methods for annotations. An engine that implements them sets `annotates`.
+    """The optional methods of a metadata engine for annotations (named pieces of text attached to an object version).
 
-    Each `version` argument is a version that the caller has read earlier. The engine identifies it by its sequence
-    number.
+    An engine that implements these methods sets `annotates` to True. Each `version` argument is a `Version` that the
+    caller has read earlier. The engine finds the stored version by `version.sequence`.
     """
 
     annotates = False
@@ -50,21 +50,22 @@ class Annotations:
         """
 
     def publish_annotated(self, new: NewVersion, condition: Condition | None, op_id: str, source: Version) -> Published:
-        """Publish a version as `MetadataStore.publish` does, and give it copies of the annotations of `source`.
+        """Commit a new object version as `MetadataStore.publish` does, and copy the annotations of `source` to it.
 
-        `source` is either an existing version or the result of `stage_annotations`. It may be the very version that the
-        new version replaces.
+        `source` is either an existing version or the result of `stage_annotations`. It may be the version that `new`
+        replaces.
 
         Raises: the errors of `MetadataStore.publish`; ConditionalRequestConflict if the source has been deleted.
         """
         raise S3NotImplemented("This server's metadata engine has no annotations.")
 
     def stage_annotations(self, version: Version, given: Iterable[tuple[Annotation, bytes]], now_ms: int) -> Version:
-        """Store the annotations for a copy of the object `version`, before the copy itself is published.
+        """Store annotations in advance for a copy of `version` that has not been committed yet.
 
-        The parameter `given` yields each annotation with its payload. The result is a placeholder version that holds
-        these annotations. To attach them to the copy, pass the placeholder to `publish_annotated` as `source` within
-        STAGED_MS milliseconds. Raises: NoSuchBucket.
+        `given` yields each annotation with its payload. Return a placeholder version that holds these annotations. To
+        attach them to the copy, pass the placeholder to `publish_annotated` as `source` within STAGED_MS milliseconds.
+
+        Raises: NoSuchBucket.
         """
         raise S3NotImplemented("This server's metadata engine has no annotations.")
 

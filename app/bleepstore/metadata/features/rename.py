@@ -27,15 +27,19 @@ class Renaming:
         The row's other fields, including the modification time, stay the same.
 
         In other buckets, the new key gets a new version with the source's content, attributes, tags, ACL and
-        encryption. The source is then deleted in the same way as by `remove` without a version id.
+        encryption. The source is then deleted as if by `remove()` without a version id.
 
         In both cases, the change log records a "publish" of the new key and a "remove" of the source. If the bucket has
-        lifecycle rules, a recheck of the new key is scheduled. If a rename's idempotency token has been used before,
-        nothing changes and the original result is returned.
+        lifecycle rules, the new key is scheduled to be checked against them.
 
-        Raises: NoSuchBucket, NoSuchKey (the source has no current object, or `condition` needs one at the new key),
-        PreconditionFailed, ObjectLocked, ConditionalRequestConflict (the source's sequence number is not
-        `Rename.seen`), IdempotencyParameterMismatch (the token was used for another request).
+        If a rename's idempotency token has been used before, nothing changes and the original result is returned.
+
+        Raises:
+          * NoSuchKey if the source has no current object, or if `Rename.condition` requires an object at the new key
+            and there is none.
+          * ConditionalRequestConflict if the source has changed: its sequence number differs from `Rename.seen`.
+          * IdempotencyParameterMismatch if the token was used for a different request.
+          * NoSuchBucket, PreconditionFailed, ObjectLocked.
         """
         raise S3NotImplemented("This server's metadata engine cannot rename objects.")
 

@@ -11,11 +11,11 @@ from bleepstore.domain.types import BlobRef
 
 
 class CopiedBlob(NamedTuple):
-    """A blob that a row of the snapshot refers to, with its size in storage.
+    """A blob (stored object data) that a row of the snapshot refers to, with its size in storage.
 
     The field `digest` depends on whether the blob is encrypted:
 
-     * For an unencrypted blob, it is the ETag. An ETag that has the format of an MD5 is the MD5 of the stored bytes.
+     * For an unencrypted blob, it is the ETag. If the ETag looks like an MD5, it is the MD5 of the stored bytes.
      * For an encrypted blob, it is `CRC64NVME:` followed by the CRC64NVME checksum of the stored bytes.
     """
 
@@ -31,17 +31,17 @@ class MetadataCopy(ABC):
 
     @abstractmethod
     def blobs(self, backend: str | None) -> Iterator[CopiedBlob]:
-        """Yield the blobs in one storage backend that the snapshot refers to, ordered by reference.
+        """Yield the blobs that the snapshot refers to and that are stored in `backend`, sorted by their `ref` field.
 
-        If `backend` is None, yield those in the main backend.
+        If `backend` is None, yield the blobs in the main storage backend.
         """
 
     @abstractmethod
     def backends(self) -> Sequence[str]:
-        """Return the names of the additional storage backends that may hold blobs of this snapshot.
+        """Return the names of the storage backends, other than the main one, that may hold blobs of this snapshot.
 
-        The main backend is not included. The reference of a blob in an additional backend begins with that backend's
-        name. See `MetadataStore.backends`.
+        If a blob is stored in one of these backends, its `BlobRef` begins with the backend's name. See
+        `MetadataStore.backends`.
         """
 
     @abstractmethod

@@ -1,4 +1,4 @@
-"""Object annotations in a key-value store. They are stored in the bucket's scope (rows j, n and y in layout.py).
+"""Object annotations in a key-value store. They are stored with their bucket's rows (prefixes j, n, y in layout.py).
 
 A version can have more annotations than one commit can delete, so deleting a version leaves its annotations behind.
 `drop_annotations` deletes them later. It first waits for a grace period, because a request that is copying the version
@@ -110,7 +110,7 @@ class KeyedAnnotations(Feed, Annotations):
         self._retried(attempt)
 
     def publish_annotated(self, new: NewVersion, condition: Condition | None, op_id: str, source: Version) -> Published:
-        """Publish a version, then copy the annotations of `source` to it.
+        """Commit the new object version `new`, then copy the annotations of `source` to it.
 
         The annotations are copied one at a time, because they do not fit into one commit.
         """
@@ -127,7 +127,7 @@ class KeyedAnnotations(Feed, Annotations):
         return published
 
     def _copy_annotations(self, source: Version, copy: Version) -> None:
-        """Copy the annotations of the version `source` to the version `copy`, which is already published.
+        """Copy the annotations of the version `source` to the version `copy`, which is already committed.
 
         If `copy` has been replaced in the meantime, stop without an error. Raises: OutcomeUnknown.
         """

@@ -1,4 +1,7 @@
-"""Appending to an object in a key-value store. Each append is one commit in the bucket's scope."""
+"""Implements appending to an object for the key-value metadata engines.
+
+Each append is one commit within the bucket's scope, the group of keys that can be changed atomically.
+"""
 
 from __future__ import annotations
 
@@ -56,9 +59,10 @@ class Appends(Renames):
         return Published(version.version_id, version.sequence, version.modified_ms, row.bucket.versioning)
 
     def _add_part(self, tx: Transaction, append: Append) -> None:
-        """Add the appended part to the multipart upload that stores the object's data.
+        """Record the appended data as a new part of the multipart upload in which an appendable object is stored.
 
-        Raises: ConditionalRequestConflict.
+        Raises: ConditionalRequestConflict if the upload can no longer be extended, or if another append has already
+        added a part with this number or a higher one.
         """
         upload_id, number = append.manifest.upload_id, append.part.number
         row_key = layout.UPLOAD + upload_id.encode()

@@ -1,6 +1,6 @@
 """The base class of the key-value store, with the code that its mixins share.
 
-It provides retries, bucket lookup, sequence numbers, reference counts, and writes to the change feed's outbox.
+It provides retries, bucket lookup, sequence numbers and reference counts, and it queues changes for the change feed.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ class KeyValueBase:
         return entry.value if entry else None
 
     def _walk(self, scope: bytes, start: bytes, end: bytes, page: int = SCAN_PAGE) -> Iterator[tuple[bytes, Entry]]:
-        """Yield every entry with start <= key < end, read page by page."""
+        """Yield every entry with start <= key < end in one partition (`scope`) of the store, reading page by page."""
         while True:
             rows = self._keyspace.scan(scope, start, end, page)
             yield from rows
@@ -127,7 +127,7 @@ class KeyValueBase:
         return id_
 
     def _bucket_ids(self, name: str) -> Iterator[int]:
-        """Yield the ids to try for the bucket `name`: first the cached id, if any, and then the id in the catalogue.
+        """Yield the ids that the bucket `name` may have: first the cached id, if any, then the id in the database.
 
         If the metadata has been restored to an earlier state, the cached id may belong to a different bucket. Callers
         must therefore check the name in the bucket record that they read. Raises: NoSuchBucket.
@@ -152,12 +152,14 @@ class KeyValueBase:
         raise NoSuchBucket(BucketName=name)
 
     def _change_in(self, name: str, ahead: Sequence[bytes] = ()) -> tuple[Transaction, BucketRow]:
-        """Begin a transaction in a bucket's scope. Return the transaction and the bucket's record.
+        """Begin a transaction on the rows of the bucket `name`. Return the transaction and the bucket's record.
 
-        The row keys in `ahead` are prefetched. The commit fails if the bucket's record changes in the meantime.
+        The commit fails if another writer changes the bucket's record first. The row keys in `ahead` are prefetched.
 
-        DeleteBucket sets `is_fenced` in the record while it checks that the bucket is empty. If that flag is set, this
-        transaction clears it, which forces DeleteBucket to check again. Raises: NoSuchBucket.
+        DeleteBucket sets `is_fenced` in the record while it checks that the bucket is empty. The new transaction clears
+        that flag, which forces a concurrent DeleteBucket to check again.
+
+        Raises: NoSuchBucket.
         """
         for id_ in self._bucket_ids(name):
             tx = self._in(layout.bucket_scope(id_))
@@ -183,13 +185,13 @@ class KeyValueBase:
     # -- sequences -----------------------------------------------------------------------------------------------
 
     def _sequence(self, bucket: Bucket, above: int = 0) -> int:
-        """Return a new sequence number greater than `above`. These numbers also serve as the ids of garbage items.
+        """Return a new sequence number greater than `above`. Entries in the garbage queue also use these as their ids.
 
-        Each process reserves numbers in blocks. If several processes share the database, numbers can therefore be
-        issued out of order: one process may issue a smaller number after another has issued a greater number.
+        Each process reserves numbers in blocks. If several processes share the database, one process may therefore
+        issue a smaller number after another has issued a greater one.
 
-        A process discards its block after SEQUENCES_S seconds. The smaller number is thus issued at most that long,
-        plus the duration of the commits, after the greater one. Lifecycle rules rely on this bound (lifecycle.py).
+        A block expires after SEQUENCES_S seconds, so a number is never late by more than SEQUENCES_S plus the duration
+        of the commits. Lifecycle rules rely on this bound (lifecycle.py).
 
         Raises: SlowDown.
         """
@@ -216,8 +218,8 @@ class KeyValueBase:
     def _reserve(self, bucket: Bucket, above: int) -> int:
         """Reserve a new block of sequence numbers for this process, and return the block's first number.
 
-        A block expires after SEQUENCES_S seconds, but the caller gets the first number even if the reservation itself
-        took longer than that. Raises: Conflict.
+        The first number is always usable, however long the reservation took. The rest of the block expires after
+        SEQUENCES_S seconds. Raises: Conflict.
         """
         tx = self._in(layout.bucket_scope(bucket.id))
         value = tx.get(layout.NEXT_SEQUENCE)
@@ -235,12 +237,12 @@ class KeyValueBase:
     def _register(self, content: bytes, bucket_id: int, *, home: int | None = None) -> None:
         """Record that a bucket may refer to `content`, which identifies a blob or the set of an upload's parts.
 
-        This adds the bucket to `ContentRow.holders`, the list of buckets that the sweep checks before it deletes the
-        content. Call this method before committing a row that refers to the content.
+        Call this before committing a row that refers to the content. It adds the bucket to `ContentRow.holders`, the
+        list of buckets that the garbage collector checks before it deletes the content.
 
-        Pass the parameter `home` only for a new upload. It is the id of the bucket that stores the upload's parts.
+        Pass `home` only for a new upload. It is the id of the bucket that stores the upload's parts.
 
-        Raises: BlobCondemned.
+        Raises: BlobCondemned if the garbage collector has already marked the content for deletion.
         """
 
         def attempt() -> None:
@@ -258,13 +260,14 @@ class KeyValueBase:
         self._retried(attempt)
 
     def _count(self, tx: Transaction, bucket: Bucket, deltas: Mapping[bytes, int], released_ms: int) -> None:
-        """Update the bucket's reference counts, and create a garbage item for each count that drops to zero.
+        """Apply `deltas` to the bucket's reference counts. Queue data whose count drops to zero for garbage collection.
 
-        A bucket has a reference count for each blob, and for each upload's set of parts, that it refers to. The
-        parameter `deltas` maps each of these to the change in its count.
+        Each key of `deltas` identifies a blob or the set of an upload's parts, and its value is the change in the
+        count.
 
-        Raises: BlobCondemned if a reference would be added after the sweep has blocked new references (set `is_fenced`)
-        in order to delete the data; Conflict.
+        Before the garbage collector deletes data, it blocks new references by setting `is_fenced` on the count.
+
+        Raises: BlobCondemned on an attempt to add a blocked reference; Conflict.
         """
         for content, delta in deltas.items():
             ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
@@ -303,7 +306,7 @@ class KeyValueBase:
     # -- the outbox ----------------------------------------------------------------------------------------------
 
     def _log(self, tx: Transaction, row: BucketRow, op_id: str, kind: str, key: str = "", version_id: str = "") -> None:
-        """Append a change to the bucket's outbox, which is the queue of the bucket's entries for the change feed.
+        """Record a change for the change feed, by appending it to the bucket's queue of changes (its outbox).
 
         Do nothing if the change feed has no consumer.
         """

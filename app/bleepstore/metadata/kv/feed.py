@@ -97,7 +97,10 @@ class Feed(KeyValueBase):
     # -- from the outboxes to the log ----------------------------------------------------------------------------
 
     def _collect(self) -> None:
-        """Move all changes from the buckets' outboxes to the log. If there is no consumer, discard them."""
+        """Move all changes from the per-bucket queues (outboxes) to the single log that the feed's consumers read.
+
+        If there is no consumer, discard the changes.
+        """
         for _ in range(ROUNDS_MAX):
             outboxes = {}
             for bucket_id in self._scope_ids():
@@ -168,7 +171,8 @@ class Feed(KeyValueBase):
     def _retire(self, bucket_id: int) -> None:
         """Remove the remaining rows of a deleted bucket.
 
-        Do nothing while the bucket still has garbage, uploads, annotations, or changes in its outbox.
+        Do nothing while the bucket still has uploads, object annotations, data that awaits garbage collection, or
+        changes queued for the change feed.
         """
         tx = self._in(layout.bucket_scope(bucket_id))
         value = tx.get(layout.BUCKET)

@@ -1,8 +1,8 @@
-"""A safety check that runs before the sweep condemns garbage: does any version or part still refer to it?
+"""Checks that no version or part still refers to data that the garbage collector is about to mark for deletion.
 
-The sweep trusts the reference counts, so a count that is too low would lose data. No index leads from a blob to the
-rows that refer to it, so this check has to scan for them. It reads a *sample* of a bucket: up to SAMPLE_ROWS_MAX
-versions and as many parts. The sample is reused for all garbage during the next SAMPLE_S seconds.
+The garbage collector trusts the reference counts, so a count that is too low would lose data. No index leads from a
+blob to the rows that refer to it, so this check has to scan for them. It reads a *sample* of a bucket: up to
+SAMPLE_ROWS_MAX versions and as many parts. The sample is reused for all checks during the next SAMPLE_S seconds.
 
 A sample covers the whole of a small bucket. In a larger bucket, each sample continues where the previous one ended. A
 sample can be out of date, so the rows found in it are read again before a reference count is corrected.
@@ -48,13 +48,13 @@ class GarbageCheck(SharedBlobs):
     _positions: dict[tuple[int, bytes], bytes] = {}
 
     def _spare_content(self, content: bytes, bucket_id: int) -> bool:
-        """Check whether sampled rows still refer to a garbage item, and raise its reference count if that is too low.
+        """Protect data that is about to be garbage-collected but is still in use, by correcting its reference count.
 
-        Return whether a count was corrected. The parameter `content` is the id of the garbage item, which is either a
-        blob or the parts of an upload. For an upload, the reference count of each part's blob is checked too.
+        Return whether any count was too low and has been increased. `content` identifies the data: a blob, or the parts
+        of an upload. For an upload, the reference count of each part's blob is checked too.
 
-        The check uses the sample of the bucket that recorded the garbage (`bucket_id`), and the samples of all other
-        buckets that may refer to the item.
+        The search for references covers only a sample of each bucket's rows. It includes the bucket that released the
+        data (`bucket_id`), and every other bucket that may refer to the data.
         """
         samples = {holder: self._sample(holder) for holder in {bucket_id, *self._content(content).holders}}
         suspects = [(holder, content) for holder, rows in samples.items() if content in rows]
@@ -99,11 +99,13 @@ class GarbageCheck(SharedBlobs):
         return True
 
     def _uses_unlisted(self, upload_id: str, home: int, listed: frozenset[int]) -> bool:
-        """Return whether any version uses a part of this upload other than the part numbers in `listed`.
+        """Return whether a version is found that uses a part of this upload whose number is not in `listed`.
 
-        Not all versions are searched. The search covers the versions in the cached samples, and the newest versions of
-        the object key that the upload belongs to. That key is always searched because each append to an object creates
-        a version of it that uses more of the upload's parts.
+        The search is not exhaustive. It covers:
+
+         * The versions in the cached samples of rows (see `_sample()`).
+         * The newest versions of the upload's object key. Each append to the object creates a version that uses more of
+           the upload's parts.
         """
         scope, content = layout.bucket_scope(home), layout.upload_content(upload_id)
         values = [

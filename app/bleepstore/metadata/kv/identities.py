@@ -1,6 +1,7 @@
 """Identity records (users, groups, roles, policies and access keys) in a key-value store.
 
-All records are in one scope, so that one commit can change several of them.
+A commit is atomic only within one partition ("scope") of the store. All identity records therefore share a partition,
+so that one commit can change several of them.
 """
 
 from __future__ import annotations

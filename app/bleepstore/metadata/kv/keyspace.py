@@ -5,15 +5,20 @@ scope to whatever unit its database changes atomically: a DynamoDB or Cosmos DB 
 children of a Firestore document, or a RocksDB key range. layout.py describes which rows share a scope and how changes
 across scopes stay safe.
 
-If the database's reply to a commit can be lost, the engine adds a *commit token* to each batch: a record with a random
-id, which expires. When no reply arrives, the engine looks up that record. If it exists, the batch was applied. If not,
-the engine writes a record with the same id, which prevents the batch from being applied later. The engine raises
-OutcomeUnknown only if it cannot establish either outcome.
+If the database's reply to a commit can be lost, the engine adds a *commit token* to each batch. The token is an
+expiring record with a random id. When no reply arrives, the engine looks up the token:
 
-An error does not always mean that a commit failed. Each engine therefore lists the errors that prove that nothing was
-written. It reports a commit as rejected only after such an error, and only if no earlier attempt may have been applied,
-including a retry made by the database driver. It treats any other error as a lost reply (invariant I9 in
-app/DESIGN.md).
+* If the token exists, the batch was applied.
+* If not, the engine writes a record with the token's id, which prevents the batch from being applied later.
+* If the engine cannot establish either outcome, it raises OutcomeUnknown.
+
+A commit can be applied even though the database driver raises an error (invariant I9 in app/DESIGN.md). An engine
+therefore handles an error like a lost reply, unless both of these conditions hold:
+
+* The error is on the engine's list of errors that prove that nothing was written.
+* Every earlier attempt is also known to have written nothing. The driver's own retries count as attempts.
+
+Only then does the engine report the commit as rejected.
 """
 
 from __future__ import annotations
@@ -28,7 +33,7 @@ BATCH_MAX = 100  # keys that one commit may check or write: the limit of DynamoD
 
 
 class Conflict(Exception):
-    """A check in the batch failed and nothing was written. The caller should read again and retry."""
+    """A commit wrote nothing, because a key that it depends on has changed. The caller should read again and retry."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,14 +99,19 @@ class Keyspace(ABC):
 
     @abstractmethod
     def scan(self, scope: bytes, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
-        """Return at most `limit` entries with start <= key < end, in ascending byte order (I6)."""
+        """Return at most `limit` entries with start <= key < end, in ascending byte order.
+
+        Object listings depend on this order (invariant I6 in app/DESIGN.md).
+        """
 
     @abstractmethod
     def commit(self, scope: bytes, batch: Batch) -> None:
-        """Apply all writes if all checks pass, and none otherwise. The writes are durable on return (I9).
+        """Apply all of the batch's writes if all of its preconditions (`batch.checks`) hold, and none otherwise.
 
-        The checks must hold at the moment of the commit, including those on keys that the batch does not write.
-        Snapshot isolation alone does not guarantee this. A batch has at most BATCH_MAX keys.
+        The preconditions must hold at the moment of the commit, including those on keys that the batch does not write.
+        Snapshot isolation alone does not guarantee this.
+
+        The writes are durable on return (invariant I9 in app/DESIGN.md). A batch has at most BATCH_MAX keys.
 
         Raises: Conflict; OutcomeUnknown (metadata/base.py); MetadataTooLarge if the database has a size limit.
         """
@@ -118,14 +128,14 @@ class Keyspace(ABC):
         return ""
 
     def file_bytes(self) -> Mapping[str, int]:
-        """Return the sizes of the engine's files, as `MetadataStore.file_bytes` does."""
+        """Return the sizes of the engine's files in bytes, if it has any. The keys are "database" and "wal"."""
         return {}
 
 
 class Transaction:
-    """An optimistic transaction in one scope. The commit fails if any key that `get` has read has changed since.
+    """An optimistic transaction on one scope, a group of keys that the database can change atomically.
 
-    `get` sees the transaction's own writes.
+    The commit fails if a key was read with `get()` and has changed since. `get()` sees the transaction's own writes.
     """
 
     def __init__(self, keyspace: Keyspace, scope: bytes) -> None:

@@ -1,11 +1,11 @@
 """The queries that lifecycle rules need from a key-value store (see metadata/features/lifecycle.py).
 
-This module lists versions by age, and stores the object keys that are scheduled for a recheck.
+This module lists versions by age. It also stores the object keys for which the rules must be evaluated again later.
 
 To list versions by age, it reads them in the order of their sequence numbers. When several processes share the
-database, a version can be out of order by up to SEQUENCES_S (base.py) plus the duration of two commits. No version is
-missed as a result, because lifecycle rules consider only versions that are at least one day old. Tests may shorten that
-day to one second.
+database, that order can differ from the order of the writes by up to SEQUENCES_S (base.py) plus the duration of two
+commits. This is harmless, because lifecycle rules consider only versions that are far older: at least one day old, or
+one second in tests that shorten the day.
 """
 
 from __future__ import annotations
@@ -108,6 +108,6 @@ class KeyedLifecycle(KeyValueBase, Aging):
 
 
 def remind_of(tx: Transaction, row: BucketRow, key: str) -> None:
-    """Schedule an immediate lifecycle recheck of the key, if the bucket has lifecycle rules."""
+    """Schedule the bucket's lifecycle rules, if it has any, to be evaluated again for `key` as soon as possible."""
     if DOCUMENT in row.bucket.documents:
         tx.put(layout.reminder(0, key), key.encode())

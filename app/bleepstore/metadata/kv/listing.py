@@ -85,16 +85,16 @@ class Listings(KeyValueBase):
         return PageReader(self._keyspace, scope, layout.VERSION, query).page(start, load_row)
 
     def _resume_sequence(self, scope: bytes, key: str, version_id: str) -> int | None:
-        """Find where a version listing resumes among the versions of one object key.
+        """Return the sequence number after which a version listing continues among the versions of one object key.
 
-        `version_id` is the id of the last version on the previous page. Normally the result is that version's sequence
-        number, and the listing continues with the next older version.
+        Versions are listed from newest to oldest, and `version_id` is the last version on the previous page. The result
+        is:
 
-        If that version has since been deleted, the result is the sequence number of the next newer version, which leads
-        to the same position. That version is found by comparing the timestamps in the version ids.
+          * that version's sequence number, if the version still exists
+          * otherwise, the sequence number of the next newer version, found by the timestamps in the version ids
+          * None if there is no newer version either, or if `version_id` contains no timestamp
 
-        If there is no newer version, or the deleted version's id contains no timestamp, the result is None. The listing
-        then starts at the key's newest version, so it may repeat versions but omits none.
+        With None, the listing restarts at the key's newest version, so it may repeat versions but omits none.
         """
         ids = layout.BY_ID + layout.ended(key)
         value = self._value(scope, ids + version_id.encode())
@@ -138,7 +138,8 @@ class Listings(KeyValueBase):
 class PageReader:
     """Reads one page of a listing of objects, versions or uploads.
 
-    The argument `tag` is the prefix of the row keys that selects which of these kinds of row is listed.
+    In the key-value store, each of these three kinds of row has its own key prefix. `tag` is the prefix of the kind to
+    list.
     """
 
     def __init__(self, keyspace: Keyspace, scope: bytes, tag: bytes, query: Query) -> None:
@@ -152,8 +153,8 @@ class PageReader:
     def page(self, start: bytes, load_row: Callable[[bytes, bytes], tuple[T, str | None] | None]) -> Page[T]:
         """Return the page that starts at the row key `start`.
 
-        The callback `load_row` receives a row's key and value. It returns the listing entry with its version id or
-        upload id, if any. It can also return None to skip the row.
+        The callback `load_row` converts a row's key and value to a pair (listing entry, id), or returns None to skip
+        the row. The id is the entry's version id or upload id, or None in a listing of objects.
         """
         query = self._query
         entries: list[T] = []

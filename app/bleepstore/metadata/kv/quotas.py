@@ -4,20 +4,21 @@ A write that is subject to a limit reads all the usage counters that the limit a
 if the counters in its own bucket have changed since. That makes bucket quotas exact.
 
 User quotas are harder, because a user can write to several buckets but a commit covers only one. A user with a limit
-therefore has a *claim* in each bucket: a reservation up to which their usage there may grow. A write takes three steps:
+therefore has a *claim* in each bucket: a reservation up to which their usage there may grow. A write takes these steps:
 
  1. It ensures that the claim in its own bucket is large enough. Its commit will fail if that claim changes.
  2. In each of the user's other buckets, it reads first the claim and then the counters.
- 3. It commits if the user would stay within the limit even with all those claims used up. Otherwise it revokes those
-    claims, which fails any commit that depends on them, and checks the limit against the counters alone.
+ 3. It commits if the user would stay within the limit even if the other buckets' claims were fully used.
+ 4. Otherwise it revokes the other buckets' claims, so that writes in progress there cannot commit. It then checks the
+    limit against the counters alone.
 
 If two writes run concurrently, at least one of them sees the other, either as a claim or in the counters. Claims are
 slightly larger than needed, so most writes that are far from the limit neither create nor revoke one.
 
-At the limit, writers could revoke each other's claims forever. To prevent this, the oldest claim that is still waiting
-for its first commit is not revoked. Choosing that claim is the only part of the protocol that depends on clocks.
+At the limit, writers could revoke each other's claims forever. To prevent this, the oldest claim that no write has used
+yet is not revoked. Choosing that claim is the only part of the protocol that depends on clocks.
 
-In layout.py, the claims are the rows C, and the users' limits are the rows l in the scope "quotas".
+Claims are stored under the key prefix `C`, and users' limits under the prefix `l` (see layout.py).
 """
 
 from __future__ import annotations
@@ -143,7 +144,7 @@ class KeyedQuotas(Counters):
         return True
 
     def _other_buckets(self, user_id: str, except_for: int) -> list[OtherBucket]:
-        """Return a user's quota claim and usage in each bucket that they have written to, apart from `except_for`."""
+        """Return a user's usage and reserved quota (claim) in each bucket they have written to, except `except_for`."""
         others = []
         for bucket_id in self._buckets_of(user_id):
             if bucket_id != except_for:
@@ -155,11 +156,10 @@ class KeyedQuotas(Counters):
         return others
 
     def _replace_claim(self, tx: Transaction, user_id: str, claim: Claim) -> NoReturn:
-        """Commit a new quota claim for the user in place of the write that `tx` was preparing. Always raises Conflict.
+        """Change how much of the user's quota is reserved for this bucket, and raise Conflict to retry the write.
 
-        A claim is the part of a user's quota that is reserved for one bucket. The transaction's pending writes are
-        discarded, and only the claim is committed. The Conflict then causes the original write to be retried with the
-        new claim in place.
+        The pending writes in `tx` are discarded, and only the new reservation (`claim`) is committed. The retried write
+        then sees that reservation.
         """
         tx.discard_writes()
         tx.put(_claim_key(user_id), dump(claim))
@@ -169,9 +169,9 @@ class KeyedQuotas(Counters):
     def _revoke(self, user_id: str, others: Sequence[OtherBucket], rank: tuple[int, int]) -> None:
         """Revoke a user's quota claims (reservations) in other buckets.
 
-        Concurrent writers must not revoke each other's claims forever. Therefore, among the claims that no write has
-        used yet, the oldest has priority and is not revoked. The parameter `rank` is the priority of the caller's own
-        claim, as (`waiting_since_ms`, bucket id).
+        Concurrent writers could revoke each other's claims forever. To prevent this, the oldest claim that no write has
+        used yet takes priority. `rank` is the priority of the caller's own claim, as (`waiting_since_ms`, bucket id).
+        The lowest rank wins.
 
         Raises: Conflict if another claim has priority, or has changed since it was read.
         """

@@ -1,4 +1,4 @@
-"""Renaming an object in a key-value store. Each rename is one commit in the bucket's scope."""
+"""Renames objects in the key-value metadata engines. Each rename is one atomic commit on the bucket's rows."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ class Renames(Objects, KeyedAnnotations):
         return version
 
     def _delete_source(self, rename: Rename, source: History, counts: Counter[bytes]) -> str:
-        """Delete the source as DeleteObject does. Return the id of the delete marker."""
+        """Add a delete marker under the rename's old key, as DeleteObject would. Return the marker's version id."""
         removal = Removal(rename.bucket, rename.source, None, rename.marker_id, rename.owner_id, rename.created_ms)
         marker = self._marker(removal, source)
         if marker.version_id == NULL_VERSION:

@@ -49,8 +49,10 @@ def load(value: bytes) -> Any:
 class BucketRow:
     """A bucket's record in the key-value store.
 
-    The flag `is_fenced` is set while DeleteBucket is checking whether the bucket is empty. If the flag `feeds` is set,
-    every commit in the bucket must also write its changes to the bucket's outbox for the change feed.
+    `is_fenced` is set while DeleteBucket is checking whether the bucket is empty.
+
+    `feeds` is set if the bucket's changes go to the change feed. Every commit in the bucket must then also append its
+    changes to a per-bucket queue (the outbox).
     """
 
     bucket: Bucket
@@ -79,10 +81,10 @@ def load_bucket(value: bytes) -> BucketRow:
 
 
 def dump_version(row: Version) -> bytes:
-    """Encode a version as JSON, omitting its inline bytes, its bucket name and its `is_current` flag.
+    """Encode a version as JSON, omitting three values that are stored elsewhere.
 
-    These three values are stored elsewhere. For example, the key under which the row is stored shows whether the
-    version is current.
+    They are the object data (if it is kept in the metadata store), the bucket name and the `is_current` flag. For
+    example, the key under which the row is stored shows whether the version is current.
     """
     content = row.content
     fields: Fields = {
@@ -192,11 +194,12 @@ Age = tuple[int, int]  # (creation time, id) of a garbage item; newer items comp
 
 @dataclass(frozen=True, slots=True)
 class RefCount:
-    """The number of rows in one bucket that refer to a piece of content, which is a blob or an upload's parts.
+    """One bucket's reference count for stored data, which is either a blob or the parts of a multipart upload.
 
-    When the field `count` drops to 0, a garbage item is created for the sweep, and the field `garbage` identifies that
-    item. While the count is above 0, `garbage` is never set. Before the sweep condemns the content, it sets the flag
-    `is_fenced`, which blocks new references to the content.
+    * `count`: the number of rows in the bucket that refer to the data.
+    * `garbage`: identifies the garbage collection entry that was created when `count` dropped to 0. It is None while
+      `count` is above 0.
+    * `is_fenced`: blocks new references. The garbage collector sets it before marking the data for deletion.
     """
 
     count: int = 0
@@ -221,12 +224,13 @@ def load_ref_count(value: bytes | None) -> RefCount:
 
 @dataclass(frozen=True, slots=True)
 class ContentRow:
-    """The store-wide record of a piece of content, which is a blob or an upload's parts. Its fields include:
+    """The record, shared by all buckets, that tracks the use of one blob or of one multipart upload's parts.
 
-    * `holders`: the ids of the buckets that may refer to the content.
+    * `holders`: the ids of the buckets that may refer to the data.
     * `home`: for an upload, the id of the bucket that stores the parts.
-    * `epoch`: a counter that is incremented whenever the sweep gives up an attempt to condemn the content and allows
-      new references again.
+    * `condemned_ms`: when the garbage collector marked the data for deletion, or None if it has not.
+    * `epoch`: incremented each time the garbage collector abandons an attempt to delete the data and allows new
+      references again.
     """
 
     holders: tuple[int, ...] = ()

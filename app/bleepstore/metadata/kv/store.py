@@ -1,7 +1,7 @@
 """Implements the `MetadataStore` interface on top of any key-value database (a `Keyspace`).
 
-layout.py describes the stored rows. It also explains how a change stays safe when it involves several scopes, which are
-the groups of rows that one commit can change atomically.
+Rows are divided into groups called scopes, and one commit can change only one scope. layout.py describes the rows, and
+explains how changes that span several scopes stay safe.
 """
 
 from __future__ import annotations
@@ -41,10 +41,10 @@ class KeyValueStore(
     KeyedIdentities,
     MetadataStore,
 ):
-    """A complete metadata engine built on a `Keyspace`.
+    """A complete metadata engine built on a key-value database (a `Keyspace`).
 
-    Each commit is optimistic and changes one scope. It is retried after a conflict, and SlowDown is raised after
-    ATTEMPTS_MAX attempts.
+    Each commit atomically changes one group of rows, such as the rows of one bucket. Concurrency control is optimistic:
+    a change is retried after a conflict, and SlowDown is raised after ATTEMPTS_MAX attempts.
     """
 
     locks = True

@@ -16,12 +16,12 @@ from bleepstore.metadata.sql.mutation import LOG_CHANGE, Mutation, Outcome, Plan
 
 
 class SimpleWrites(Protocol):
-    """The interface for *simple writes*: an engine's shortcut for unconditional, unversioned writes.
+    """An optional, faster way for an engine to execute *simple writes*: unconditional, unversioned puts and deletes.
 
-    The embedded SQLite engine implements it (`SimpleWriter`).
+    The embedded SQLite engine implements this interface (`SimpleWriter`).
 
-    Each method returns the write's result or its S3 error. It returns None if the write does not qualify for the
-    shortcut and must run as an ordinary `Mutation`.
+    Each method returns the write's result or its S3 error. It returns None if the write is not simple. The write must
+    then run the general SQL statements of its `Mutation`.
     """
 
     def publish(self, new: NewVersion, columns: tuple[Any, ...], op_id: str) -> Published | Exception | None: ...
@@ -30,9 +30,9 @@ class SimpleWrites(Protocol):
 
 
 class Request:
-    """A request to change the database: a mutation and its parameters.
+    """A request to change the database: a `Mutation` (the SQL statements of one atomic change) and their parameters.
 
-    `size_bytes` is the number of inline bytes that the request writes.
+    `size_bytes` is the amount of object data that the request stores in the database itself.
     """
 
     __slots__ = ("_params", "mutation", "op_id", "size_bytes")
@@ -51,16 +51,17 @@ class Request:
         return self._params
 
     def execute_simple(self, writer: SimpleWrites) -> object | None:
-        """Try to execute the request as a simple write. Return its result or error, or None if it does not qualify.
+        """Try to execute the request with `writer`, which handles only unconditional, unversioned puts and deletes.
 
-        If this raises an exception, the transaction must not be committed.
+        Return the write's result or its S3 error, or None if `writer` cannot handle the request. If this method raises
+        an exception instead of returning it, the caller must not commit the transaction.
         """
         return None
 
     def slot(self) -> int | None:
-        """Return the index of the generation counter to advance when this request commits (generations.py).
+        """Return the index of the counter to increment when this request commits, so that cached reads are invalidated.
 
-        Advancing the counter invalidates cached reads. Return None if the request affects no cache.
+        Return None if the request affects no cache. The counters are described in generations.py.
         """
         return slot_of(self.mutation, self.params)
 
@@ -71,11 +72,12 @@ class Request:
 class Batch(Request):
     """Several write requests, the batch's *members*, that are applied atomically. Batches may be nested.
 
-    The result is a single `Outcome`, whose field `rows` contains the `PlanRow` of each member.
+    The result is a single `Outcome`. Its field `rows` has one `PlanRow` per member, which describes that member's
+    change.
 
-    A member may turn out to have nothing to do, or to be a retry of a request that has already committed. The whole
-    batch is then rolled back. Whichever member caused this, the result is the `Outcome` that the first member would
-    return on its own if it had nothing to do, or if it were a retry.
+    The whole batch is rolled back if any member has nothing to do, or is a retry of a request that has already
+    committed. The `Outcome` then reports which of the two happened. Its rows come from the first member's `recall`
+    query, even if a later member caused the rollback.
     """
 
     __slots__ = ("members",)
@@ -93,9 +95,10 @@ class Batch(Request):
 
 
 class PublishRequest(Request):
-    """A request to publish a version.
+    """A request to commit a new version of an object.
 
-    The result is a `Published` if the engine takes its shortcut (`SimpleWrites`), and an `Outcome` otherwise.
+    An engine may execute an unconditional, unversioned put through its faster `SimpleWrites` interface. The result is
+    then a `Published`. In all other cases, it is an `Outcome`.
     """
 
     __slots__ = ("_columns", "_condition", "_new")
@@ -123,7 +126,8 @@ class PublishRequest(Request):
 class RemoveRequest(Request):
     """A request to remove an object or a version.
 
-    The result is a `Removed` if the engine takes its shortcut (`SimpleWrites`), and an `Outcome` otherwise.
+    An engine may execute an unconditional, unversioned delete through its faster `SimpleWrites` interface. The result
+    is then a `Removed`. In all other cases, it is an `Outcome`.
     """
 
     __slots__ = ("_condition", "_removal")
@@ -145,10 +149,10 @@ class RemoveRequest(Request):
 
 
 def execute(connection: apsw.Connection, request: Request, is_logging: bool, now_ms: int) -> Outcome | Exception:
-    """Execute a write request in a savepoint. Return its outcome, or roll it back and return the error.
+    """Execute a write request in a savepoint and return its outcome. If it fails, roll it back and return the error.
 
-    Some errors make SQLite roll back the whole transaction, including the other requests of the group commit. The
-    caller can detect this because the connection is then no longer in a transaction.
+    Some errors make SQLite roll back the whole transaction, including any other requests in that transaction. To detect
+    this, the caller can check `connection.in_transaction`.
     """
     connection.execute("SAVEPOINT request")
     try:
@@ -203,11 +207,13 @@ def _log(connection: apsw.Connection, request: Request, now_ms: int) -> None:
 
 
 def _rejected(connection: apsw.Connection, request: Request, name: str) -> Outcome | Exception:
-    """Return the result for a request that violated the CHECK constraint called `name`.
+    """Return the S3 error or the `Outcome` for a request that violated the CHECK constraint called `name`.
 
-    Most constraints stand for an S3 error, and that error is returned. Two constraints do not signal errors: REPEATED
-    means that an earlier attempt has already committed the request, and NOTHING_TO_DO means that the request changes
-    nothing. For these two, return an `Outcome`.
+    The write statements abort a request by violating a constraint whose name gives the reason. Most names map to an S3
+    error. Two names are not errors, and produce an `Outcome`:
+
+    * REPEATED: an earlier attempt has already committed the request.
+    * NOTHING_TO_DO: the request would change nothing.
     """
     if name not in (REPEATED, NOTHING_TO_DO):
         return s3_error(name)

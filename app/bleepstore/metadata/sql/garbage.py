@@ -1,15 +1,16 @@
-"""SQL for the sweep, which deletes blobs that are no longer referenced.
+"""SQL for the sweep, the garbage collection that deletes blobs (stored object data) that are no longer referenced.
 
 A version row refers either to a blob or to an upload, whose part rows refer to blobs. When a reference is dropped, an
-entry is added to the `garbage` table. The sweep then works in three steps, and can resume after a crash at any point:
+entry is added to the `garbage` table. After a grace period, the sweep processes the entry in three steps. It can resume
+after a crash at any point.
 
- 1. It condemns the blob, in a commit that first checks that nothing else refers to it. A condemned blob cannot be
-    published (I3).
+ 1. In one commit, it checks that nothing else refers to the blob and marks the blob as *condemned*. No new version can
+    refer to a condemned blob (invariant I3 in app/DESIGN.md).
  2. It deletes the blob's bytes.
- 3. It deletes the garbage entry or part row through which it found the blob (FORGET).
+ 3. It deletes the garbage entry or part row through which it found the blob (the FORGET statements).
 
-A blob can be both a part of an upload that is being swept and the subject of its own garbage entry (of kind "blob").
-Only its own entry can then condemn it, so that the grace period of that entry is respected.
+When the sweep processes an upload, it does not condemn a part's blob that has a garbage entry of its own (of kind
+"blob"). That blob is left until the grace period of its own entry has ended.
 """
 
 from __future__ import annotations

@@ -34,7 +34,10 @@ KINDS_OF_BUCKETS: Final = frozenset({"create_bucket", "delete_bucket", "set_vers
 
 
 class Slots:
-    """One process's memory mapping of the generation counters. Create it after fork."""
+    """One process's view of the shared counters that show whether a cached read is still valid.
+
+    The counters are in a memory-mapped file. Create this object after the process has forked.
+    """
 
     def __init__(self, path: str) -> None:
         """Map the file of counters. Raises: OSError if the directory does not exist or the disk is full."""
@@ -51,10 +54,12 @@ class Slots:
             values[slot] |= 1
 
     def end(self, slots: Iterable[int]) -> None:
-        """Advance the given generation counters to the next even number, which allows caching again.
+        """Mark a write as finished, so that reads of the keys and buckets that it changed can be cached again.
 
-        Call this after COMMIT. If it is unknown whether the commit succeeded, do not call it. The counters then stay
-        odd, so the affected reads keep bypassing the cache.
+        This advances each counter in `slots` to the next even number. Call it after COMMIT.
+
+        Do not call it if the outcome of the commit is unknown. The counters then stay odd, so the affected reads keep
+        bypassing the cache.
         """
         values = self.values
         for slot in slots:
@@ -74,7 +79,10 @@ def slot_of_key(bucket: str, key: str) -> int:
 
 
 def slot_of(mutation: Mutation, params: Params) -> int | None:
-    """Return the index of the generation counter that a mutation must advance, or None if it affects no cache."""
+    """Return the index of the shared counter that a write (`mutation`) must advance to invalidate cached reads.
+
+    Return None if this kind of write affects no cached reads.
+    """
     if mutation.kind in KINDS_OF_KEYS:
         return slot_of_key(str(params["bucket"]), str(params["key"]))
     if mutation.kind in KINDS_OF_BUCKETS:

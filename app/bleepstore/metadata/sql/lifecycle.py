@@ -1,10 +1,10 @@
-"""SQL for lifecycle rules: scans of versions by age, and scheduled rechecks (metadata/features/lifecycle.py).
+"""SQL that finds the object versions to which lifecycle rules may apply (see metadata/features/lifecycle.py).
 
-Sequence numbers grow with every commit, so the `versions` table is already ordered by age. To scan one bucket, a query
-reads the rows of all buckets and filters them. An index by bucket would avoid reading the other buckets' rows, but
-updating that index would add another page to the write-ahead log for every write.
+A scan reads a bucket's versions from oldest to newest. The `versions` table is already in that order, because sequence
+numbers grow with every commit. The table holds all buckets, so the scan has to read and skip the rows of other buckets.
+An index by bucket would avoid that, but would add another page to the write-ahead log for every write.
 
-Scheduled rechecks are stored in the `reminders` table.
+The `reminders` table lists object keys that must be checked against the rules again at a given time.
 """
 
 from __future__ import annotations

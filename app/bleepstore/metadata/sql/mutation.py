@@ -1,4 +1,4 @@
-"""Mutations: lists of constant SQL statements with named parameters that are applied atomically.
+"""Mutations: lists of constant SQL statements, with named parameters, that run as one transaction.
 
 The first statement, the *plan*, finds the affected rows and decides what to do with them. It writes that decision to
 the only row of the `plan` table and takes the next sequence number. If a precondition fails, the statement violates one
@@ -7,8 +7,8 @@ of that table's named CHECK constraints, which rejects the mutation.
 The remaining statements, the *steps*, change the rows that the plan row identifies. A step may depend on one column of
 the plan row, and has no effect if that column is NULL. An engine that can read the plan row skips such a step.
 
-No Python code has to run between the statements. Mutations therefore also work in an engine that must send all
-statements of a transaction at once, or in PostgreSQL.
+No Python code has to run between the statements. Mutations can therefore also run in PostgreSQL, or in an engine that
+must send all statements of a transaction at once.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ Params = Mapping[str, Value]
 
 
 class PlanRow(NamedTuple):
-    """The row of the `plan` table, in which a mutation's first statement records what the later statements must do.
+    """The decision that a write transaction's first statement stores in the `plan` table for its later statements.
 
-    The fields `target`, `doomed`, `superseded` and `promoted` each hold the sequence number of a row in the `versions`
-    table.
+    The fields `target`, `doomed`, `superseded` and `promoted` identify the rows of the `versions` table to change, by
+    their sequence numbers.
     """
 
     sequence: int  # the sequence number of this mutation
@@ -47,10 +47,11 @@ COLUMNS: Final = PlanRow._fields
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """An SQL statement of a mutation that runs after the mutation's plan statement.
+    """One of the SQL statements that make the changes of a write transaction (`Mutation`).
 
-    The field `needs` may name a column of the `plan` table. If that column is NULL, the statement has no effect, so an
-    engine can skip it.
+    The transaction's first statement decides what to change, and stores that decision in the one-row table `plan`. The
+    field `needs` may name a column of that table. If that column is NULL, this step has no effect, so an engine can
+    skip it.
     """
 
     sql: str
@@ -63,15 +64,17 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Mutation:
-    """An atomic change to the database: an optional plan statement, followed by steps.
+    """The SQL statements of one atomic change to the database.
 
     kind     The mutation's name in the change log. Empty if it does not change the store's content.
+    plan     An optional first statement, which decides what to change and stores that decision in the `plan` table.
+    steps    The statements that make the changes.
     answer   A query that runs last, in the same transaction, and produces the result.
     recall   A query that produces the result instead of `answer` if an earlier attempt has already committed the
              mutation, or if the mutation has nothing to do.
     grows    True if the mutation needs disk space. It is then rejected while the disk is almost full.
-    frees    True if the caller goes on to delete blobs or write ownership markers. The commit must then be on disk
-             before it is acknowledged, regardless of the `synchronous` setting.
+    frees    True if the commit must be on disk before it is acknowledged, regardless of the `synchronous` setting.
+             Set it if the caller goes on to delete blobs, or to mark a storage location as owned by this store.
     """
 
     kind: str

@@ -1,8 +1,9 @@
-"""Mutations that publish, remove and update object versions.
+"""The SQL transactions ("mutations") that add, remove and update object versions.
 
-A key's current row is its newest row, the one with the highest sequence number. If a bucket's versioning is off or
-suspended, a new version replaces the key's version with the id "null". That version is not always the newest, because
-versioning may have been enabled since it was written.
+Each version is a row. A key's current version is its newest row, the one with the highest sequence number.
+
+If a bucket's versioning is off or suspended, a new version replaces the version whose id is "null". The "null" version
+is not always the newest, because later versions may have been added while versioning was enabled.
 """
 
 from __future__ import annotations
@@ -40,9 +41,10 @@ def _named(version_id: str) -> str:
 
 
 def protected(sequence: str, unless: str = "0", at_ms: str = ":now_ms") -> str:
-    """Return an SQL condition that is true if Object Lock protects the row (domain/object_lock.py).
+    """Return an SQL condition that is true if Object Lock protects an object version (see domain/object_lock.py).
 
-    The parameter `unless` is an SQL condition. If it is true, retention in governance mode is ignored.
+    All arguments are SQL expressions. `sequence` identifies the version's row. If `unless` is true, retention in
+    governance mode is ignored.
     """
     return f"""
     EXISTS (SELECT 1 FROM versions WHERE sequence = {sequence} AND lock IS NOT NULL AND (lock ->> 2
@@ -226,10 +228,14 @@ PUBLISH_UPLOAD: Final = Mutation(
 
 
 def publish_of(new: NewVersion) -> Mutation:
-    """Return the mutation (set of SQL statements) that publishes the version `new`.
+    """Return the SQL statements that add the object version `new` and make it visible.
 
-    There is one mutation for each kind of content: inline bytes, a single blob, the parts of an upload that is being
-    completed, and the parts of an upload that was completed earlier.
+    The statements depend on where the version's content is:
+
+      * in the database itself (inline)
+      * in a single blob
+      * in the parts of a multipart upload that this write completes
+      * in the parts of a multipart upload that was completed earlier
     """
     content = new.content
     if new.completes is not None:
@@ -326,7 +332,7 @@ REMOVE_NAMED_IF_WITH_PREMISE: Final = Mutation(
 
 
 def remove_of(removal: Removal, condition: Condition | None) -> Mutation:
-    """Return the cheapest mutation that checks all of this removal's conditions."""
+    """Return the SQL statements that delete an object or version, in the cheapest variant that checks all conditions."""
     is_named = condition is not None and removal.version_id is not None
     if removal.premise is not None:
         return REMOVE_NAMED_IF_WITH_PREMISE if is_named else REMOVE_WITH_PREMISE

@@ -53,9 +53,9 @@ def of_version(new: NewVersion, condition: Condition | None) -> Named:
 
 
 def columns_of(new: NewVersion) -> tuple[Value, ...]:
-    """Return a new version's column values, in the order in which a simple write binds them to its INSERT.
+    """Return a new version's column values, in the order that the INSERT in sqlite/simple_writes.py expects.
 
-    The version's content must be inline bytes or a single blob.
+    The version's data must be stored in the database (inline) or in a single blob.
     """
     content, checksum = new.content, new.checksum
     return (

@@ -30,7 +30,11 @@ class Reads(Protocol):
         """Return all rows of a statement that may read many rows."""
 
     def listed_rows(self, sql: str, params: Params) -> Sequence[Any]:
-        """Return all rows of a listing statement, like `scan_rows`. The engine may run a short listing more cheaply."""
+        """Return all rows of a statement that lists a bucket's contents.
+
+        This is like `scan_rows`, but lets the engine run short listings more cheaply. For example, SQLite runs them in
+        the calling thread instead of a thread pool.
+        """
 
     def scan(self, function: Callable[..., R], *args: Any) -> R:
         """Call `function(read, *args)` for work that may read many rows, and return its result.

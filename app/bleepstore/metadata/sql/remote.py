@@ -2,11 +2,11 @@
 
 Each write request becomes a list of statements, which the server runs in one transaction:
 
-    insert a row into `operations`   fails if the op id exists, which means that the request has already run
-    run the plan and the steps       see mutation.py
-    append to the change log         only if it has consumers
-    run the `answer` query           produces the mutation's result
-    store the result                 in the `operations` row, for retries of the same request
+ 1. Insert a row with the request's operation id into the `operations` table. This fails if the request has already run.
+ 2. Check the request's preconditions and change the data (see mutation.py).
+ 3. Append to the change log, if that log has any consumers.
+ 4. Run the query that produces the request's result (`Mutation.answer`).
+ 5. Save the result in the request's row of `operations`.
 
 A request whose reply was lost can therefore be retried safely. The retry returns the result of the first attempt.
 """
@@ -104,10 +104,10 @@ class Statement(NamedTuple):
 
 
 class Refused(Exception):
-    """Raised when a write's precondition fails, so that the transaction is rejected and nothing changes.
+    """Raised when a write's precondition fails. The transaction is rejected, and nothing changes.
 
-    Preconditions are enforced by CHECK constraints on the `plan` table (see mutation.py). The attribute `name` is the
-    name of the violated constraint.
+    Each precondition is enforced by a named CHECK constraint (see mutation.py). The attribute `name` is the name of the
+    violated constraint.
     """
 
     def __init__(self, name: str) -> None:
@@ -123,7 +123,10 @@ Query = Callable[[str, Params], list[Any]]
 
 
 class RemoteReader:
-    """Implements the `Reads` protocol for a remote SQL server, using `RemoteSqlStore.query` and `RemoteSqlStore.read`."""
+    """Reads metadata from a remote SQL server. It implements the `Reads` protocol.
+
+    The constructor takes two functions that run SQL: the methods `query` and `read` of a `RemoteSqlStore`.
+    """
 
     def __init__(self, query: Query, read: Query) -> None:
         self.rows = query
@@ -159,9 +162,10 @@ def _bucket(row: Sequence[Any]) -> Bucket:
 class RemoteSqlStore(SqlStore):
     """A metadata store on an SQL server. A subclass implements the methods `query` and `transact`.
 
-    All methods may block, so they run in native threads (metadata/threads.py). Each committed write request gets a
-    numbered row in the `operations` table. The attribute `newest` is the highest such number among the requests that
-    this process has committed.
+    All methods may block, so they run in native threads (metadata/threads.py).
+
+    Committed writes are numbered in the `operations` table. The attribute `newest` is the number of this process's
+    latest write. A subclass can use that number to detect a replica that does not have the write yet.
     """
 
     def __init__(self) -> None:
@@ -197,9 +201,9 @@ class RemoteSqlStore(SqlStore):
         """
 
     def submit(self, request: Request) -> Outcome:
-        """Run a request in one transaction, and return its outcome.
+        """Run a write request in one transaction, and return its outcome.
 
-        Raises: the S3 error of a rejected request, MetadataUnavailable, OutcomeUnknown.
+        Raises: MetadataUnavailable, OutcomeUnknown, or the S3 error that corresponds to a failed precondition.
         """
         op_id = request.op_id or secrets.token_hex(16)
         try:
@@ -262,10 +266,10 @@ class RemoteSqlStore(SqlStore):
 
 
 def _answer(sql: str, named: Params) -> Iterator[Statement]:
-    """Yield the statements that compute a mutation's result and save it in the request's row of the `operations` table.
+    """Yield the statements that run `sql` and save its output as the result of a write request.
 
-    The parameter `sql` is the query that produces the result (the mutation's `answer`). If the request is retried, it
-    gets the saved result.
+    The result is saved in the request's row of the `operations` table, so that a retry of the request gets the same
+    result.
     """
     if sql.lstrip().startswith("SELECT"):
         names = ", ".join(f"c{number}" for number in range(_width(sql)))

@@ -57,10 +57,10 @@ Row = Sequence[Any]
 
 
 def newest_of(bucket_id: str, key: str) -> str:
-    """Return an SQL expression for the sequence number of an object key's newest row.
+    """Return an SQL expression for the sequence number of an object key's newest version or delete marker.
 
-    If the key has a current object, that object is the newest row. Otherwise the expression picks the newest of the
-    key's delete markers and noncurrent versions (`schema.HIDDEN`).
+    The expression picks the key's current object, if there is one. Otherwise it picks the newest of the key's delete
+    markers and noncurrent versions (`schema.HIDDEN`).
     """
     return f"""
     COALESCE(

@@ -1,4 +1,4 @@
-"""Condemns the blobs of a garbage entry, one batch at a time."""
+"""The SQL side of garbage collection: marks unused blobs for deletion ("condemns" them), one batch at a time."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ MANIFESTS_MAX = 100  # versions that `spare` checks for references to an upload'
 
 
 def spare(read: Read, write: Write, entry: Garbage) -> bool:
-    """Drop a garbage entry if it would delete parts that a version still uses. Return whether the entry was dropped.
+    """Cancel a queued deletion (`entry`) that would destroy parts of a live object. Return whether it was cancelled.
 
-    Only entries for *unlisted* parts need this safety check. These are the parts that a client uploaded but left out of
-    CompleteMultipartUpload. The commit that condemns them relies on the part list in the upload's row, and does not
-    check whether a version uses them. For a blob or a manifest, the condemning commit makes that check itself.
+    This safety check applies only to *unlisted* parts, which a client uploaded but left out of CompleteMultipartUpload.
+    Garbage collection finds those parts from the upload's part list alone, without checking whether an object version
+    uses them. For a single blob or a whole upload, it does make that check.
 
-    Appends can make several versions use the parts of one upload. It is enough to check the newest of these versions:
-    an append only adds parts, so the newest versions use every part that the older ones use.
+    After appends, several versions can use the parts of one upload. Only the newest few are checked. An append only
+    adds parts, so these versions use every part that the older ones use.
     """
     if entry.kind is not GarbageKind.UNLISTED:
         return False
@@ -38,10 +38,13 @@ def spare(read: Read, write: Write, entry: Garbage) -> bool:
 
 
 def condemn(read: Read, write: Write, garbage_id: int, now_ms: int) -> list[BlobRef]:
-    """Condemn and return the next batch of a garbage entry's blobs, which the caller may then delete.
+    """Mark the next batch of blobs for deletion, and return them. The caller may then delete them from the storage.
 
-    An empty list means that the entry has no blobs left and has been removed. This function reads outside the commit
-    only to select candidates for the batch. The commit itself decides which of them may be deleted.
+    `garbage_id` identifies an entry in the garbage collection queue, which may cover many blobs. An empty result means
+    that the entry has no blobs left and has been removed from the queue.
+
+    Candidates for the batch are read before the transaction begins, but the transaction itself decides which of them
+    may be deleted.
     """
     blobs: list[BlobRef] = []
     while not blobs:
@@ -90,7 +93,8 @@ def _unlisted(read: Read, upload_id: str) -> str:
 def _numbers_in(rows: Sequence[Any]) -> set[int]:
     """Return the set of part numbers that these database rows list.
 
-    Each row has one column, a JSON array of runs. A run begins with its first part number and its number of parts.
+    Each row has one column, a JSON array of ranges of consecutive parts. Each range is an array that begins with the
+    first part number and the number of parts.
     """
     numbers: set[int] = set()
     for runs in {row[0] for row in rows}:

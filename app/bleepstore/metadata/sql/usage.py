@@ -3,9 +3,11 @@
 The table `bucket_usage` has one row per bucket. Its column `objects` counts the current objects, `versions` counts all
 versions except delete markers, and `size_bytes` is the total size of those versions.
 
-Simple writes (metadata/sqlite/simple_writes.py) accumulate their changes and update each bucket once per transaction.
-Every other mutation that adds or removes versions runs this module's steps before it changes `versions`. verify.py
-recounts the rows and compares the result with the counters.
+A write that adds or removes versions runs this module's statements before it changes the `versions` table. The
+exception is SQLite's faster path for unconditional, unversioned writes (metadata/sqlite/simple_writes.py). That path
+adds up its changes and updates each bucket's counters once per transaction.
+
+verify.py recounts the rows and compares the result with the counters.
 """
 
 from __future__ import annotations
@@ -22,19 +24,20 @@ _OF_BUCKET: Final = "WHERE bucket_id = (SELECT bucket_id FROM plan)"
 
 
 def _if(which: str) -> str:
-    """Return a WHERE clause that makes an update of the bucket's usage row conditional on a column of the `plan` table.
+    """Return a WHERE clause that selects the bucket's usage row, unless the column `plan.<which>` is NULL.
 
-    The clause matches no row if the column named by `which` is NULL. Embedded SQLite skips the whole statement in that
-    case. Remote engines run every statement, so the condition must also be part of the SQL.
+    `plan` is a one-row table in which a write's first statement records the rows that the write affects. A NULL means
+    that there is no such row, so the usage must not change. Embedded SQLite then skips the whole UPDATE, but remote
+    engines run every statement, so the SQL itself must contain the condition.
     """
     return f"{_OF_BUCKET} AND (SELECT {which} FROM plan) IS NOT NULL"  # noqa: S608 - called with constants
 
 
 def _row(which: str, what: str) -> str:
-    """Return a subquery that evaluates an SQL expression (`what`) on one row of the `versions` table.
+    """Return a subquery that evaluates the SQL expression `what` on a `versions` row that the current write affects.
 
-    The row is selected by its sequence number, which is read from the `plan` table. The parameter `which` names the
-    column of `plan` to read, such as "doomed".
+    A write's first statement records the sequence numbers of the affected rows in a one-row table named `plan`. `which`
+    is the column of that table to use. For example, "doomed" selects the row that is about to be deleted.
     """
     return f"(SELECT {what} FROM versions WHERE sequence = (SELECT {which} FROM plan))"  # noqa: S608 - called with constants
 

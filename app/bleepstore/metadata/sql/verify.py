@@ -21,10 +21,10 @@ _BATCH_ROWS: Final = 2_000  # rows per read, so that no single read takes long
 
 
 def _has_newer(where: str) -> str:
-    """Return an SQL condition that is true if a version's object key has a newer version that satisfies `where`.
+    """Return an SQL condition that is true if the row `version` has a newer version that satisfies `where`.
 
-    The parameter `where` is one of two SQL conditions: LISTED matches a current version that is not a delete marker,
-    and HIDDEN matches all other versions.
+    Only versions of the same bucket and key count. The caller passes one of two SQL conditions as `where`: LISTED
+    matches a current version that is not a delete marker, and HIDDEN matches all other versions.
     """
     return f"""
     EXISTS (SELECT 1 FROM versions WHERE bucket_id = version.bucket_id AND key = version.key AND {where}
@@ -127,9 +127,10 @@ SELECT 'the usage counters of user ' || user_id || ' are wrong' FROM (
 
 
 def problems(read: Read) -> list[str]:
-    """Check the file's pages and then the rows, and return one message per problem, at most PROBLEMS_MAX of each kind.
+    """Check the database file's pages and then its rows, and return one message per problem.
 
-    The page check cannot be split into batches, so it runs as a single long read.
+    At most PROBLEMS_MAX problems of each kind are reported. The page check cannot be split into batches, so it runs as
+    a single long read.
     """
     found = _pages(read)
     if found:
@@ -146,12 +147,12 @@ def problems_of_rows(read: Read) -> list[str]:
 
 
 def recheck(read: Read) -> list[str]:
-    """Check for damage that could make a blob in use look like an orphan, and return one message per problem.
+    """Check for database damage that could make a blob in use look unreferenced. Return one message per problem.
 
     This checks the pages of each table, and then the consistency of the version rows.
 
-    Raises: ServiceUnavailable if the writer interrupted the check of a table. The writer does so when a long read
-    prevents it from truncating the write-ahead log.
+    Raises: ServiceUnavailable if the check was interrupted. The writer thread interrupts any long read that prevents it
+    from truncating the write-ahead log.
     """
     found: list[str] = []
     try:

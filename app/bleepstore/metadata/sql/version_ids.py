@@ -1,6 +1,7 @@
-"""SQL expressions for version ids.
+"""SQL expressions that generate and compare version ids.
 
-A key's version ids sort in the same order as its versions. See `version_id_after` in domain/names.py.
+Sorting the version ids of one object key puts its versions in order, oldest first. See `version_id_after` in
+domain/names.py.
 """
 
 from __future__ import annotations
@@ -27,12 +28,13 @@ ELSE newest.version_id END
 
 
 def after_newest(version_id: str) -> str:
-    """Return an SQL expression for a new version's id that sorts after the ids of the key's existing versions.
+    """Return an SQL expression for `version_id`, adjusted if necessary to sort after the object's existing version ids.
 
-    Version ids begin with a timestamp. If `version_id` would sort before the key's newest id, the expression advances
-    the timestamp in `version_id`. Otherwise its value is `version_id` unchanged.
+    Version ids begin with a timestamp. If `version_id` would sort before the object's newest id, the expression
+    advances that timestamp.
 
-    This is the SQL form of `version_id_after` in domain/names.py. The statement must select NEWEST_ID as `newest_id`.
+    The enclosing statement must select NEWEST_ID as `newest_id`. This is the SQL form of `version_id_after` in
+    domain/names.py.
     """
     return f"""
     CASE WHEN newest_id > {version_id} AND {_has_time("newest_id")} AND {_has_time(version_id)}
@@ -43,9 +45,10 @@ def after_newest(version_id: str) -> str:
 
 
 def same_as_newest(version_id: str) -> str:
-    """Return an SQL condition that is true if the key's newest row has the id `version_id`, ignoring the timestamp.
+    """Return an SQL condition that is true if the object's newest version has the id `version_id`.
 
-    This is the SQL form of `is_same_version_id` in domain/names.py.
+    The comparison ignores the timestamp at the start of each id, because `after_newest()` may have advanced the stored
+    timestamp. This is the SQL form of `is_same_version_id` in domain/names.py.
     """
     tail = VERSION_TIME_DIGITS + 1
     return f"NULLIF(substr(newest.version_id, {tail}), '') = substr({version_id}, {tail})"

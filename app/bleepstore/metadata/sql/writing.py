@@ -45,14 +45,15 @@ RENAMES_MAX = 1_000
 class SqlWrites(MetadataStore):
     @abstractmethod
     def submit(self, request: Request) -> Any:
-        """Execute a request and return its result once it is durable.
+        """Execute a write request, and return its result once the change is durable.
 
-        Raises: the S3 error of a rejected request, SlowDown, OutcomeUnknown.
+        Raises: SlowDown, OutcomeUnknown (the commit may or may not have succeeded), or the S3 error with which the
+        database rejected the request.
         """
 
     @abstractmethod
     def submit_all(self, requests: Sequence[Request]) -> Sequence[Any]:
-        """Execute independent requests in as few commits as the engine can, and return a result for each request.
+        """Execute independent write requests in as few commits as possible, and return a result for each request.
 
         If a request fails with an S3 error, that error is returned in place of its result. Any other error is raised.
         """

@@ -1,20 +1,21 @@
-"""Checkpoints that keep the write-ahead log (WAL) short. The writer runs them after completing a group of requests.
+"""Checkpoints that keep the write-ahead log (WAL) short. The writer thread runs them between transactions.
 
-A checkpoint has two steps. The first does nearly all of the work, in the background and without the write lock
-(checkpoint_thread.py). It can never catch up with the writers, so the second step takes the write lock and copies the
-frames written in the meantime. The WAL can then restart from its beginning.
+A checkpoint has two steps:
+
+ 1. A background thread copies nearly all of the WAL into the database file, without the write lock
+    (checkpoint_thread.py). Writes continue meanwhile, so this step cannot reach the end of the WAL.
+ 2. The writer takes the write lock and copies the remaining frames. The WAL can then restart from its beginning.
+
+If the WAL grows by another half of wal_checkpoint_bytes during step 1, the writer waits for that step to finish.
 
 The SQLite checkpoint mode depends on the size of the WAL:
 
     over wal_checkpoint_bytes   PASSIVE in both steps, each time the WAL has grown by that amount
-    over wal_restart_bytes      RESTART as the second step, at most once a second, waiting at most 50 ms for readers
+    over wal_restart_bytes      RESTART in step 2, at most once a second, waiting at most 50 ms for readers
     over wal_limit_bytes        interrupt long reads, try TRUNCATE, and reject writes until it succeeds
 
-If the WAL grows by another half of wal_checkpoint_bytes during the first step, the writer waits for that step to
-finish.
-
-Two processes never checkpoint at the same time. The second step needs the write lock, and a first step gives up if
-another process is already checkpointing.
+Two processes never checkpoint at the same time. Step 2 needs the write lock, and step 1 gives up if another process is
+already checkpointing.
 """
 
 from __future__ import annotations
@@ -43,12 +44,11 @@ class WalKeeper:
 
     The constructor takes these parameters:
 
-    * `interrupt` is a function that aborts this process's reads that have been running for longer than a given number
-      of seconds.
+    * `interrupt(seconds)` aborts any read in this process that has been running for longer than `seconds`.
     * `background` is the thread that does most of a checkpoint's work without the write lock. If it is None, the whole
       checkpoint runs under the write lock.
-    * `record_content` is a function that is called under the write lock once the whole WAL has been copied into the
-      database file.
+    * `record_content(connection)` saves the values that identify the database file's current content. It is called
+      under the write lock, once the whole WAL has been copied into that file.
     """
 
     def __init__(
@@ -107,24 +107,23 @@ class WalKeeper:
         return Health(True)
 
     def check_size(self) -> None:
-        """Update the flag `is_over_limit` from the size of the write-ahead log (WAL).
+        """Set `is_over_limit` to whether the write-ahead log (WAL) is larger than `wal_limit_bytes`.
 
-        Call this before each write group.
+        Call this before each write transaction.
 
-        The method calls stat() on the WAL only if the WAL was near its limit at the last commit, or if there has been
-        no commit yet. It avoids the call because stat() slows down the next commit. Since Linux 6.13, the first write
-        after a stat() updates the file's timestamp. The next sync must then write the inode too, which makes the sync a
-        third slower.
+        The file's size is read only if the WAL was near its limit at the last commit, or if there has been no commit
+        yet. This is because stat() makes the next commit's fsync a third slower: since Linux 6.13, the first write
+        after a stat() updates the file's timestamp, so the fsync must write the inode too.
         """
         limit_bytes = self._bounds.wal_limit_bytes
         is_near = self.is_over_limit or not 0 < self._used_bytes <= limit_bytes // 2
         self.is_over_limit = is_near and self.file_bytes() > limit_bytes
 
     def checkpoint(self, connection: apsw.Connection) -> None:
-        """Carry out the next step of a checkpoint of the write-ahead log.
+        """Start or finish a checkpoint of the write-ahead log.
 
-        Depending on which step is due, this either starts the checkpoint in the background thread or completes it in
-        the calling thread.
+        A checkpoint normally takes two calls. The first starts a background thread, which copies most of the log. The
+        second copies the rest in the calling thread.
 
         Call this under the write lock, outside a transaction. Errors are counted rather than raised, and the work is
         retried later.
@@ -148,7 +147,11 @@ class WalKeeper:
         self._checkpointed_bytes = self._used_bytes
 
     def last_result(self) -> tuple[list[float], bool]:
-        """Return how long each step of the last `checkpoint` call took, and whether SQLite was busy."""
+        """Return the outcome of the last `checkpoint()` call, as (durations, was_busy).
+
+        `durations` has the time in seconds of each completed step (background, then foreground). `was_busy` is true if
+        another connection blocked the checkpoint.
+        """
         return self._steps_s, self._was_busy
 
     def wait(self) -> None:

@@ -1,4 +1,4 @@
-"""Page checksums for the database file, so that a flipped bit causes an error instead of a wrong result (R-15).
+"""Page checksums for the database file, so that a flipped bit causes an error instead of a wrong result.
 
 SQLite itself keeps no checksums in the database file. Its cksumvfs extension stores one in the last eight bytes of each
 page, and verifies it whenever the page is read from the file or the WAL. The extension ships with apsw's wheels. If it
@@ -46,7 +46,7 @@ def _extensions(directory: str) -> list[str]:
 
 
 def require(path: str, connection: apsw.Connection) -> None:
-    """Check that the extension is loaded if the file has checksums. Raises: ServiceUnavailable."""
+    """Raise ServiceUnavailable if the database has page checksums but SQLite's checksum extension is not loaded."""
     if has_checksums(connection) and VFS not in apsw.vfs_names():
         raise ServiceUnavailable(
             f"{path} has a checksum on every page, and this build of apsw cannot maintain them: install apsw's wheel from PyPI."

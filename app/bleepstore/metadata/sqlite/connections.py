@@ -124,8 +124,9 @@ def retry_while_busy(read: Callable[[], Any]) -> Any:
 class Readers:
     """A pool of read connections, each used by one thread at a time.
 
-    Every read must fetch all of its rows (I8), because an open cursor would pin an old snapshot. Once a statement has
-    finished, the next one sees all commits made since.
+    A caller must fetch all rows of every query, because an open cursor would keep the connection on an old snapshot of
+    the database (see invariant I8 in app/DESIGN.md). Once a query has finished, the connection's next query sees the
+    latest commits.
     """
 
     def __init__(self, path: str, cache_kib: int) -> None:

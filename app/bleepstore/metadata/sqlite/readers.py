@@ -66,9 +66,9 @@ class Reader:
         self._cache: PointCache | None = None
 
     def open(self, cache: PointCache | None = None) -> None:
-        """Open a connection for point reads (lookups of a few rows) in advance.
+        """Open a connection in advance for point reads (lookups of a few rows), and set the cache for their results.
 
-        Point reads run on the gevent hub, which would be blocked if a connection had to be opened there.
+        Point reads run in the event loop's thread, so opening the connection on first use would block the loop.
         """
         self.points.give_back(self.points.borrow())
         self._cache = cache
@@ -80,7 +80,10 @@ class Reader:
     # -- points --------------------------------------------------------------------------------------------------
 
     def look_up(self, bucket: str, key: str, version_id: str | None, inline: bool) -> Lookup:
-        """Return a bucket and one version, from the cache if possible. Raises: NoSuchBucket."""
+        """Return a bucket and the requested version of an object in it, from the cache if possible.
+
+        Raises: NoSuchBucket.
+        """
         cache = self._cache
         if cache is None or version_id is not None:
             return self._point(_look_up, self, bucket, key, version_id, inline)
@@ -147,16 +150,16 @@ class Reader:
         """Run one statement in the thread pool for scans, and return its raw rows.
 
         The caller should convert the rows to objects in its own thread. Converting them in the pool would make the
-        pool's thread compete with the hub for the GIL.
+        pool's thread compete with the event loop for the GIL.
         """
         rows: Sequence[Any] = self.scan(_all_rows, sql, params)
         return rows
 
     def listed_rows(self, sql: str, params: Params) -> Sequence[Any]:
-        """Run a listing statement and return its raw rows.
+        """Run the SQL query of a listing and return its raw rows.
 
-        A short listing runs in the calling thread. Any other is passed to `scan_rows`, which uses the thread pool for
-        scans.
+        The query is first tried in the calling thread. If it takes too long there, or did so recently, it runs in the
+        thread pool for scans instead.
         """
         try:
             found = self._short_scans.rows(sql, params)

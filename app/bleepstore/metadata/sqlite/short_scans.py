@@ -1,8 +1,8 @@
-"""Runs short listing queries (scans) in the calling thread, which is faster than handing them to the scan pool.
+"""Runs short listing queries in the calling thread, which is faster than handing them to a thread pool.
 
-The length of a scan is not known in advance. A scan that exceeds the limits STEPS_MAX or PAGES_MAX is therefore
-aborted, and is run again in the scan pool. For the next LONG_FOR_S seconds, scans with the same statement, bucket and
-prefix go straight to the pool.
+The cost of a query is not known in advance. A query that exceeds STEPS_MAX or PAGES_MAX is therefore aborted, and is
+run again in the thread pool. For the next LONG_FOR_S seconds, queries with the same statement, bucket and prefix go
+straight to the thread pool.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ LONG_SCANS_MAX: Final = 1_024
 
 
 class ShortScans:
-    """Runs short listing queries directly in the calling thread, instead of handing them to the scan pool.
+    """Runs short listing queries directly in the calling thread, instead of handing them to a thread pool.
 
-    Each query borrows a connection from the pool that normally serves single-row lookups.
+    Each query borrows one of the connections that normally serve single-row lookups.
     """
 
     def __init__(self, readers: Readers, clock_s: Callable[[], float] = time.monotonic) -> None:
@@ -35,7 +35,10 @@ class ShortScans:
         self._long: dict[tuple[str, object, object], float] = {}  # (statement, bucket, prefix) -> time of abort
 
     def rows(self, sql: str, params: Params) -> list[Any] | None:
-        """Return all rows of a statement, or None if it has to run in the scan pool. Raises: apsw.Error."""
+        """Run a listing query in the calling thread and return all its rows. Raises: apsw.Error.
+
+        Return None if the query takes too long or the database is busy. The caller must then run it in a thread pool.
+        """
         scan_key = sql, params["bucket_id"], params["end"]
         ended_s = self._long.get(scan_key)
         if ended_s is not None and self._clock_s() - ended_s < LONG_FOR_S:

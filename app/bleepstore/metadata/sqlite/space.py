@@ -26,10 +26,14 @@ _WAL_LIMIT_MIN_BYTES: Final = 8 * MIB
 
 @dataclass(frozen=True, slots=True)
 class Bounds:
-    """The space limits for a disk of a given size: the free-space reserve, the ballast file's size and the WAL's sizes.
+    """The space limits for the database's disk, which depend on the size of that disk.
 
-    With the default reserve, the write-ahead log (WAL) is limited to at most half of the reserve. Disks smaller than 64
-    MiB are an exception.
+    * `reserve_bytes`: if less space than this is free, requests that add data are rejected.
+    * `ballast_bytes`: the size of a preallocated file that is deleted to make room when the disk is full.
+    * `wal_*_bytes`: the sizes of the write-ahead log (WAL) at which it is checkpointed, is restarted, and blocks
+      writes.
+
+    With the default reserve, the WAL is limited to half of the reserve or less, except on disks smaller than 64 MiB.
     """
 
     reserve_bytes: int
@@ -40,10 +44,10 @@ class Bounds:
 
 
 def bounds_for(disk_bytes: int, reserve_bytes: int | str) -> Bounds:
-    """Return the reserve, the ballast size and the WAL limits for a disk of `disk_bytes`.
+    """Return the space limits (`Bounds`) for a database on a disk of `disk_bytes` bytes.
 
-    `reserve_bytes` is the configured reserve: a number, or "auto". "auto" means 5 % of the disk, but at most 1 GiB and
-    at least 64 MiB. On a disk smaller than 256 MiB, the minimum is a quarter of the disk instead.
+    `reserve_bytes` is the configured amount of space to keep free: a number, or "auto". "auto" means 5 % of the disk,
+    but at most 1 GiB and at least 64 MiB. On a disk smaller than 256 MiB, the minimum is a quarter of the disk instead.
     """
     if isinstance(reserve_bytes, str):
         least = min(_SMALL_RESERVE_BYTES, disk_bytes // 4)
@@ -60,12 +64,15 @@ def bounds_for(disk_bytes: int, reserve_bytes: int | str) -> Bounds:
 
 
 def ballast_of(path: str) -> str:
-    """Return the path of the ballast for the database at `path`."""
+    """Return the path of the database's ballast file, which reserves space and is deleted if the disk fills up."""
     return f"{path}.ballast"
 
 
 class DiskSpace:
-    """Tracks free space and the ballast on the database's disk. The writer calls it under the write lock."""
+    """Tracks free space on the database's disk, and manages the ballast file, which reserves space for emergencies.
+
+    The database writer holds the write lock while it calls these methods.
+    """
 
     def __init__(self, path: str, reserve_bytes: int | str) -> None:
         self._directory = os.path.dirname(path) or "."
@@ -78,7 +85,7 @@ class DiskSpace:
         return status.f_bavail * status.f_frsize
 
     def shortage(self) -> str | None:
-        """Return a message for the operator if free space is below the reserve, or None if there is enough."""
+        """Return a message for the operator if less than `bounds.reserve_bytes` is free, and otherwise None."""
         free_bytes = self.free_bytes()
         if free_bytes < self.bounds.reserve_bytes:
             return (
@@ -94,7 +101,10 @@ class DiskSpace:
             return False
 
     def drop_ballast(self) -> bool:
-        """Delete the ballast file. Return whether it existed."""
+        """Delete the ballast file, to release the disk space that it reserves for emergencies.
+
+        Return whether it existed.
+        """
         try:
             os.unlink(self._ballast)
         except OSError:
@@ -102,7 +112,10 @@ class DiskSpace:
         return True
 
     def restore_ballast(self) -> bool:
-        """Create the ballast file, if that would leave at least the reserve free. Return whether it was created."""
+        """Create the ballast file, which reserves disk space for emergencies. Return whether it was created.
+
+        The file is not created if that would leave less than `bounds.reserve_bytes` free.
+        """
         if self.free_bytes() < self.bounds.reserve_bytes + self.bounds.ballast_bytes:
             return False
         try:

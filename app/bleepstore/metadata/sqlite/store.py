@@ -98,7 +98,9 @@ class SqliteStore(SqlStore):
     # -- opening and closing -------------------------------------------------------------------------------------
 
     def migrate(self) -> None:
-        """Create the database file, or migrate it to the current schema. The caller holds the exclusive data lock.
+        """Create the database file, or migrate it to the current schema.
+
+        The caller must hold the exclusive lock that keeps other processes from using the stored data.
 
         Raises: SchemaMismatch, ServiceUnavailable.
         """
@@ -270,7 +272,10 @@ class SqliteStore(SqlStore):
 
 
 def _enter(path: str) -> OpenFiles:
-    """Register this process as a user of the database, before it is opened. Raises: ServiceUnavailable."""
+    """Lock the database's `.state` file, to show other processes that this one is using the database.
+
+    Call this before opening the database. Raises: ServiceUnavailable.
+    """
     try:
         files = OpenFiles(path)
     except OSError as error:

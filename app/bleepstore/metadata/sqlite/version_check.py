@@ -1,7 +1,7 @@
-"""Checks that the SQLite library is new enough, and whether it is safe for several writing processes.
+"""Checks that the SQLite library is new enough, and whether several processes can safely write to one database.
 
-SQLite 3.7.0 to 3.51.2 can corrupt a database when one process restarts the WAL while another commits, which multiple
-workers do all the time. Source: the release notes of SQLite 3.51.3.
+SQLite 3.7.0 to 3.51.2 can corrupt a database if one process restarts the WAL while another commits. That happens all
+the time in a server with several workers. Source: the release notes of SQLite 3.51.3.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ OLDEST_VERSION = (3, 39, 0)  # for IS DISTINCT FROM, RETURNING and UPDATE … FR
 
 
 def is_safe_for_multiple_writers(version: str) -> bool:
-    """Return whether several processes may write with a library of this version, such as "3.51.3"."""
+    """Return whether this SQLite version, such as "3.51.3", lets several processes write to one database safely."""
     return _parts(version) >= SAFE_VERSION
 
 

@@ -50,7 +50,7 @@ class FairWriteLock:
             self.gate.release()
 
     def holder(self) -> str | None:
-        """Describe the other process that holds the write lock, or return None if the system does not report one."""
+        """Return a description of the other process that holds the write lock, or None if /proc/locks shows none."""
         for lock in (self._turn, self._next):
             others = [pid for pid in procinfo.lock_holders(os.fstat(lock).st_ino) if pid != os.getpid()]
             if others:

@@ -1,16 +1,18 @@
-"""Counts each response from the response cache with a single addition, before the response is sent.
+"""Keeps the request metrics for responses served from the response cache, at the cost of one addition per response.
 
 A cached response takes only about 20 us of CPU time, so even one addition to a counter in mapped memory (0.13 us) is
-noticeable. The request count and the total duration are therefore packed into one floating-point number. Each request
-adds 1 to the integer part, and its scaled duration to the fractional part.
+noticeable. The request count and the total duration are therefore packed into one floating-point number. Before its
+response is sent, each request adds 1 to the integer part, and its scaled duration to the fractional part.
 
-There is one *record* of counters for each combination of metric labels and response size. Bytes are therefore not
-counted separately: their total is the record's count times its response size.
+There is one *record* of counters for each combination of metric labels and response size. Bytes therefore need no
+counter: their total is the record's count times its response size.
 
-The packed number must be emptied before its fractional part reaches 1 or loses precision. The method `settle`, which
-runs a few times a second, moves the number's content to separate values for the count and the seconds. Such a
-*settlement* takes several steps. Between any two steps, another process may read the record, or a signal may kill this
-process. So that it is consistent at every step, a record has these values:
+The packed number must be reset before its fractional part reaches 1 or loses precision. The method `settle()`, which
+runs a few times a second, unpacks the number into separate totals for the count and the seconds. This is called a
+*settlement*.
+
+A settlement takes several steps. Between any two steps, another process may read the record, or a signal may kill this
+process. To stay consistent at every step, a record has these values:
 
     0 ended         number of finished settlements; equal to `begun` unless one is in progress
     1 packed        requests + their seconds x PACKED_PER_S, since the last settlement
@@ -45,7 +47,10 @@ ENDED, PACKED, COUNT, SECONDS, NEW_COUNT, NEW_SECONDS, BEGUN, WIDTH = range(8)
 
 
 class CachedResponseCounts:
-    """Counts the responses that one process serves from its response cache. Use it only on the gevent hub."""
+    """Counts the responses that one process serves from its response cache.
+
+    Use it only in the thread that runs gevent's event loop.
+    """
 
     def __init__(self, cells: MmapValues) -> None:
         self._cells = cells
@@ -80,10 +85,10 @@ class CachedResponseCounts:
         self._finish(base)
 
     def _repair(self, base: int) -> None:
-        """Finish an interrupted `_settle` of the counter record at offset `base`.
+        """Finish updating the group of counters at offset `base`, if a killed worker left it half updated.
 
-        A worker can be killed while `_settle` is moving the record's packed counter to the separate count and seconds
-        values. The worker that next uses the record completes that move.
+        `_settle()` takes several steps to unpack a combined counter into a request count and a total duration. If a
+        worker is killed between those steps, the next worker to use the counters completes them here.
         """
         if self._values[base + ENDED] != self._values[base + BEGUN]:
             self._finish(base)
@@ -96,7 +101,7 @@ class CachedResponseCounts:
 
 
 def unpack_record(values: list[float]) -> tuple[float, float]:
-    """Return the number of requests in a record and their total duration in seconds."""
+    """Return the number of requests and their total duration in seconds, given one group of raw counter values."""
     if values[ENDED] != values[BEGUN]:
         return values[NEW_COUNT], values[NEW_SECONDS]
     packed = values[PACKED]

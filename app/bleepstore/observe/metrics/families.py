@@ -31,8 +31,8 @@ class Family(NamedTuple):
 
     `name` omits PREFIX, and a counter's name ends in `_total`. `buckets` holds a histogram's upper bounds.
 
-    The field `always` lists the label values whose series are reported from the start, with the value zero. If a series
-    first appeared with a non-zero value, Prometheus would miss that first increase.
+    The field `always` lists the label values whose series are reported as zero until they are first counted. Prometheus
+    would miss the first increase of a series that did not exist before that increase.
     """
 
     name: str

@@ -1,4 +1,4 @@
-"""Counters, histograms and gauges, stored in one process's memory-mapped values (mmap_values.py).
+"""Counters, histograms and gauges. Each process keeps their values in its own memory-mapped file (mmap_values.py).
 
 Only one thread at a time may update a given value.
 """
@@ -58,9 +58,10 @@ def _key(family: Family, labels: tuple[str, ...]) -> Key:
 
 
 class Series:
-    """Creates and caches the functions that update one metric family, one for each combination of label values.
+    """A metric with labels. Calling it with label values returns a function that updates that time series.
 
-    A function is not created until it is first used, so it is always created after the process has forked.
+    Each update function is created on first use and then cached. It is therefore never created before the process
+    forks.
     """
 
     def __init__(self, cells: Callable[[], MmapValues], make: Callable[..., Add], family: Family) -> None:
@@ -70,7 +71,10 @@ class Series:
         self._functions: dict[tuple[str, ...], Add] = {}
 
     def __call__(self, *labels: str) -> Add:
-        """Return the update function for these label values, which must come from a bounded set."""
+        """Return the function that updates the time series with these label values.
+
+        The label values must come from a bounded set, because each combination is cached.
+        """
         function = self._functions.get(labels)
         if function is None:
             function = self._functions[labels] = self._make(self._cells(), self._family, *labels)
@@ -120,15 +124,15 @@ class BackgroundMetrics:
         self._runs(self._task, "failed")(1)
 
     def did(self, action: str, count: int) -> None:
-        """Add `count` to the counter of one kind of work that the background task does.
+        """Record that the background task performed `action` another `count` times.
 
-        The parameter `action` names that kind of work, and must come from a small, fixed set of names.
+        `action` becomes a metric label, so it must come from a small, fixed set of names.
         """
         self._actions(self._task, action)(count)
 
 
 class Vitals:
-    """Samples two gauges a few times a second: the gevent hub's lag, and the number of queued metadata writes."""
+    """Samples two gauges a few times a second: the event loop's lag, and the number of queued metadata writes."""
 
     def __init__(
         self,
@@ -138,10 +142,11 @@ class Vitals:
         sleep: Callable[[float], object],
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        """Create the sampler. The function `queue_depth` returns the number of writes waiting for the metadata engine.
+        """Create the sampler, which calls two of the given functions for every sample.
 
-        The function `settle` is called after each sample. The metrics of cached responses are kept in a packed form,
-        and that function unpacks them before they lose precision.
+        * `queue_depth()` returns the number of writes that are waiting for the metadata engine.
+        * `settle()` moves the counters of response cache hits into the running totals. Each of those counters packs a
+          count and a duration into one float, which would lose precision if it grew too large.
         """
         self._values = cells.values
         self._lag = cells.offset((families.HUB_LAG.name,), HUB_LAG_WIDTH)
@@ -175,10 +180,10 @@ class Vitals:
 
 
 def lag_at(now_s: float, lag_s: float, written_s: float) -> float:
-    """Return a worker's event loop lag at the time `now_s`, given the sample `lag_s` that it wrote at `written_s`.
+    """Return a worker's event loop lag at the time `now_s`. The worker last reported `lag_s`, at the time `written_s`.
 
-    A blocked event loop cannot write a new sample. If the next sample is overdue, the delay therefore counts as lag
-    too.
+    A worker whose event loop is blocked cannot report anything. The result is therefore `lag_s` or the time by which
+    the next report is overdue, whichever is greater.
     """
     return max(lag_s, now_s - written_s - VITALS_EVERY_S) if written_s else 0.0
 

@@ -1,4 +1,6 @@
-"""Metric values that survive their process, stored as keyed records in a memory-mapped file.
+"""Stores metric values in a memory-mapped file, so that they are not lost when a process exits.
+
+The file is a sequence of records, each with a key and a list of values. Its layout, by byte offset:
 
     0    8 bytes    MAGIC
     8    double     offset of the next record, in 8-byte units; written last, so that adding a record is atomic
@@ -36,8 +38,8 @@ _LOST: Final = "lost"
 class MmapValues:
     """Stores one process's metric records in a memory-mapped file, or in anonymous memory if `path` is None.
 
-    If the file already exists, its values are kept, so a new worker continues counting where the worker that it
-    replaces stopped. Elsewhere in the code, instances of this class are named `cells`.
+    If the file already exists, its values are kept, so a replacement worker continues from its predecessor's counts.
+    Variables that hold an instance of this class are named `cells`.
     """
 
     def __init__(self, path: str | None = None) -> None:
@@ -63,10 +65,11 @@ class MmapValues:
         self._lost = self.offset((_LOST,), VALUES_MAX)
 
     def offset(self, key: Key, width: int) -> int:
-        """Return the index in `values` at which the record for `key` begins. Thread-safe.
+        """Return the index in `self.values` of the first value of the metric `key`. Thread-safe.
 
-        If there is no such record, add one with `width` values. If there is no space for it, return the index of a
-        scratch record that scrapes ignore. The counts for `key` are then lost, but no error is raised.
+        If the metric has no record yet, add a record with `width` values. If the file has no room for that record, no
+        error is raised. The index then points to a dummy record that is never exported, so the counts for `key` are
+        lost.
         """
         with self._lock:
             found, known_width = self._offsets.get(key, (None, width))
@@ -124,7 +127,7 @@ class MmapValues:
 
 
 def read(path: str) -> Iterator[tuple[Key, list[float]]]:
-    """Yield the key and the values of each record in a counter file, which another process may be writing to.
+    """Yield the key and the values of each record in a metrics file, which another process may be writing to.
 
     Yield nothing if the file is not initialised yet.
     """

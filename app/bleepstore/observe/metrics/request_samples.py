@@ -1,8 +1,8 @@
-"""Builds the request metric families at scrape time, from the records that requests.py keeps.
+"""Builds the Prometheus request metrics at scrape time, from the counters that each worker keeps (requests.py).
 
-Each worker may have thousands of records, one for each combination of S3 bucket, status and size. Each record holds a
-whole histogram, so reporting the records separately would make a scrape expensive. The histograms are therefore first
-summed by operation, method and path, because these labels have few combinations.
+A worker may have thousands of counter records, one for each combination of S3 bucket, status and size. Each record
+holds a whole histogram, so reporting the records separately would make a scrape expensive. The histograms are therefore
+first summed by operation, method and path, because these labels have few combinations.
 """
 
 from __future__ import annotations
@@ -53,10 +53,10 @@ class Histograms:
         self.seconds = self.first_seconds = self.received_bytes = self.sent_bytes = 0.0
 
     def add_cached(self, count: float, seconds: float, size_bytes: int) -> None:
-        """Add `count` responses that were served from the response cache to the histograms.
+        """Update the histograms with `count` responses that were served from the response cache.
 
-        Each of these responses has the size `size_bytes` and was sent in one chunk. All are counted in the shortest
-        range of the duration histogram.
+        Each of these responses has the size `size_bytes` and was sent in one chunk. All are counted in the lowest range
+        of the duration histogram.
         """
         self.durations[0] += count
         self.first[0] += count
@@ -67,9 +67,10 @@ class Histograms:
         self.sent_bytes += count * size_bytes
 
     def add_whole(self, values: Values, count: float, received_class: int, sent_class: int) -> None:
-        """Add responses that were sent in one chunk to the histograms.
+        """Update the histograms with `count` responses, each of which was sent in a single chunk.
 
-        For such a response, the time to first byte equals the total duration.
+        For these responses, the time to first byte equals the total duration. `received_class` and `sent_class` are the
+        indexes of the histogram ranges for the request size and the response size.
         """
         durations = values[:DURATIONS]
         self.durations = list(map(add, self.durations, durations))
@@ -98,9 +99,9 @@ class RequestSamples:
         self._histograms: dict[Key, Histograms] = defaultdict(Histograms)  # by operation, method and path
 
     def add(self, key: Key, values: Values) -> bool:
-        """Add one record from a worker's counter file to the totals.
+        """Add one record from a worker's metrics file to the request totals, and return True.
 
-        If the record does not count requests, ignore it and return False.
+        If the record belongs to some other metric, ignore it and return False.
         """
         kind = key[0]
         if kind == WHOLE:

@@ -57,9 +57,10 @@ def permit(request: S3Request, target: Bucket, example: Version) -> None:
 
 
 def _allows_log_delivery(write: S3Request, source: Bucket) -> bool:
-    """Return whether the target bucket lets AWS's log delivery service write the log object.
+    """Return whether AWS's log delivery service may perform `write`, which stores an access log of `source`.
 
-    The result is also False if a policy explicitly denies the caller that write.
+    The target bucket's policy or ACL must allow the service to write. Even then, the result is False if a policy
+    explicitly denies the write to the user who is configuring the logging.
     """
     caller, target, key = write.principal, write.bucket, write.key
     account = Principal(target.owner_id, "account")

@@ -71,9 +71,10 @@ def value(request: S3Request, name: str, version: Version | None) -> tuple[str, 
 
 
 def late_keys(request: S3Request) -> tuple[str, ...]:
-    """Return the condition keys whose values are not known yet, because they depend on the body or on stored data.
+    """Return the policy condition keys whose values are not known yet, because they depend on the body or stored data.
 
-    The view authorises the request again once it has these values. See `bleepstore.auth.authz.resource.RequestContext`.
+    The request handler authorises the request a second time when the values are known. See
+    `bleepstore.auth.authz.resource.RequestContext`.
     """
     if request.described is None and request.rule.operation in _STORED_KEYS:
         return _STORED_KEYS[request.rule.operation]
@@ -183,7 +184,7 @@ def _is_service(request: S3Request) -> tuple[str, ...] | None:
 def _region(request: S3Request) -> tuple[str, ...] | None:
     """Return the value of the condition key aws:RequestedRegion.
 
-    This is the server's region. If the server has no region, it is the bucket's region.
+    The value is the server's region if one is configured, and otherwise the bucket's region.
     """
     return _one(request.store.region or (None if request.looked_up is None else request.bucket.region))
 
@@ -237,7 +238,10 @@ def _copy_source(request: S3Request) -> tuple[str, ...] | None:
 
 
 def _metadata_directive(request: S3Request) -> tuple[str, ...] | None:
-    """Return x-amz-metadata-directive in upper case, because the view treats the value as case-insensitive."""
+    """Return the x-amz-metadata-directive header in upper case, for use in policy conditions.
+
+    The request handler accepts the value in any case, so a policy must match every spelling too.
+    """
     directive = request.headers.get("x-amz-metadata-directive")
     return None if directive is None else (directive.upper(),)
 
@@ -253,9 +257,10 @@ def _master_key(request: S3Request) -> tuple[str, ...] | None:
 def _parameter(*names: str) -> Callable[[S3Request], tuple[str, ...] | None]:
     """Return a function that reads the value of a policy condition key from a request's query string.
 
-    The function returns the first of the query parameters `names` that is present and that the request's operation
-    accepts. Parameters that the operation does not accept are skipped, because GET and HEAD requests silently ignore
-    them. A client could otherwise satisfy a policy condition by adding a parameter that has no effect.
+    The function tries the query parameters `names` in order, and returns the first value that it finds.
+
+    Only parameters that the request's S3 operation supports are considered. GET and HEAD requests silently ignore other
+    parameters, so a client could otherwise satisfy a policy condition by adding a parameter that has no effect.
     """
 
     def read(request: S3Request) -> tuple[str, ...] | None:

@@ -54,10 +54,10 @@ class RateCounter:
         return max(0.0, self._times[self._find(hash(name))] - now_s - self._ahead_max_s)
 
     def _find(self, hashed: int) -> int:
-        """Return the index of the slot that belongs to a user or address, given the hash of its name.
+        """Return the index of the hash table slot that tracks a user or address, given the hash of its name.
 
-        The hash selects NEIGHBOURS consecutive slots to search. If none of them belongs to this name yet, the slot that
-        has been idle longest is reset and assigned to it.
+        Search NEIGHBOURS consecutive slots, starting at the position that the hash selects. If the name is not found,
+        reset the slot among them that has been idle longest, and assign that slot to the name.
         """
         if self._hashes[hashed & _MASK] == hashed:
             return hashed & _MASK

@@ -41,13 +41,15 @@ _CANNED: Final = (
 def require(
     request: S3Request, stored: Version | Upload, check: Callable[[S3Request], None], *, or_none: bool = False
 ) -> None:
-    """Authorise a write as if it carried the PutObject headers that would create the object or upload `stored`.
+    """Authorise a write as if it were a PutObject request that creates `stored`, an existing object or upload.
 
-    Several sets of headers may describe the same object. Each set in turn is placed in `request.described` and tested
-    with `check`, which must raise AccessDenied to reject it. The first set that passes stays in `request.described`.
+    Several sets of PutObject headers may produce the same object. Each set in turn is placed in `request.described` and
+    tested with `check`, which must raise AccessDenied to reject it. The first set that passes stays in
+    `request.described`.
 
-    With `or_none`, an empty set is tried first. Use it for the initiator of an upload, who was already authorised
-    against the real headers when the upload was created.
+    If `or_none` is true, an empty set is tried first. Pass it if the caller initiated the upload, because their real
+    headers were already authorised when the upload was created.
+
     Raises: AccessDenied if no set passes.
     """
     others = [item for item in request.policy_headers if not item[0].startswith(OBJECT_PROPERTY_PREFIXES)]
@@ -60,7 +62,7 @@ def require(
 
 
 def _descriptions(request: S3Request, stored: Version | Upload) -> Iterator[Items]:
-    """Yield each set of PutObject headers that would create the object or upload `stored`, the shortest set first."""
+    """Yield each set of PutObject headers that would reproduce `stored`, an object or upload, shortest set first."""
     attributes = stored.attributes
     always: Items = []
     if stored.tags:

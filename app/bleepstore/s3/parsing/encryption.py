@@ -35,9 +35,10 @@ SOURCE_CUSTOMER: Final = "x-amz-copy-source-server-side-encryption-customer-"
 
 
 def data_key_for(request: S3Request, source_key: bytes | None = None) -> DataKey | None:
-    """Return the data key for a new object or upload, or None if it will not be encrypted.
+    """Return the data key that will encrypt a new object or upload, or None if it is to be stored unencrypted.
 
     For a copy of an encrypted object, pass the source's data key as `source_key`. The copy then reuses that data key.
+
     Raises: InvalidArgument, InvalidRequest, AccessDenied, S3NotImplemented, and the errors of `Keys.make`.
     """
     store, bucket = request.store, request.bucket
@@ -53,9 +54,10 @@ def data_key_for(request: S3Request, source_key: bytes | None = None) -> DataKey
 
 
 def with_bucket_key(request: S3Request, new: NewObject) -> NewObject:
-    """Return `new`, marked as using an S3 Bucket Key if it is an SSE-KMS object and Bucket Keys are enabled for it.
+    """Return `new`, with the S3 Bucket Key header added if the object uses SSE-KMS and Bucket Keys are enabled.
 
-    The request header decides. If the header is absent, the bucket's default encryption decides.
+    The request's Bucket Key header determines whether they are enabled. If that header is absent, the bucket's default
+    encryption configuration applies.
     """
     if new.data_key is None or new.data_key.encryption.kind != SSE_KMS:
         return new
@@ -95,9 +97,10 @@ def key_of(request: S3Request, stored: Version | Upload, prefix: str = CUSTOMER)
 
 
 def check_customer_key(request: S3Request, stored: Version | Upload) -> None:
-    """Verify the request's SSE-C key against `stored`, for operations that return no object data.
+    """Check that the request has the correct SSE-C key for the object or upload `stored`, if it needs one.
 
-    Raises: the errors of `key_of`.
+    This is for operations that return no object data, and so do not need the data key. Raises: the errors of
+    `key_of()`.
     """
     if (stored.encryption is not None and stored.encryption.kind == SSE_C) or f"{CUSTOMER}algorithm" in request.headers:
         key_of(request, stored)
@@ -117,9 +120,9 @@ def encryption_headers(request: S3Request, described: Encryption | None) -> list
 
 
 def written_headers(request: S3Request, stored: Version | Upload) -> list[tuple[str, str]]:
-    """Return the response headers that describe the encryption of an existing object or upload (`stored`).
+    """Return the encryption headers for the response to an append, UploadPart or similar write.
 
-    They are sent by operations that add to the object or upload, such as an append or UploadPart.
+    The headers describe `stored`, the existing object or upload to which the request adds data.
     """
     return [*encryption_headers(request, stored.encryption), *bucket_key_in(stored.attributes.headers)]
 
@@ -131,7 +134,7 @@ def created_headers(request: S3Request, new: NewObject, described: Encryption) -
 
 
 def _asked(request: S3Request) -> EncryptionSpec | None:
-    """Return the encryption that a write's headers request, or None."""
+    """Return the server-side encryption that the request's headers ask for, or None if they ask for none."""
     headers = request.headers
     kind, customer_key = headers.get(PREFIX), _customer_key(request, CUSTOMER)
     if customer_key is not None:

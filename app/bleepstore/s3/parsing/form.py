@@ -40,10 +40,10 @@ class Form(NamedTuple):
 
 
 def read_form(payload: Payload, content_type: str | None) -> Form:
-    """Read the fields of a form, up to the beginning of the file.
+    """Read the fields of a browser upload form, and stop where the uploaded file begins.
 
     Raises: PreconditionFailed (wrong content type), MalformedPOSTRequest, MaxPostPreDataLengthExceeded, InvalidArgument
-    (no file), and the errors of the payload.
+    (no file), and any error from reading `payload`.
     """
     if not is_form(content_type):
         raise PreconditionFailed(

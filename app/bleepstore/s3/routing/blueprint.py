@@ -37,10 +37,10 @@ class S3Blueprint:
         listing: tuple[str, str] | None = None,
         name: str = "",
     ) -> Callable[[View], View]:
-        """Register a view for an S3 operation.
+        """Return a decorator that registers a view for an S3 operation.
 
-        The parameter `needs` says what the pipeline looks up before it calls the view. The default is `Needs.BUCKET`,
-        or `Needs.NOTHING` for service-level operations.
+        `needs` specifies which metadata is looked up before the view is called. The default is `Needs.BUCKET`, or
+        `Needs.NOTHING` for operations whose path has no bucket.
         """
         level = Level.OBJECT if "<key:" in path else Level.BUCKET if "<bucket>" in path else Level.SERVICE
 

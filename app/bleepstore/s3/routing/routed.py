@@ -34,15 +34,17 @@ class Incoming(NamedTuple):
 class Routed(NamedTuple):
     """A parsed request and the routing rule that it matched.
 
-    The field `form` is the cache key that selects one of an object's cached responses. It is set only for plain reads,
-    which request a whole object or its tags without any options. The values are:
+    The server caches several responses per object, and the field `form` says which of them this request needs:
 
-    * "GET" or "HEAD" for the object
-    * "GET ENABLED" or "HEAD ENABLED" if the client also requests the checksum
-    * "GET tagging" for the tags
+    * "GET" or "HEAD" for the whole object
+    * "GET ENABLED" or "HEAD ENABLED" for the whole object with its checksum (x-amz-checksum-mode: ENABLED)
+    * "GET tagging" for the object's tags
+    * None for any other request, including a read with other options
 
-    The field `proof` is the parsed signature, if it could be derived from an earlier request. The field `services` is
-    set only for APIs other than S3, and lists the service names that the signature may use.
+    The field `proof` is the request's parsed signature. It is set only if the parsing of an earlier request could be
+    reused.
+
+    The field `services` is set only for APIs other than S3. It lists the service names that the signature may use.
     """
 
     target: Target
@@ -68,11 +70,11 @@ class TemplateRouter:
         route: Callable[[str], Routed | None],
         read_target: Callable[[str], tuple[Target, Query]],
     ) -> None:
-        """Create a router from the signature template of an earlier GET or HEAD request.
+        """Create a router for requests that resemble an earlier GET or HEAD request.
 
-        The parameter `route` is the function `Pipeline.route`, and the parameter `read_target` is the function
-        `parse_target`. Both are passed with the earlier request's method and headers already bound, so they take only
-        the request target.
+        * `signed` parses the signature of a new request by reusing the work done for the earlier request.
+        * `route` is `Pipeline.route()`, and `read_target` is `parse_target()`. Both have the earlier request's method
+          and headers already bound, so their only argument is the request target (path and query).
         """
         self._signed = signed
         self._route = route
@@ -80,13 +82,13 @@ class TemplateRouter:
         self._object = route("/bucket/key")  # supplies `rule` and `form` for every object read without a query
 
     def route(self, target: str, timestamp: str, invocation_id: str, signature: str) -> Routed | None:
-        """Route a request that matches the template. Return None if the request needs a full parse instead.
+        """Route a request, given the parts in which it differs from the request that this router was built from.
 
-        The path in `target` must be canonical.
+        The path in `target` must already be in the canonical form that is used for signing. Return None if the request
+        has to be parsed in full instead.
 
-        The result normally includes the parsed signature. For a sample of the requests, the signature is left out on
-        purpose. Those requests then go through full authentication, so that the time that authentication takes can be
-        measured.
+        The result normally includes the parsed signature. The signature is omitted for a sample of requests, so that
+        they go through full authentication and the server can measure how long that takes.
         """
         path, _, raw_query = target.partition("?")
         query = query_signed_in_header(raw_query) if raw_query else ""
@@ -110,9 +112,10 @@ class TemplateRouter:
 
 
 def form_of(rule: Rule, query: Query, headers: Headers) -> str | None:
-    """Return the key under which the response to this request is cached (`Routed.form`), or None if it is not cached.
+    """Return the name, such as "GET" or "HEAD", under which the object's cached response to this request is stored.
 
-    Only reads of a whole object or of its tags, without any options, are cached.
+    Only reads of a whole object or of its tags, without any options, are cached. Return None for any other request.
+    `Routed` lists all the names.
     """
     is_tag_read = rule.operation == "GetObjectTagging" and tuple(query) == ("tagging",)
     if not (is_tag_read or (rule.operation in _PLAIN_READS and query.is_plain)) or not headers.asks_for_all:

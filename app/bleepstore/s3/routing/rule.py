@@ -15,7 +15,7 @@ class Level(enum.StrEnum):
 
 
 class Needs(enum.StrEnum):
-    """Specifies which metadata the pipeline must look up for an operation before it authorises the request."""
+    """The metadata that must be looked up for an operation before its request can be authorised."""
 
     NOTHING = "nothing"
     BUCKET = "bucket"
@@ -29,12 +29,13 @@ class Rule:
 
     * `action`: the IAM action that the caller needs.
     * `version_action`: the IAM action that is needed instead if the request has a `versionId`.
-    * `copies`: if true, the rule matches only requests with x-amz-copy-source, and takes precedence for them.
+    * `copies`: if true, the rule matches only requests with x-amz-copy-source, and takes precedence over rules
+      without this flag.
     * `query`: the name and value of a query parameter that the request must have.
     * `parameters`: the query parameters that the operation accepts in addition to its sub-resource.
-    * `listing`: for a route that either returns one item or lists all items, a pair of the query parameter that names
-      the item and the IAM action for listing. A request without that parameter needs the action for listing.
-    * `judges`: if true, the pipeline does not authorise the request, because the view does so itself.
+    * `listing`: a pair (query parameter, IAM action), for a route that can either get one item or list all items.
+      A request without that parameter is a listing, and needs that IAM action instead of `action`.
+    * `judges`: if true, the view authorises the request itself, so the usual authorisation step is skipped.
     """
 
     operation: str

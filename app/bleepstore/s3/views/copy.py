@@ -104,11 +104,13 @@ def _is_same_object(request: S3Request, found: Lookup, source: Version) -> bool:
 
 
 def _changes_object(request: S3Request, source: Version) -> bool:
-    """Return whether a copy of an object onto itself changes its storage class, website redirect or encryption.
+    """Return whether copying an object onto itself counts as changing its storage class, redirect or encryption.
 
-    Even if the request has no encryption headers, default encryption can count as a change. If the bucket has a default
-    encryption configuration, the copy always counts as a change, as at AWS. If only the server encrypts by default, the
-    copy counts as a change unless the source is already encrypted with SSE-S3.
+    It counts as a change in any of these cases:
+
+    * The request has a storage class, website redirect or encryption header.
+    * The bucket has a default encryption configuration, even if the object already matches it (as at AWS).
+    * The server encrypts by default, and the object is not yet encrypted with SSE-S3.
     """
     if request.headers.beginning_with(_CHANGING_HEADERS) or encryption.DOCUMENT in request.bucket.documents:
         return True

@@ -122,8 +122,8 @@ def _require(request: S3Request, key: str) -> archives.Found:
 def _exists(request: S3Request, key: str) -> bool:
     """Return whether an object exists at `key`, without checking the caller's permissions.
 
-    The errors of `_require` cannot be used for this, because a caller without list permission gets AccessDenied whether
-    or not the object exists.
+    `_require()` cannot tell whether an object exists. If the caller lacks list permission, it raises AccessDenied for
+    missing objects as well as for forbidden ones.
     """
     version = lookup.version(request.store, request.bucket.name, key, None).version
     return version is not None and not version.is_delete_marker

@@ -191,11 +191,12 @@ def _upload_id(request: S3Request) -> str:
 def _upload(request: S3Request) -> Upload:
     """Return the multipart upload that the request names, after checking that the caller may use it.
 
-    The upload may already be completed. The caller may use it if they are its initiator or the bucket owner, or if the
-    bucket policy allows them the request's action.
+    The upload may already be completed. The caller must be its initiator or the bucket owner, or be allowed the
+    request's action by the bucket policy. If the action is s3:PutObject and policies apply, those policies must also
+    allow writing the object.
 
-    Raises: AccessDenied, NoSuchUpload. If the upload does not exist, NoSuchUpload is raised only for a caller who could
-    have started such an upload or who may access every upload. Other callers get AccessDenied.
+    Raises: AccessDenied, NoSuchUpload. If the upload does not exist, only callers who may write to the key or may use
+    any upload get NoSuchUpload. Other callers get AccessDenied.
 
     Source: "Multipart upload API and permissions", AWS S3 user guide.
     """

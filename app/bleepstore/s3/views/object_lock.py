@@ -111,7 +111,7 @@ def put_object_legal_hold(request: S3Request) -> S3Response:
 def _locked(request: S3Request) -> Version:
     """Return the requested version, and check that its bucket has Object Lock enabled.
 
-    Raises: the errors of `require_object` and `object_lock.require`.
+    Raises: InvalidRequest if Object Lock is not enabled, and the errors of `require_object()`.
     """
     version = require_object(request)
     object_lock.require(request.bucket)

@@ -52,9 +52,9 @@ class CrossOriginRequest:
         self._apply(cors.rules(bucket))
 
     def find_bucket(self, store: Store, name: str) -> None:
-        """Look up the bucket and apply its CORS rules, unless `enter` has already done so.
+        """Look up the bucket and choose the CORS headers from its rules, unless `enter()` has already been called.
 
-        A request can fail before the pipeline looks up its bucket, for example because of a wrong signature. The error
+        A request can fail before its bucket has been looked up, for example because of a wrong signature. The error
         response still needs CORS headers.
         """
         if self._bucket is None:

@@ -68,8 +68,10 @@ class BodyReader:
     def receive(self, max_bytes: int) -> bytes:
         """Return up to `max_bytes` of the body, waiting for the network if necessary.
 
-        Return b"" only at the end of the body (I10). An error is final, and every later call raises it again. Raises:
-        RequestTimeout, IncompleteBody, BadRequest.
+        Return b"" only at the end of the body. A truncated body raises an error instead (invariant I10 in DESIGN.md).
+        After an error, every later call raises the same error.
+
+        Raises: RequestTimeout, IncompleteBody, BadRequest.
         """
         if self._is_plain and not (self.awaits_continue or self._failure):
             wanted = min(max_bytes, self._rest)
@@ -95,9 +97,9 @@ class BodyReader:
     # must be decoded as they arrive, so for those `wait` receives on the hub and the threads get the decoded bytes.
 
     def wait(self) -> bool:
-        """Wait on the gevent hub until `read_into` has bytes to copy. Return False at the end of the body.
+        """Wait in gevent's event loop until `read_into()` has bytes to copy. Return False at the end of the body.
 
-        Raises the same errors as `receive`.
+        Raises the same errors as `receive()`.
         """
         with self._translating_errors():
             if self.awaits_continue:
@@ -201,10 +203,10 @@ class BodyReader:
             raise
 
     def can_be_finished(self, rest_max_bytes: int) -> bool:
-        """Return whether the request body can be disposed of without waiting, so that the connection can be reused.
+        """Return whether the connection can be reused without waiting for more of the request body.
 
         That is the case if the body has been read completely. It is also the case if the unread remainder is at most
-        `rest_max_bytes` long and has already arrived, so that `drop_rest` can discard it.
+        `rest_max_bytes` long and has already arrived, so that `drop_rest()` can discard it.
         """
         if self._failure is not None or self.awaits_continue:
             return False
@@ -262,7 +264,7 @@ NO_BODY = NoBody()
 
 
 class WsgiInput(io.RawIOBase):
-    """Adapts a `BodyReader` to `wsgi.input`, for applications that do not use `bleepstore.body`."""
+    """Adapts a `BodyReader` to `wsgi.input`, for applications that do not read `environ["bleepstore.body"]`."""
 
     def __init__(self, wire: BodyReader | NoBody) -> None:
         super().__init__()

@@ -22,7 +22,7 @@ _TRAILER = re.compile(FIELD_LINE)
 
 
 class BodySource:
-    """Reads a body's raw bytes, first from the buffer and then from the network, and enforces the minimum rate."""
+    """Reads a body's raw bytes, first from the buffer and then from the network. Rejects clients that send too slowly."""
 
     def __init__(self, transport: Transport, limits: WireLimits) -> None:
         self.transport = transport
@@ -31,7 +31,7 @@ class BodySource:
 
     @property
     def pace(self) -> MinTransferRate:
-        """The minimum-rate check for this body.
+        """The `MinTransferRate` that detects a client sending this body too slowly.
 
         It is created only when the server first has to wait for the client, because most bodies arrive together with
         the request headers.

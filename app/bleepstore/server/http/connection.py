@@ -87,7 +87,7 @@ class Connection:
         self._watcher.start(self._on_readable)
 
     def give_up(self) -> None:
-        """Close the connection if it is idle. If a request has just arrived, keep the connection open to serve it."""
+        """Close the connection if it is idle and no bytes of a new request have arrived."""
         if self.idle_since is not None and not self._transport.buffered and not self._transport.has_arrived():
             self._leave_idle()
 
@@ -248,8 +248,9 @@ class Connection:
     ) -> bool:
         """Run the application and send its response. Return whether the connection can be reused.
 
-        The parameter `read` is the parsed request head and its route, or None if the request has not been routed yet.
-        `cache_missed` is True if the caller has already checked the response cache and found nothing.
+        `block` is the raw request line and headers, and `head` is their parsed form. If the request has already been
+        routed, `read` holds the route. `cache_missed` is True if the caller has already checked the response cache and
+        found nothing.
         """
         response = Response(self._transport, head, wire, self._service.limits)
         body: Any = None
@@ -271,9 +272,9 @@ class Connection:
                 close()
 
     def _route(self, block: bytes, head: RequestHead, wire: BodyReader | NoBody) -> Routed | None:
-        """Find the S3 operation that a request addresses, using the fast path's router.
+        """Find the S3 operation that a request addresses, so that it can bypass WSGI if eligible (the fast path).
 
-        Return None if there is no fast path or it does not route this request. The WSGI application then routes it.
+        Return None if the fast path is disabled or cannot route the request. The WSGI application then routes it.
         """
         fast_path = self._service.fast_path
         routed = None if fast_path is None else fast_path.route(head.method, head.target, head.fields)
@@ -282,13 +283,16 @@ class Connection:
         return routed
 
     def _offer_to_cache(self, block: bytes, head: RequestHead, routed: Routed) -> None:
-        """Offer a parsed request head to `HeadCache`, if the request qualifies for the fast path."""
+        """Pass a parsed request line and headers to `HeadCache`, so that identical requests need not be parsed again.
+
+        Only requests that can bypass WSGI (the fast path) are passed on. The cache decides whether to keep them.
+        """
         service = self._service
         if service.fast_path is not None and service.fast_path.takes(routed):
             service.head_cache.note(block, head, routed, service.fast_path.prove)
 
     def _run(self, head: RequestHead, wire: BodyReader | NoBody, routed: Routed | None, response: Response) -> Any:
-        """Run the application on the fast path or through WSGI, and return the response body."""
+        """Run the application and return the response body. Frequent S3 operations bypass WSGI (the fast path)."""
         service, protocols = self._service, self._protocols[head.minor_version]
         if routed is not None and service.fast_path is not None and service.fast_path.takes(routed):
             peer, is_secure = self._peer[0], service.tls is not None
@@ -319,7 +323,7 @@ class Connection:
     def _send_at_once(self, cached: CachedResponse, data: bytes) -> int:
         """Send as much of a cached response as the kernel accepts without waiting. Return the number of bytes sent.
 
-        Raises: Disconnected. The request is then recorded as finished before the exception propagates.
+        Raises: Disconnected, after recording the request as finished.
         """
         try:
             return self._transport.send_now(data)
@@ -389,17 +393,17 @@ class Connection:
     def _await_request(self) -> bool:
         """Wait for the next request and return whether it arrived.
 
-        Only TLS connections need to wait here. A plain connection does not start serving a request until the request's
-        first bytes are in the buffer.
+        The TLS subclass overrides this method. A plain connection never needs to wait here, because it starts serving a
+        request only after the first bytes have arrived. This implementation therefore just returns False.
         """
         return False
 
     def _fill_before(self, deadline: float) -> bool:
-        """Receive more of the request head.
+        """Receive more bytes of the request line and headers, and return True if any arrived.
 
-        Return False if the client has disconnected or sent nothing by the deadline.
+        Return False if the client has disconnected, or if the deadline passes before the request has begun.
 
-        Raises: RequestTimeout if the client has sent only part of the head by the deadline.
+        Raises: RequestTimeout if the deadline passes while the request line and headers are only partly received.
         """
         wait_s = deadline - monotonic()
         try:

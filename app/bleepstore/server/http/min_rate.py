@@ -10,8 +10,9 @@ class TooSlow(Exception):
 class MinTransferRate:
     """Enforces a minimum transfer rate on one client in one direction. Only time spent waiting for the client counts.
 
-    The rate is checked separately for each window, so a fast start does not make up for a slow finish. The first window
-    acts as a grace period.
+    The waiting time is divided into windows of fixed length, and the rate is checked at the end of each window. A fast
+    start therefore does not make up for a slow finish. Nothing is checked against the minimum rate before the first
+    window ends, which gives the client a grace period.
     """
 
     __slots__ = ("_moved_bytes", "_required_bytes", "_silent_s", "_stall_s", "_waited_s", "_window_s")

@@ -1,8 +1,10 @@
 """Defers calls to the next event loop iteration, after every socket has been polled again.
 
-A timer would also work, but libev waits at least a millisecond for a timer, and usually three. gevent's callbacks would
-not work. If one callback schedules another, gevent runs the new one immediately, and it runs up to a thousand of them
-before it polls the sockets again.
+The two obvious alternatives are unsuitable:
+
+* A timer is too slow. libev waits at least a millisecond for a timer, and usually three.
+* A gevent callback may run too early. If one callback schedules another, gevent runs the new one immediately. It runs
+  up to a thousand callbacks before it polls the sockets again.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ class NextTick:
         self._idle = hub.loop.idle()  # while this watcher is active, polling does not block
 
     def call_next(self, function: Callable[[], object]) -> None:
-        """Call a function once, in the next loop iteration. The hub reports any exception that it raises."""
+        """Call `function` once, in the next event loop iteration. If it raises an exception, gevent reports it."""
         if not self._waiting:
             self._check.start(self._on_tick)
             self._idle.start(_nothing)
@@ -41,7 +43,7 @@ class NextTick:
         waiter.get()
 
     def _on_tick(self) -> None:
-        """Run the waiting calls. Any calls that they add are deferred to the next iteration."""
+        """Call the queued functions. Any function that is queued meanwhile waits for the next event loop iteration."""
         waiting, self._waiting = self._waiting, []
         for function in waiting:
             try:

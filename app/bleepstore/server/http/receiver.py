@@ -37,9 +37,10 @@ class TimedOut(Disconnected):
 
 
 class Receiver:
-    """Receives from a client socket through a buffer. `is_secure` is True for a TLS socket.
+    """A buffered reader for a client socket. `is_secure` is True for a TLS socket.
 
-    One greenlet owns the socket. Only that greenlet, or a thread that it is waiting for, may read, write or close it.
+    One greenlet owns the socket, and only that greenlet may read, write or close it. As an exception, the greenlet may
+    hand the socket to a thread, provided that it waits until the thread is done.
     """
 
     __slots__ = ("_at", "_data", "_fd", "_low_water_bytes", "_sock", "is_secure")
@@ -71,7 +72,7 @@ class Receiver:
         return taken
 
     def put(self, received: bytes) -> None:
-        """Add bytes to the end of the buffer. The caller has read them from the socket itself."""
+        """Append bytes to the buffer. Use this for input that the caller has read directly from the socket."""
         self._data = self._data[self._at :] + received if self._data else received
         self._at = 0
 
@@ -96,7 +97,10 @@ class Receiver:
         return bool(received)
 
     def fill_arrived(self, wanted: int) -> bool:
-        """Buffer the input that has already arrived, without waiting. Return whether `wanted` bytes are buffered."""
+        """Move input that has already arrived into the buffer, without waiting for more.
+
+        Return whether the buffer then holds at least `wanted` bytes.
+        """
         while self.buffered < wanted:
             try:
                 if not self.fill(0.0):
@@ -119,7 +123,10 @@ class Receiver:
         return received
 
     def _receive_records(self, max_bytes: int) -> bytes:
-        """Receive bytes over TLS. Each recv returns only one TLS record, so join all that have already arrived."""
+        """Wait for one TLS record, and return its data together with that of any further records that have arrived.
+
+        This needs several recv calls, because each call returns only one record.
+        """
         pieces = [self._sock.recv(min(max_bytes, TLS_RECORD_BYTES))]
         left = max_bytes - len(pieces[0])
         self._sock.settimeout(0.0)
@@ -153,17 +160,16 @@ class Receiver:
     # -- receiving in threads (not available with TLS) -----------------------------------------------------------
 
     def wait_paced(self, pace: MinTransferRate, least_bytes: int) -> float:
-        """Wait on the gevent hub until about `least_bytes` have arrived, or the input has ended. Raises: TooSlow.
+        """Wait on the gevent hub until `least_bytes` have arrived or the input has ended. Raises: TooSlow.
 
-        The parameter `pace` enforces the client's minimum transfer rate. The wait can end with fewer than `least_bytes`
-        in two cases:
+        The wait can also end with fewer bytes:
 
-         * The client is slow. The method then waits for a smaller amount, because the kernel cannot buffer
-           `least_bytes` for every connection.
-         * The longest wait that `pace` allows is over, and at least one byte has arrived.
+         * If the client is slow, a smaller amount is enough, because the kernel cannot buffer `least_bytes` for every
+           connection.
+         * When the timeout given by `pace` expires, a single byte is enough.
 
-        Return the seconds of waiting that have not been reported to `pace` yet. The caller must report those seconds to
-        `pace`, together with the number of bytes that it then reads.
+        `pace` enforces the client's minimum transfer rate. Return the seconds of waiting that `pace` has not counted
+        yet. After reading the input, the caller must pass those seconds and the number of bytes read to `pace.note()`.
         """
         while True:
             began = monotonic()
@@ -188,7 +194,8 @@ class Receiver:
     def set_low_water(self, least_bytes: int) -> None:
         """Set SO_RCVLOWAT, so that the socket is reported readable only when `least_bytes` have arrived or input ends.
 
-        Reset the value to 1 whenever the client may send fewer than `least_bytes`, or that input would go unnoticed.
+        A smaller amount of input does not wake a waiting reader. The caller must therefore reset the value to 1 before
+        it waits for input that may be shorter, such as the next request.
         """
         if least_bytes != self._low_water_bytes:
             self._low_water_bytes = least_bytes
@@ -239,13 +246,16 @@ class Receiver:
         return bool(poll.poll(patience_ms))
 
     def has_hung_up(self) -> bool:
-        """Return whether the client has closed or reset the connection, even if input is unread. Also works for TLS."""
+        """Return whether the client has closed or reset the connection. This works even with unread input or with TLS."""
         poll = select.poll()
         poll.register(self._fd, select.POLLRDHUP)
         return bool(poll.poll(0))
 
     def has_arrived(self) -> bool:
-        """Return whether the kernel has unread input, including TLS records. Safe to call from any greenlet."""
+        """Return whether the socket has unread bytes in the kernel's receive buffer. Safe to call from any greenlet.
+
+        On a TLS connection, this checks for encrypted bytes.
+        """
         try:
             result = fcntl.ioctl(self._sock.fileno(), termios.FIONREAD, b"\0\0\0\0")
         except (OSError, ValueError):  # ValueError: the socket was closed in the meantime

@@ -113,7 +113,7 @@ class Response:
     # -- the body ------------------------------------------------------------------------------------------------
 
     def _send_whole(self, body: SentBody, whole: bytes) -> None:
-        """Send a response from the S3 pipeline whose whole body is in memory."""
+        """Send the headers and a body that is entirely in memory (`whole`)."""
         if self._is_bodiless():
             head = self._make_own_head()
             body.begin(0)
@@ -255,10 +255,10 @@ class Response:
         return _joined(lines, len(lines) + _OPENING_LINES)
 
     def _make_own_head(self) -> bytes:
-        """Serialise the status line and headers of a response from the S3 pipeline.
+        """Serialise the status line and headers of a response that BleepStore's own S3 code has built.
 
-        This is simpler than `_make_head`, which must handle any WSGI application. The pipeline's headers already
-        include Content-Length, and none of them has to be filtered out.
+        This is simpler than `_make_head`, which must handle any WSGI application. BleepStore's headers already include
+        Content-Length, and none of them has to be filtered out.
         """
         lines = [_opening(self._status, int(time())), *map(": ".join, self._headers)]
         self._add_connection(lines)
@@ -300,8 +300,8 @@ class Response:
     def _send(self, data: bytes, *, more: bool = False) -> None:
         """Send all of `data`.
 
-        The kernel usually accepts everything at once. If it does not, the client must read the rest at the minimum
-        transfer rate.
+        The kernel usually accepts everything at once. Otherwise, wait for the client to read the rest, and raise
+        TooSlow if the client falls below the minimum transfer rate.
         """
         sent = self._transport.send_now(data, more=more)
         if sent < len(data):

@@ -81,7 +81,7 @@ class SecureConnection(Connection):
             self.idle_since = self._waiting = None
 
     def _begin_tls(self) -> None:
-        """Perform the TLS handshake, under the same timeout as a request head.
+        """Perform the TLS handshake, with the same timeout as for reading a request's headers.
 
         A client that sends plain HTTP gets an error response that explains the problem. Raises: Disconnected.
         """

@@ -7,8 +7,8 @@ The ETag of each upload is also compared with the MD5. Some services use another
 customer-provided key, and their ETags never match. A mismatch therefore counts as an error only if the service has
 returned a matching ETag before.
 
-This module uses botocore directly, and gets the same client that boto3.client would return. Leaving out boto3 and
-trimming the S3 model (model.py) halves the client's memory use.
+The client is the same one that boto3.client would return, but it is created with botocore directly. Leaving out boto3
+and trimming botocore's description of the S3 API (model.py) halves the client's memory use.
 """
 
 from __future__ import annotations
@@ -85,10 +85,11 @@ class AwsStorage(RemoteStorage):
         )
 
     def clean_up(self) -> int:
-        """Abort this backend's abandoned multipart uploads and return their number. Other programs' uploads are kept.
+        """Abort this backend's abandoned multipart uploads, and return how many there were.
 
-        An upload counts as abandoned if it has received no part for `abandoned_after_s`. If its writer is still alive
-        and merely slow, the upload is aborted anyway, and the writer's next request fails.
+        An upload counts as abandoned if it has received no part for `abandoned_after_s`. Such an upload is aborted even
+        if its writer is merely slow, in which case the writer's next request fails. Uploads that other programs started
+        in the bucket are left alone.
         """
         client, count = self._client(), 0
         where = {"Bucket": self._bucket, "Prefix": f"{self.prefix}blobs/"}

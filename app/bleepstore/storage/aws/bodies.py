@@ -82,12 +82,12 @@ class Etags:
         self._trusted: set[tuple[str, bool]] = set()
 
     def compare(self, response: Mapping[str, Any], expected: str) -> None:
-        """Check that the ETag in the service's response equals the `expected` one.
+        """Check that the ETag in the service's response equals `expected`.
 
-        The expected ETag is the hexadecimal MD5, followed by "-n" for an object with n parts.
+        `expected` is the hexadecimal MD5, followed by "-n" for an object with n parts.
 
-        Raises: UpstreamError if the ETags differ, but only if this service has returned a matching ETag for the same
-        kind of upload before. See `Etags`.
+        Not every service uses MD5s as ETags. A mismatch is therefore ignored until the service has returned a matching
+        ETag for the same kind of upload (see `Etags`). From then on, a mismatch raises UpstreamError.
         """
         category = str(response.get("ServerSideEncryption") or ""), "-" in expected
         if str(response.get("ETag", "")).strip('"').lower() == expected:

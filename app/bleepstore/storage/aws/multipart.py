@@ -64,7 +64,7 @@ class AwsUpload(Upload):
         abort(self._client, self._upload)
 
     def _completed_object(self, size_bytes: int) -> dict[str, Any]:
-        """Check whether an earlier attempt has already completed the upload, and return the HeadObject response.
+        """Return the object's HeadObject response, to confirm that an earlier attempt has already completed the upload.
 
         If the response to CompleteMultipartUpload is lost, the retry fails with NoSuchUpload even though the object
         exists.

@@ -1,9 +1,10 @@
 """Stores blobs in a Google Cloud Storage bucket.
 
-An object is written only if its name is unused (ifGenerationMatch=0). An object's bytes therefore never change (I1),
-and an interrupted download can safely be resumed. If a write succeeds but its response is lost, the service rejects the
-retry with status 412 because the name is taken. The backend then checks whether the stored object is the expected one.
-The CRC32C that the service reports for each object is verified before the write is acknowledged.
+An object is written only if its name is unused (ifGenerationMatch=0). An object's bytes therefore never change
+(invariant I1 in app/DESIGN.md), and an interrupted download can safely be resumed. If a write succeeds but its response
+is lost, the service rejects the retry with status 412 because the name is taken. The backend then checks whether the
+stored object is the expected one. The CRC32C that the service reports for each object is verified before the write is
+acknowledged.
 
 A large blob is sent as chunks of one resumable upload. An abandoned upload expires after a week.
 
@@ -74,7 +75,7 @@ class GcpUpstream(Upstream):
     classify = staticmethod(errors.classify)
 
     def __init__(self, settings: Gcp) -> None:
-        """Create the session without connecting. Raises: ConfigError."""
+        """Create the HTTP session without connecting. Raises: ConfigError."""
         self.session = GcpSession(settings)
         self._path = f"storage/v1/b/{quote(settings.bucket, safe='')}/o"
 
@@ -195,11 +196,11 @@ class GcpUpstream(Upstream):
     def _require_bucket(self) -> None:
         """Raise UpstreamError if the bucket is missing.
 
-        Call this after a request for an object has returned 404, which may mean that either the object or the bucket is
-        missing. That is rare, so the extra request costs little. The check lists the bucket, so it needs no permission
-        beyond those that the backend already requires.
+        Call this after a request for an object has returned 404, which does not show whether the object or the bucket
+        is missing. A 404 is rare, so the extra request costs little. The check lists the bucket, so it needs no
+        permission beyond those that the backend already requires.
 
-        Raises: the same as `page`.
+        Raises: the same errors as `page()`.
         """
         self._require_bucket_in(self.session.send("GET", self._url("", maxResults="1", fields="nextPageToken")))
 

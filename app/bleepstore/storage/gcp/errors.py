@@ -21,7 +21,10 @@ _WORD = re.compile(r"\w{1,64}", re.ASCII)
 
 
 def classify(error: Exception) -> Trouble | None:
-    """Classify an exception from Google's client or its transport. Return None for any other exception."""
+    """Return the kind of failure (throttled, unavailable and so on) that a Google client or network error represents.
+
+    Return None for any other exception.
+    """
     if isinstance(error, GoogleAPICallError):
         return _classify_response(error)
     return classify_credential_error(error) if isinstance(error, GoogleAuthError) else transport_trouble(error)

@@ -87,7 +87,7 @@ class GcpSession:
             self._client.close()
 
     def _connect(self) -> sdk.Client:
-        """Return the client, creating it if necessary. Raises: any exception that escapes google-auth."""
+        """Return the Cloud Storage client, creating it if necessary. Exceptions from google-auth propagate unchanged."""
         if self._client is not None:
             return self._client  # another thread created it while this one was waiting
         options = {"api_endpoint": self._endpoint} if self._endpoint else None
@@ -103,9 +103,9 @@ class GcpSession:
 
 
 class _Tokens:
-    """Wraps a session's credentials so that only one thread at a time fetches a token (see `Source`).
+    """Wraps Google credentials so that only one thread at a time fetches an access token.
 
-    Both methods raise UpstreamError if no token can be obtained.
+    `before_request()` and `refresh()` raise UpstreamError if no token can be obtained.
     """
 
     def __init__(self, credentials: Credentials, source: Source) -> None:

@@ -1,9 +1,11 @@
 """One resumable upload to Google Cloud Storage.
 
-    PUT session   Content-Range: bytes 0-8388607/*                  308, Range: bytes=0-8388607
-    PUT session   Content-Range: bytes 8388608-16777215/*           308, Range: bytes=0-16777215
-    PUT session   Content-Range: bytes 16777216-16777220/16777221   200, the object's size and CRC32C
-    PUT session   Content-Range: bytes */*                          a status query: any of the responses above
+Google assigns each upload a session URL. These are the requests to that URL, with their responses:
+
+    PUT   Content-Range: bytes 0-8388607/*                  308, Range: bytes=0-8388607
+    PUT   Content-Range: bytes 8388608-16777215/*           308, Range: bytes=0-16777215
+    PUT   Content-Range: bytes 16777216-16777220/16777221   200, the object's size and CRC32C
+    PUT   Content-Range: bytes */*                          a status query: any of the responses above
 
 After a failure, it is unknown how much of a chunk has arrived, so the upload queries the service and resumes from the
 reported position. Anyone who has the session URL can write to the upload, so that URL is never logged.
@@ -98,9 +100,9 @@ class ResumableUpload(Upload):
     # -- one request ---------------------------------------------------------------------------------------------
 
     def _send(self, content: memoryview, position: int, is_last: bool) -> int:
-        """Send the bytes of the current part that the service has not received yet (`content`).
+        """Send `content`, the remainder of the current part, starting at the offset `position` in the blob.
 
-        Return the offset in the blob of the next byte that the service expects.
+        Return the offset of the next byte that the service expects.
         """
         headers = {"Content-Range": f"bytes {position}-{self._end - 1}/{self._end if is_last else '*'}"}
         if is_last:

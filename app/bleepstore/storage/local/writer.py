@@ -31,7 +31,7 @@ class Directory(Protocol):
         """Raise SlowDown if there is not enough free space."""
 
     def move_in(self, temporary: str, ref: BlobRef) -> None:
-        """Rename the file to its final name."""
+        """Rename the finished temporary file to the permanent path of the blob `ref`."""
 
 
 class LocalWriter(RoomWriter):
@@ -67,7 +67,9 @@ class LocalWriter(RoomWriter):
         return buffer[self._buffered_bytes :]
 
     def wrote(self, count: int) -> None:
-        """Append `count` bytes from the buffer that `room` returned, and write the buffer to the file if it is full.
+        """Record that the caller has put `count` bytes into the buffer that `room()` returned.
+
+        If the buffer is then full, write it to the file.
 
         Raises: SlowDown if the disk is full; ServiceUnavailable if the disk fails.
         """
@@ -76,10 +78,11 @@ class LocalWriter(RoomWriter):
             self._flush(self._buffered_bytes)
 
     def pause(self) -> None:
-        """Free the write buffer for other writers, because the client is idle.
+        """Return the write buffer to the shared pool while the client is idle, so that other writers can use it.
 
-        A buffer that holds bytes is flushed and released only if buffers are scarce. An empty buffer is always
-        released.
+        An empty buffer is always returned. A buffer that holds data is kept unless the pool is running low, in which
+        case it is flushed and returned.
+
         Raises: SlowDown if the disk is full; ServiceUnavailable if the disk fails.
         """
         buffer = self._buffer

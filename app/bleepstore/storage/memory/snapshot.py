@@ -1,14 +1,17 @@
 """The snapshot file that preserves the `memory` backend's blobs across restarts.
 
-    magic
+The file has this layout:
+
+    the magic string (MAGIC)
     for each blob: reference, time, size, CRC-32 of those fields and the content; then the content
     at the end: an all-zero reference, and the number of blobs
 
 A new snapshot is written next to the old one, fsynced, and renamed over it. A kill at any moment therefore leaves one
 complete file, old or new.
 
-The ownership marker is in a separate file, PATH.identity.json, because it is rewritten several times a minute and the
-snapshot may be as large as a GiB. The marker is ignored if there is no snapshot.
+A separate file, PATH.identity.json, holds the ownership marker, which records which store owns the blobs. The marker is
+kept apart because it is rewritten several times a minute, and the snapshot may be as large as a GiB. The marker is
+ignored if there is no snapshot.
 """
 
 from __future__ import annotations
@@ -43,7 +46,11 @@ _log = getLogger("bleepstore.storage")
 
 
 class Snapshot:
-    """The snapshot file at `path` and its ownership marker. Calls to `write` and `write_mark` must not overlap."""
+    """The file at `path` in which the `memory` backend saves its blobs.
+
+    This class also manages the ownership marker, a second file that records which store owns the blobs. Calls to
+    `write()` and `write_mark()` must not overlap.
+    """
 
     def __init__(self, path: str) -> None:
         self._path = os.path.abspath(path)
@@ -65,7 +72,7 @@ class Snapshot:
         self._opened = None
 
     def is_current(self) -> bool:
-        """Return whether the snapshot's directory has not been removed or replaced since `open` was called.
+        """Return whether the snapshot's directory still exists and is the same directory that `open()` found.
 
         Raises: ServiceUnavailable.
         """
@@ -97,8 +104,8 @@ class Snapshot:
 
         A blob's content is a list of chunks. Each is READ_BYTES long, except that the last may be shorter.
 
-        Raises: ServiceUnavailable if the file is damaged. The damage is not ignored, because a backend that started
-        empty would lose the file's intact blobs too.
+        Raises: ServiceUnavailable if the file is damaged. If the backend started empty instead, its next snapshot would
+        overwrite the blobs that are still intact.
         """
         if not self.exists():
             return
@@ -108,7 +115,10 @@ class Snapshot:
             yield from _blobs(file)
 
     def read_mark(self) -> bytes | None:
-        """Return the ownership marker, or None if it or the snapshot is missing. Raises: ServiceUnavailable."""
+        """Return the ownership marker, which records which store owns the blobs.
+
+        Return None if either the marker file or the snapshot file is missing. Raises: ServiceUnavailable.
+        """
         with as_s3_errors():
             if not exists(self._path) or not exists(self._mark_path):
                 return None
@@ -116,7 +126,10 @@ class Snapshot:
                 return file.read(MARK_MAX_BYTES)
 
     def write_mark(self, mark: bytes) -> None:
-        """Atomically replace the ownership marker's file. Raises: the same as `write`."""
+        """Atomically replace the ownership marker, the file that records which store owns the blobs.
+
+        Raises: SlowDown if the disk is full; ServiceUnavailable if the disk fails.
+        """
         self._replace(self._mark_path, lambda file: file.write(mark))
 
     def _replace(self, path: str, write: Callable[[BinaryIO], object]) -> None:

@@ -31,11 +31,12 @@ _CONTENT_RANGE = re.compile(r"bytes (\d+)-\d+/(\d+)", re.ASCII)
 
 
 def prepare(session: requests.Session, url: str) -> None:
-    """Configure a session for the service at `url`: a connection pool, and the proxies and CAs from the environment.
+    """Configure a session for the service at `url`: set up its connection pool, proxies and CA certificates.
 
-    The environment variables are read once, here. By default, `requests` reads them for every request, which makes a
-    request a quarter more expensive. The .netrc file is never read, because its credentials would replace the request's
-    signature.
+    The proxies and CAs are read from the environment once, here. By default, `requests` reads them for every request,
+    which adds about 25% to the cost of a request.
+
+    The .netrc file is never read, because its credentials would replace the request's signature.
     """
     for adapter in session.adapters.values():
         # Keep the vendor's adapters, because they may hold a client certificate.
@@ -72,7 +73,7 @@ class ResponseDownload(Download):
     """A GET response whose body has not been read yet."""
 
     def __init__(self, response: requests.Response, start: int) -> None:
-        """Wrap the response to a request for an object's bytes from the offset `start`.
+        """Wrap the response to a GET request that asked for an object's bytes starting at the offset `start`.
 
         If the response begins at a different offset, close it and raise UpstreamError.
         """

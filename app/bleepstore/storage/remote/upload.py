@@ -45,11 +45,11 @@ class Sender:
             raise EntityTooLarge(ProposedSize=str(size_bytes), MaxSizeAllowed=str(limit_bytes))
 
     def put(self, content: memoryview) -> None:
-        """Send the whole blob in one request. Raises: the same as `Calls.run`."""
+        """Send the whole blob in one request. Raises: an S3 error if the request still fails after retries."""
         self._calls.run("put", self._upstream.put, self._name, content)
 
     def begin(self) -> None:
-        """Start a multipart upload, unless one is in progress. Raises: the same as `Calls.run`."""
+        """Start a multipart upload, unless one is in progress. Raises: an S3 error if that still fails after retries."""
         if self._upload is None:
             self._upload = self._calls.run("begin", self._upstream.begin, self._name)
 
@@ -63,7 +63,10 @@ class Sender:
         return len(self._in_flight) < self._upstream.flights_max or not self._in_flight[0].is_running
 
     def send(self, content: memoryview, *, is_last: bool = False) -> None:
-        """Send the next part in the calling thread. Raises: EntityTooLarge, and the same as `Calls.run`."""
+        """Send the next part in the calling thread.
+
+        Raises: EntityTooLarge, or another S3 error if the request still fails after retries.
+        """
         self._next_part(content, is_last=is_last)()
 
     def send_in_background(self, content: memoryview, after: Callable[[], None]) -> None:
@@ -75,7 +78,10 @@ class Sender:
         self._in_flight.append(_PartInFlight(self._next_part(content), after))
 
     def complete(self) -> None:
-        """Join the parts into one object. Raises: the error of a part that failed, and the same as `Calls.run`."""
+        """Wait until all parts have been sent, then complete the multipart upload.
+
+        Raises: the error of a part that failed, or an S3 error if the final request still fails after retries.
+        """
         self._wait_for_parts(0)
         assert self._upload is not None, "parts have been sent"
         self._calls.run("complete", self._upload.complete, self._sent_bytes, deadline_s=JOIN_DEADLINE_S)

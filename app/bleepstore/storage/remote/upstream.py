@@ -1,7 +1,8 @@
 """The interface that an adapter (`aws`, `gcp`, `azure`) implements for its vendor's storage service.
 
-Each method makes one attempt and raises the vendor's own exceptions. `classify` interprets them, and `Calls` retries
-transient failures. Each method must therefore be safe to call again after an attempt whose outcome is unknown.
+Each method makes one attempt and raises the vendor's own exceptions. The caller (`Calls` in retry.py) passes an
+exception to `classify()`, and retries if the failure is transient. Each method must therefore be safe to call again
+after an attempt whose outcome is unknown.
 
 All methods are called from many native threads at once, and these threads share a single instance of the vendor's
 client. Disable that client's own retries, give it the timeouts in retry.py, and give it a pool of at least
@@ -73,8 +74,9 @@ class Upload(ABC):
     def complete(self, size_bytes: int) -> None:
         """Join the parts into one durable object of `size_bytes`.
 
-        This call may be the retry of an attempt that succeeded but whose response was lost. If the service rejects it,
-        check whether the object already exists. Allow the service up to JOIN_TIMEOUT_S (retry.py) to respond.
+        An earlier attempt may have succeeded although its response was lost. If the service rejects the request, an
+        implementation must therefore check whether the object already exists. It must allow the service up to
+        JOIN_TIMEOUT_S (retry.py) to respond.
         """
 
     @abstractmethod
@@ -83,7 +85,9 @@ class Upload(ABC):
 
 
 class Upstream(ABC):
-    """One bucket or container of a vendor's service. Object names passed to it already include the prefix.
+    """One bucket or container of a cloud storage service.
+
+    The methods take full object names, which already include the backend's configured key prefix.
 
     `flights_max` is the number of parts of one upload that may be sent concurrently. If it is 1, parts are sent
     strictly in order.
@@ -94,17 +98,21 @@ class Upstream(ABC):
 
     @abstractmethod
     def classify(self, error: Exception) -> Trouble | None:
-        """Classify an exception from the vendor's client or its transport. Return None for any other exception."""
+        """Return the kind of failure that `error` represents, such as throttling or a missing object.
+
+        Return None if the exception did not come from the vendor's client or its HTTP library.
+        """
 
     @abstractmethod
     def put(self, name: str, content: memoryview) -> None:
         """Store an object in one request, with a checksum that the service verifies. Must be safe to retry."""
 
     def replace(self, name: str, content: memoryview) -> None:
-        """Store an object like `put`, but atomically replace any existing object of the same name.
+        """Store an object like `put()`, but atomically replace any existing object of the same name.
 
-        The ownership marker is the only object that is ever replaced (I1). An adapter therefore needs this method only
-        if its backend stores an ownership marker (the capability flag `keeps_mark`).
+        This is used only for the ownership marker, a small object that identifies the store that owns this bucket.
+        Blobs are never replaced (invariant I1 in DESIGN.md). An adapter needs this method only if its backend stores
+        such a marker, which the backend declares by setting `keeps_mark`.
         """
         raise NotImplementedError
 
@@ -119,8 +127,10 @@ class Upstream(ABC):
     def get(self, name: str, start: int, end: int | None) -> Download:
         """Request the bytes [start, end) of an object, or all bytes from `start` if `end` is None.
 
-        Returns once the response has begun. `end` is greater than `start`. If the object ends within the range, either
-        return the bytes that exist or raise an error that is classified as SHORT.
+        Return as soon as the response has begun. The caller guarantees that `end` is greater than `start`.
+
+        If the object ends within the range, an implementation may return the bytes that exist. Alternatively, it may
+        raise an error that `classify()` maps to `Kind.SHORT`.
         """
 
     @abstractmethod
@@ -137,4 +147,4 @@ class Upstream(ABC):
 
     @abstractmethod
     def close(self) -> None:
-        """Close the connections. Correctness must not depend on this call."""
+        """Close the connections. An implementation must remain correct even if this method is never called."""

@@ -190,12 +190,12 @@ class SqliteStorage(ObjectStorage):
     # -- for the writer ------------------------------------------------------------------------------------------
 
     def require_space(self, size_bytes: int) -> None:
-        """Raise SlowDown if writing `size_bytes` would leave less free space than the reserve."""
+        """Raise SlowDown if writing `size_bytes` would leave less free disk space than the minimum (`reserve_bytes`)."""
         with as_s3_errors():
             self._space.require(size_bytes)
 
     def begin(self, ref: BlobRef, chunk: memoryview) -> int:
-        """Store the first chunk of a blob that is not visible yet, and return the blob's id."""
+        """Store the first chunk of a new blob, and return the blob's id. Readers cannot see the blob until `finish()`."""
         with self._database.writing(durable=False) as connection:
             connection.execute(
                 "INSERT INTO blobs (ref, size_bytes, modified_ms, owner) VALUES (?, 0, ?, ?)",
@@ -216,9 +216,10 @@ class SqliteStorage(ObjectStorage):
             _insert_chunk(connection, blob_id, number, chunk)
 
     def finish(self, ref: BlobRef, blob_id: int | None, number: int, rest: memoryview, size_bytes: int) -> None:
-        """Store a blob's last chunk, make all its chunks durable, and make the blob visible to readers (I2).
+        """Store a blob's last chunk, make all its chunks durable, and make the blob visible to readers.
 
-        The parameter `blob_id` is None if no chunk has been stored yet.
+        The blob is never visible before it is durable (invariant I2 in DESIGN.md). `blob_id` is None if no chunk has
+        been stored yet.
 
         Raises: InternalError if another process assumed that this process had died, and removed the unfinished blob.
         """
@@ -257,10 +258,10 @@ class SqliteStorage(ObjectStorage):
     # -- internals -----------------------------------------------------------------------------------------------
 
     def _owner(self) -> str:
-        """Return the value for the `owner` column of the blobs that this process is writing.
+        """Return the name that identifies this process in the `owner` column of its unfinished blobs.
 
-        The value is the name of this process's lock directory. If that directory has been removed, a new one is
-        created, and later blobs get the new name.
+        It is the name of a directory that this process keeps locked to show that it is alive. If that directory has
+        been removed, a new one is created, and later blobs get the new name.
         """
         with suppress(FileExistsError):
             file_modes.make_directory(self._owners)
@@ -284,7 +285,10 @@ class SqliteStorage(ObjectStorage):
             return [row[0] for row in rows(connection, "SELECT id FROM blobs WHERE owner = ?", (owner,))]
 
     def _reap(self, limit: int) -> int:
-        """Remove up to `limit` blobs that were marked as deleted over READERS_MAX_S ago, and return their number."""
+        """Permanently remove up to `limit` blobs that have been marked as deleted for more than READERS_MAX_S seconds.
+
+        Return the number of blobs removed.
+        """
         before_ms = self._now_ms() - self._readers_max_ms
         with self._database.reading() as connection:
             found = rows(

@@ -1,8 +1,12 @@
 """The database file of `storage.backend: sqlite`: its tables, its connections and its write lock.
 
-    blobs      one row per blob; `owner` names the process that is still writing it, `deleted_ms` is when it was deleted
-    chunks     one row per CHUNK_BYTES of a blob (the last may be shorter); the id combines blob id and chunk number
-    identity   one row with the ownership marker, which names the store that owns the blobs; older releases ignore it
+The main tables are:
+
+* `blobs` has one row per blob. Its column `owner` names the process that is still writing the blob, and `deleted_ms`
+  is the time at which the blob was deleted.
+* `chunks` holds each blob's data in rows of CHUNK_BYTES, of which the last may be shorter. A row's id combines the blob
+  id and the chunk number.
+* `identity` has one row, which names the store that owns the blobs (the ownership marker). Older releases ignore it.
 
 Blobs and metadata are in separate database files. If they shared a write-ahead log, the commit of a small object's
 metadata would have to wait for the pages of a large blob.
@@ -164,10 +168,11 @@ class Database:
 
     @contextmanager
     def reading_current_file(self) -> Iterator[apsw.Connection]:
-        """Yield a connection for reading the database file that is at the configured path now.
+        """Yield a connection that reads whichever database file is currently at the configured path.
 
-        The file may have been replaced since `open`, or `open` may not have been called. In both cases, this yields a
-        temporary read-only connection. It never creates a file.
+        If that file is the one that `open()` opened, this is an ordinary read connection. If the file has been
+        replaced, or `open()` has not been called, it is a temporary read-only connection. This method never creates a
+        file.
         """
         if self._writer is not None and self.is_current():
             with self.reading() as connection:
@@ -212,9 +217,8 @@ class Database:
     def writing(self, *, durable: bool) -> Iterator[apsw.Connection]:
         """Yield a connection inside a write transaction, and commit the transaction when the `with` block ends.
 
-        If `durable` is False, the commit is not fsynced. It becomes durable when a later transaction commits with
-        `durable` set. A power cut before then can lose the transaction, but in that case all later transactions are
-        lost too.
+        If `durable` is False, the commit is not fsynced, so a power cut can lose it until a later transaction commits
+        with `durable=True`. Commits are never lost out of order: if one is lost, so are all later ones.
         """
         with self._mutex, as_s3_errors():
             writer = self._writer
@@ -261,10 +265,12 @@ class Database:
             raise ServiceUnavailable(_WITHOUT_LOG)
 
     def _require_files(self, writer: apsw.Connection) -> None:
-        """Check that no open database file has been deleted or replaced. The caller must hold the write lock.
+        """Check that the database file and its -wal and -shm files have not been deleted or replaced.
 
-        This raises the same errors as `require`. In addition, if the write-ahead log has been deleted, it first saves
-        the log's content in the database file.
+        The caller must hold the write lock. The errors are the same as those of `require()`.
+
+        A deleted write-ahead log is still readable through the open connection. Its commits are therefore copied into
+        the database file before the error is raised, so that they are not lost.
         """
         try:
             self.require()
@@ -273,9 +279,10 @@ class Database:
             raise
 
     def _save_log(self, writer: apsw.Connection) -> None:
-        """Save the commits in a write-ahead log that was deleted while open, by checkpointing it into the database.
+        """Rescue the commits in a deleted write-ahead log by checkpointing them into the database file.
 
-        Do nothing if another process has already started a new log.
+        This works because the open connection can still read the deleted log. Do nothing if another process has already
+        started a new log.
         """
         files = self._files
         if files is not None and files.can_save_log():

@@ -23,12 +23,15 @@ class OpenFiles(FileWatch):
         self._database = path
 
     def are_same(self) -> bool:
-        """Return whether all files are still in place. Called before each transaction."""
+        """Return True if none of the database's files (main, -wal and -shm) has been deleted or replaced since opening.
+
+        This is called before each transaction.
+        """
         try:
             return self.check() is None
         except OSError:
             return False
 
     def has_database(self) -> bool:
-        """Return whether the database file is still in place."""
+        """Return True if the main database file has not been deleted or replaced since it was opened."""
         return self.is_in_place(self._database)

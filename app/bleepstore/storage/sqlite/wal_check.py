@@ -1,14 +1,14 @@
-"""Checks that the write-ahead log belongs to the storage database file (see util/sqlite_files.py).
+"""Detects a storage database file that has been replaced while its write-ahead log was left behind.
 
-The log does not belong to the file if the file has been replaced, for example by an older copy. To detect this, the
-database contains a random id and a counter that is incremented for each complete checkpoint. After the checkpoint, both
-are copied to a separate state file:
+If the file is replaced, for example by an older copy, the log does not belong to it (see util/sqlite_files.py). To
+detect this, the database contains a random id and a count of its complete checkpoints. After each complete checkpoint,
+both values are copied to a separate state file:
 
     objects.db          table `checkpoints`, one row: a random id of this file's history, and the counter
     objects.db.state    the same two values, as text
 
-The check reads the database file alone, without its log. If the file has a lower counter or a different id than the
-state file, it has been replaced.
+The check reads the database file alone, without its log. If the database file has a lower counter or a different id
+than the state file, it has been replaced.
 
 Older releases update neither the table nor the state file.
 """
@@ -60,14 +60,12 @@ class WalGuard:
             raise ServiceUnavailable(message)
 
     def begin(self) -> None:
-        """Check that the write-ahead log belongs to the database file.
+        """Check that the write-ahead log belongs to the database file, before the database is opened for writing.
 
-        Call this before opening the database for writing.
+        The check detects a replaced database file by comparing it with values saved in `<database>.state`. A
+        replacement is harmless if there is no log. In that case, the saved values are updated to match the new file.
 
-        If there is no log, it is harmless if the database file has been replaced. The state file, which later checks
-        compare with, is then updated to match the database file.
-
-        Raises: the same errors as the method `require`, which performs the check.
+        Raises: the same errors as `require()`.
         """
         self.require()
         if not self._has_log():
@@ -100,12 +98,12 @@ class WalGuard:
             return None
 
     def _write_state(self, position: Position | None) -> None:
-        """Save the database's history id and checkpoint counter (`position`) in the state file.
+        """Save the database's random id and checkpoint count (`position`) in the file `<database>.state`.
 
-        If `position` is None or the disk is full, delete the state file instead. Without a state file, the check of the
-        write-ahead log accepts every log.
+        These values are used later to detect that the database file has been replaced. If `position` is None or the
+        disk is full, the state file is deleted instead, which disables that check.
 
-        The file is not fsynced, because an outdated state file only makes that check less strict.
+        The state file is not fsynced, because outdated values only make the check less strict.
         """
         try:
             if position is not None:
@@ -122,10 +120,10 @@ class WalGuard:
             os.unlink(self._state)
 
     def _position_without_log(self) -> Position | None:
-        """Return the history id and checkpoint counter from the database file alone, ignoring its write-ahead log.
+        """Return the random id and checkpoint count stored in the database file, ignoring its write-ahead log.
 
-        An unfinished checkpoint can leave the file unreadable without its log. In that case, return the values from the
-        state file.
+        An unfinished checkpoint can leave the file unreadable without its log. In that case, return the copy of these
+        values that was saved in `<database>.state`.
         """
         if not sqlite_files.has_bytes(self._database):
             return None
