@@ -106,7 +106,7 @@ class Clouds:
         proxy, file = self._source(tokens), self._directory / "account.json"
         file.write_text(tokens.account(self._key(), proxy.url))
         settings = self._gcp(endpoint_url=self._gcs(), credentials_file=str(file))
-        return Away(settings, proxy.come_back, "the source of the credentials does not answer")
+        return Away(settings, proxy.come_back, "the source of the credentials is not responding")
 
     def gcp_file(self) -> Away:
         tokens, file = GoogleTokens(), self._directory / "account.json"
@@ -130,7 +130,10 @@ class Clouds:
         settings, environ = self._azure(self_signed(self._directory))
         environ |= {"IDENTITY_ENDPOINT": f"{proxy.url}/token", "IDENTITY_HEADER": SECRET}
         return Away(
-            settings, proxy.come_back, "the service that issues the managed identity's tokens does not answer", environ
+            settings,
+            proxy.come_back,
+            "the service that issues the managed identity's tokens is not responding",
+            environ,
         )
 
     def azure_pod(self) -> Away:

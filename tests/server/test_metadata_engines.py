@@ -177,7 +177,7 @@ def test_two_servers_share_metadata(start_server: StartServer, database: Databas
 @pytest.mark.parametrize(
     ("database", "engine", "advice"),
     [
-        (Redis, "local", "copy the folder"),
+        (Redis, "local", "copy the metadata directory"),
         (Redis, "redis", "files of Redis"),
         (Postgres, "postgres", "pg_dump"),
         (Rqlite, "raft", "rqlite's own backups"),

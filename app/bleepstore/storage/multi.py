@@ -244,7 +244,7 @@ class NamedBackend(ObjectStorage):
             # A file named in the settings may have disappeared since the server started. That must not affect the other
             # backends.
             _log.warning("storage.not_opened", extra={"backend": self.name, "reason": str(error)})
-            self._record_failure("its settings are invalid")
+            self._record_failure("it cannot be opened with its settings")
         except S3Error as error:
             self._record_failure(error.message)
         except OSError as error:

@@ -71,7 +71,7 @@ def _size(text: str) -> int:
     try:
         return _NO_LIMIT if text == "none" else Size(0, SIZE_MAX_BYTES).parse(text)
     except ValueError as error:
-        raise argparse.ArgumentTypeError(f"{error}, or none") from None
+        raise argparse.ArgumentTypeError(f"{error} (use none for no limit)") from None
 
 
 def _count(text: str) -> int:

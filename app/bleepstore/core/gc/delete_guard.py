@@ -133,7 +133,7 @@ class DeleteGuard:
             why if name == METADATA else f"Nothing was deleted on the storage backend {name}: {why}"
             for name, why in self.reasons.items()
         ]
-        return ServiceUnavailable(" ".join(reasons))
+        return ServiceUnavailable(" ".join(f"{each.removesuffix('.')}." for each in reasons))
 
 
 __all__ = ["DeleteGuard", "backends_of"]

@@ -110,8 +110,8 @@ class ObjectMethods(ABC):
          * `ages` (lifecycle rules): the key has not changed in a conflicting way since the caller read it (see
            `Removal.newest`).
          * `checks_premises`: the facts on which a lifecycle rule based the deletion are still true (see `Premise`).
-         * `locks` (Object Lock): the version is not protected at the time `removal.created_ms`. Likewise, `publish()`
-           does not replace a version that is protected at the time `new.created_ms`.
+         * `locks` (Object Lock): the version is not protected at the time `removal.locks_at_ms`. Likewise,
+           `publish()` does not replace a version that is protected at the time `new.created_ms`.
 
         Raises: NoSuchBucket, PreconditionFailed, ObjectLocked; NoSuchKey or NoSuchVersion if the condition needs an
         object and there is none.

@@ -34,7 +34,7 @@ _STATUSES = {307: Kind.AWAY, 404: Kind.MISSING, 501: Kind.REFUSED}
 
 _BUCKET = "check storage.aws.bucket"
 _KEYS = "check storage.aws.access_key_id and secret_access_key, or the credentials in boto3's provider chain"
-_REGION = "check storage.aws.region and endpoint_url: the bucket is in another region"
+_REGION = "check storage.aws.region and endpoint_url: the bucket is in another region or at another endpoint"
 _ADVICE = {
     "NoSuchBucket": f"there is no such bucket; {_BUCKET}",
     "InvalidBucketName": _BUCKET,
