@@ -89,7 +89,7 @@ def object_storages(config: Config, watch_for: WatchFor | None = None, guard: Gu
     The backends are not opened. The two optional callbacks are called for each backend:
 
      * `watch_for(name)` returns the backend's metrics recorder.
-     * `guard(name, backend)` returns a wrapper that checks that this store owns the backend's storage location.
+     * `guard(name, backend)` wraps the backend in a check that its storage location belongs to this installation.
 
     Raises: ConfigError.
     """

@@ -69,7 +69,7 @@ def get_credential(access_key: str) -> dict[str, Any]:
 @bp.patch("/<access_key>")
 @allowed("admin:UpdateServiceAccount")
 def update_credential(access_key: str) -> dict[str, Any]:
-    """Update an access key with the fields in the request. Setting `expires` or `policy` to null removes it."""
+    """Update an access key with the fields in the request. A null `expires` or `policy` clears that field."""
     fields = call().fields(*_CHANGEABLE)
     gives_access = any(map(fields.has, ("secret_key", "policy", "expires")))
     call().permissions.update_key(_owner(access_key), gives_access=gives_access)

@@ -43,9 +43,9 @@ def current_request(store: Store, proxies: TrustedProxies | None, caller: Princi
 
 
 def _unavailable(*_: object) -> NoReturn:
-    """Raise InternalError. This placeholder fills the body reader and view fields of an `S3Request`.
+    """A placeholder for two callbacks that an `S3Request` requires: its body reader and its rule's view function.
 
-    It is never called, because Flask itself reads the body and calls the view.
+    Neither is used, because Flask itself reads the body and calls the view. Raises: InternalError if it is ever called.
     """
     raise InternalError
 

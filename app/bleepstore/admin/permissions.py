@@ -101,7 +101,9 @@ class Permissions:
     def is_denied(self, action: str, of: type[IdentityRecord], name: str, *, path: str = "/", policy: str = "") -> bool:
         """Return whether a policy explicitly denies the caller an IAM action on the identity `name` of type `of`.
 
-        Listings use this to omit the identities that the caller may not see. `as_iam()` describes `path` and `policy`.
+        Listings use this to omit the identities that the caller may not see.
+
+        The parameters `path` and `policy` have the same meaning as in `as_iam()`.
         """
         caller = self.request.principal
         if self.is_root or not isinstance(caller.member, IamIdentity):

@@ -1,10 +1,12 @@
 """Decodes the aws-chunked encoding and verifies the signatures of chunks and trailers.
 
-    chunk    10000;chunk-signature=<64 hex> CRLF <65,536 bytes> CRLF       the extension only if chunks are signed
+    chunk    10000;chunk-signature=<64 hex> CRLF <65,536 bytes> CRLF
     last     0;chunk-signature=<64 hex> CRLF
-    trailer  x-amz-checksum-crc32c:sOO8/Q== CRLF                           each announced name, once
+    trailer  x-amz-checksum-crc32c:sOO8/Q== CRLF                           one line for each declared trailer
              x-amz-trailer-signature:<64 hex> CRLF                         only if trailers are signed
     end      CRLF
+
+Unsigned chunks omit ";chunk-signature=<64 hex>".
 
 minio-go ends trailer lines with a bare LF and adds an empty line after the last one. AWS accepts that, and so does this
 decoder (github.com/minio/minio-go/pull/1705). As at AWS, invalid framing raises IncompleteBody, and a missing trailer

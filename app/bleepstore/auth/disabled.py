@@ -23,9 +23,9 @@ class DisabledAuthenticator:
         self._principal = principal
 
     def authenticate(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Authenticated:
-        """Return the fixed principal of all requests, and the body's encoding as declared in x-amz-content-sha256.
+        """Return the caller, which is always the same principal, and the body's encoding.
 
-        Raises: InvalidArgument if that header is invalid.
+        The encoding is read from x-amz-content-sha256. Raises: InvalidArgument if that header is invalid.
         """
         mode = read_mode(headers.get(HEADER, UNSIGNED_PAYLOAD).strip(" \t"))
         seed = UncheckedSigner() if mode.has_signatures else None
@@ -41,10 +41,10 @@ class DisabledAuthenticator:
         return self._principal
 
     def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> ParsedSignature | None:
-        """Return the result of parsing the request, in a form that the caller can reuse for identical requests.
+        """Return a `ParsedSignature` that `verify` can use for identical requests, so that they need not be parsed.
 
-        Authentication is disabled, so the result holds no signature. It only describes how the body is encoded. Return
-        None if the body has signed chunks.
+        Authentication is disabled, so it holds no actual signature, only the body's encoding and whether the URL is
+        presigned. Return None if the body has signed chunks, because only `authenticate` sets up their decoding.
 
         Raises: the same errors as `authenticate()`.
         """
@@ -52,9 +52,9 @@ class DisabledAuthenticator:
         return ParsedSignature(None, b"", payload, -math.inf, math.inf, in_query) if seed is None else None
 
     def alike(self, _method: str, _headers: Mapping[str, str], _proof: ParsedSignature) -> None:
-        """Return None, because there is no signature parsing to reuse for similar requests.
+        """Return None, because this authenticator parses no signatures.
 
-        An authenticator that checks signatures returns a `SignatureTemplate` for that purpose.
+        One that does returns a `SignatureTemplate`, which speeds up parsing for later requests with similar headers.
         """
 
     def verify(self, proof: ParsedSignature) -> Authenticated:

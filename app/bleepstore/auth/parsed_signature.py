@@ -84,9 +84,9 @@ class SignatureTemplate:
     ) -> None:
         """Create a template from a request that `Authenticator.proof()` has parsed and accepted.
 
-        The server times the authentication of a sample of requests. Call `is_timed()` for each later request to find
-        out whether that request is in the sample. If it is, use `Authenticator.authenticate()` instead of this
-        template.
+        The template never calls `is_timed`, but exposes it as an attribute. Code that uses the template must call it
+        for each request. If it returns True, the request has been picked for timing and must go through
+        `Authenticator.authenticate()` instead.
         """
         self.is_timed = is_timed
         self._method = method

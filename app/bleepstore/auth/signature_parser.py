@@ -303,8 +303,8 @@ def cached_presigned_query(raw_query: str, region: str) -> tuple[PresignedQuery 
 def split_signature(text: str, mark: str) -> tuple[str, str]:
     """Split `text` at the last occurrence of the separator `mark`, and return (prefix, signature).
 
-    The signature is returned as "" if it is missing or malformed. It is also "" if the prefix is too long to be used as
-    a cache key, so that the caller does not cache it.
+    Callers use the prefix as a cache key. An empty signature tells them to bypass the cache: either the signature is
+    missing or malformed, or the prefix is too long to cache.
     """
     before, _, signature = text.rpartition(mark)
     if (
@@ -352,8 +352,10 @@ _PLAIN_QUERY = re.compile(
 def _read_plain_query(plain: re.Match[str], region: str) -> PresignedQuery | None:
     """Parse a presigned query that contains only the standard signature parameters, in their usual order.
 
-    `plain` is the query's match of the regular expression _PLAIN_QUERY. This function is a faster equivalent of
-    `_read_query()`. For an invalid query, it either returns None or raises S3Error.
+    This is a faster equivalent of `_read_query()`. `plain` is the match object that _PLAIN_QUERY returned.
+
+    Return None if the timestamp or the list of signed headers is malformed, or if the credential is too long.
+    Raises: S3Error if the expiry or the credential scope is invalid.
     """
     access_key, date, scope_region, service, terminal, timestamp, expires, names = plain.groups()
     scope = Scope(access_key, date, scope_region, service, terminal)

@@ -56,9 +56,9 @@ class DualVersionAuthenticator(Authenticator):
     `domains` lists the base domains of virtual-hosted requests. If `takes_headers` is false, Version 2 is accepted only
     in presigned URLs and POST forms.
 
-    `subresources` lists all the sub-resources (query parameters such as "acl") that the server supports. Version 2
-    signs only some sub-resources. A Version 2 request with any other sub-resource is rejected, because anyone who has
-    the signed URL could have appended that sub-resource.
+    `subresources` lists all the sub-resources (query parameters such as "acl") that the server supports. A Version 2
+    signature does not cover all of them. A Version 2 request that uses an unsigned sub-resource is rejected, because
+    anyone who has the signed URL could have appended it.
     """
 
     def __init__(

@@ -128,8 +128,8 @@ class Authenticator:
     def authenticate(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Authenticated:
         """Authenticate a request. Return the caller and how to read the body.
 
-        `headers` must have lower-case names, and values as received, decoded as latin-1. The values of a repeated
-        header must be joined by commas.
+        The names in `headers` must be in lower case. Each value must be the received bytes, decoded as latin-1. The
+        values of a repeated header must be joined by commas.
 
         Raises: SignatureDoesNotMatch, InvalidAccessKeyId, AccessDenied (expired, unsigned headers), PayloadHashMissing,
         RequestTimeTooSkewed, and the specific S3 error for a malformed signature.
@@ -338,14 +338,13 @@ class Authenticator:
     def _is_timed(self) -> bool:
         """Return whether to measure how long the current request takes to authenticate.
 
-        Only one request in each sampling interval is measured. A call that returns False advances the count towards the
-        next measurement. After a result of True, the caller must pass the request to `authenticate()`, which measures
-        it.
+        Only a sample of the requests is measured, such as one in 100. If the result is True, the caller must pass the
+        request to `authenticate()`, which measures it.
         """
         if self._report_stage is None:
             return False
         if self._until_timed > 1:
-            self._until_timed -= 1
+            self._until_timed -= 1  # count down to the next measured request; `_watch` restarts the countdown
             return False
         return True
 

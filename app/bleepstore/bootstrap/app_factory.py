@@ -237,7 +237,7 @@ def _limits(config: Config, metrics: Metrics | None) -> tuple[RequestLimits | No
 
 
 def _ignore(label: str) -> None:
-    """Do nothing. Replaces a counter when metrics are disabled."""
+    """Do nothing. This is used in place of a counter when metrics are disabled."""
 
 
 def _credential_finder(config: Config, store: Store) -> Callable[[str], Credential | None]:

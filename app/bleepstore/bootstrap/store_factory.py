@@ -86,7 +86,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
 
 
 def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True, records: bool = True) -> None:
-    """Check that no master key in `encryption.keys` differs from the key that was previously used under its name.
+    """Check that each name in `encryption.keys` still has the same master key as when the store used it before.
 
     The store's metadata must be open. Raises: S3Error.
     """
@@ -213,7 +213,7 @@ def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) 
 
 
 def _ownership_monitor(config: Config, metadata: MetadataStore) -> OwnershipMonitor:
-    """Return the monitor that checks that no other installation owns the directories or buckets that hold the blobs.
+    """Return a monitor for checking that this store owns its blob directories and remote buckets.
 
     The monitor starts out empty. Each storage location is added later, when its backend is built.
     """

@@ -41,8 +41,8 @@ class Lifecycle:
     ) -> None:
         """Keep references to the worker's resources, without opening them.
 
-        `prepare` is a callback that `open()` runs once the metadata and storage are open, before the first request is
-        served. `counters` is None if metrics are disabled.
+        `prepare` is a callback that `open()` runs after opening the metadata store and the storage backends, and before
+        the first request is served. `counters` is None if metrics are disabled.
         """
         self.store = store
         self.counters = counters
@@ -51,7 +51,7 @@ class Lifecycle:
         self.short_way = short_way  # the fast path, which serves data requests without WSGI
 
     def open(self) -> None:
-        """Open the metadata and storage, and start background tasks such as garbage collection.
+        """Open the metadata store and the storage backends, and start background tasks such as garbage collection.
 
         Call this after forking.
 
@@ -108,9 +108,8 @@ class Lifecycle:
 def _open_storage(store: Store) -> bool:
     """Open the storage backends. Return False if the metadata server is unavailable or busy.
 
-    Opening a backend needs the metadata, to verify that the backend's directory or bucket belongs to this store. If the
-    metadata cannot be read, the backend stays closed. The first request that needs the backend then tries to open it
-    again.
+    A backend opens only after checking, in the metadata store, that its directory or bucket belongs to this store. If
+    that check cannot be made, the backend stays closed until a request needs it and tries again.
     """
     import os
     from logging import getLogger
@@ -131,10 +130,10 @@ def _open_storage(store: Store) -> bool:
 
 
 def _read_clock(store: Store) -> None:
-    """Load the current time from the metadata before the worker serves its first request.
+    """Synchronise this worker with the clock that all servers share, before it serves its first request.
 
-    The store keeps its own clock in the metadata, because a machine's wall clock can be wrong or jump. If the metadata
-    is unavailable or busy, the error is ignored, and the background tasks read that clock later.
+    The shared clock is kept in the metadata store, and protects against a wall clock that is wrong or jumps. If the
+    metadata store is unavailable or busy, do nothing: the background tasks will synchronise the worker later.
     """
     from contextlib import suppress
 

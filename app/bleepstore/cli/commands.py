@@ -407,7 +407,10 @@ def _overrides(options: argparse.Namespace) -> dict[str, str]:
 
 
 def _check_for_minio_data(config: Config) -> None:
-    """Raise ConfigError if the data directory holds only MinIO's data. Warn if it also holds BleepStore's data."""
+    """Check the data directory for MinIO's data.
+
+    Raise ConfigError if it has MinIO's data but no BleepStore data. Print a warning if it has both.
+    """
     minio_data.check_minio_data(config.data_dir)
     if warning := minio_data.minio_data_warning(config.data_dir):
         print(f"bleepstore: {warning}", file=sys.stderr)

@@ -19,7 +19,10 @@ SQLITE_START: Final = b"SQLite format 3\0"
 
 
 def is_stream(path: str) -> bool:
-    """Return whether the path is standard output, a pipe or a device. These must not be replaced by a file."""
+    """Return whether the path is standard output, a pipe or a device.
+
+    An export must write to such a path directly, instead of renaming a temporary file over it.
+    """
     return path == "-" or (os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path))
 
 

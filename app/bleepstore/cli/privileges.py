@@ -1,8 +1,8 @@
 """Drops root privileges when a command starts as root in the container image.
 
-The image starts as root because container engines create volume directories that root owns. The image's variable
-BLEEPSTORE_RUN_AS names an unprivileged user. Before it opens the store, every command switches to that user or to the
-owner of the data. See specs/decisions/0048.
+The image starts as root because container engines create volume directories with root as their owner. It sets the
+environment variable BLEEPSTORE_RUN_AS to an unprivileged user. Before opening the store, every command switches to that
+user or to the owner of the data. See specs/decisions/0048.
 """
 
 from __future__ import annotations
@@ -99,13 +99,13 @@ def _parse(run_as: str) -> Account:
 
 
 def _choose_account(wanted: Account, folder: str) -> Account:
-    """Choose the account that will use the data directory, and make it the real user of the process.
+    """Choose the account that will use the data directory, and set the process's real UID and GID to that account's.
 
     Normally this is the account `wanted`. If that account cannot write to the existing data but the data's owner can,
     the owner is chosen instead.
 
-    Only the real user changes. The effective user stays root, so the process can still open any file. Meanwhile
-    `os.access`, which checks the real user, shows what the chosen account will be allowed to do.
+    The effective UID stays root, so the process can still open any file. Meanwhile `os.access`, which checks the real
+    UID, shows what the chosen account will be allowed to do.
 
     Raises: OSError if the user cannot be changed.
     """
@@ -167,10 +167,10 @@ def _become(account: Account) -> None:
 def _restart_as(wanted: Account, folder: str, arguments: Sequence[str], *, uses_data: bool) -> None:
     """Re-execute the command as the account `wanted`, through the set-user-ID program SETPRIV.
 
-    This works even in a container without Linux capabilities. On success, the function does not return. If it does
-    return, the command has to keep running as root.
+    This works even in a container without Linux capabilities. On success, the function does not return.
 
-    Raises: ConfigError if the command cannot switch users and the data belongs to a user other than root.
+    If the command cannot switch users, the function returns and the command keeps running as root. However, if the
+    command uses data that belongs to a user other than root, the function raises ConfigError.
     """
     setpriv = [SETPRIV, f"--reuid={wanted.uid}", f"--regid={wanted.gid}", "--keep-groups"]
     if not _was_served_by_root(folder) and _succeeds([*setpriv, "true"]):
@@ -198,7 +198,7 @@ def _succeeds(command: Sequence[str]) -> bool:
 
 
 def _prepare_home_and_streams() -> None:
-    """Give the new user an accessible home directory and standard streams, as `docker run --user` would."""
+    """Keep HOME and the standard streams accessible after root is dropped, as they are with `docker run --user`."""
     if os.environ.get("HOME") == "/root":
         os.environ["HOME"] = "/"
     for fd in (0, 1, 2):

@@ -115,8 +115,8 @@ def _adopt(config: Config, store: Store) -> bool:
 def sweep(config: Config, *, confirms_orphans: bool = False) -> int:
     """Run the sweep (garbage collection) once. Return 0 if it completed, or 1 if an error prevented part of it.
 
-    As a precaution, the sweep stops deleting orphans (blobs that have no metadata) when too many appear at once. With
-    `confirms_orphans`, the operator confirms that they may be deleted, which lifts that suspension before this run.
+    As a precaution, the deletion of orphans (blobs that have no metadata) is suspended when too many appear at once.
+    `confirms_orphans` is the operator's confirmation that they may be deleted. It ends the suspension before this run.
     """
     from bleepstore.core.gc.quarantine import confirm
     from bleepstore.core.gc.sweep import Sweeper

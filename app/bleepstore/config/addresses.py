@@ -8,7 +8,7 @@ import re
 from bleepstore.config.kinds import host_and_port
 
 CREDENTIAL_CHARS_MAX = 128
-TOKEN_CHARS_MAX = 4_000
+TOKEN_CHARS_MAX = 4_000  # large enough for MinIO's bearer tokens, which have about 200 characters
 AUTO = "auto"
 
 _LABEL = r"[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?"
@@ -68,10 +68,7 @@ def printable(text: str) -> str | None:
 
 
 def token(text: str) -> str | None:
-    """Validate a bearer token. Return an error message, or None if the token is valid.
-
-    The maximum length is large enough for MinIO's tokens, which have about 200 characters.
-    """
+    """Return an error message unless `text` is a valid bearer token: ASCII, without spaces, and not too long."""
     if text.isascii() and " " not in text and len(text) <= TOKEN_CHARS_MAX:
         return None
     return f"expected at most {TOKEN_CHARS_MAX} ASCII characters without spaces"

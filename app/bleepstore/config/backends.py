@@ -52,7 +52,8 @@ class Backend:
 class Backends:
     """Parses `storage.backends` from a YAML mapping or a JSON string. Error messages never show secrets.
 
-    `settings()` returns the settings that are allowed in a backend's entry (see `settings_of_entries()`).
+    The field `settings` is a callback that tells the parser which settings a backend's entry may contain. Its result
+    has the format of `settings_of_entries()`.
     """
 
     settings: Callable[[], Mapping[str, Setting]]

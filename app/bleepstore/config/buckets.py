@@ -35,7 +35,10 @@ class DefaultBucket:
 
 @dataclass(frozen=True, slots=True)
 class DefaultBuckets:
-    """Parses a comma-separated string or YAML list of bucket names with optional flags: NAME:versioned:download."""
+    """Parses a comma-separated string or YAML list of bucket names.
+
+    Each name may be followed by flags, as in "site:versioned:download".
+    """
 
     def parse(self, value: object) -> tuple[DefaultBucket, ...]:
         texts = TextList().parse(value)

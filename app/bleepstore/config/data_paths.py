@@ -58,9 +58,9 @@ def with_data_paths(
 
 
 def default_path_sources(config: Config, given: Mapping[str, Given], folders: SearchDirs | None) -> dict[str, str]:
-    """Return a source description, such as "default, relative to /etc", for each data path left at its default.
+    """Describe the data paths that were left at their defaults, saying what each is relative to.
 
-    The result is keyed by setting name.
+    For example: {"metadata.sqlite.path": "default, relative to /etc"}.
     """
     base = "relative to the current directory" if folders is None else f"relative to {folders.home}"
     if folders is not None and config.elsewhere:
@@ -86,10 +86,13 @@ def _in_use(config: Config, ours: Mapping[str, str], backends: Iterable[Backend]
 
 
 def _folder(paths: list[DataPath], folders: SearchDirs, data_dir: str, *, reads_data: bool) -> str:
-    """Return the base directory for relative data paths: the candidate in `folders` that already contains data.
+    """Choose the base directory for relative data paths.
 
-    If there is no data yet, return the configuration file's directory. If that directory is read-only and `data_dir` is
-    set, return `data_dir` instead.
+    The first of these that applies is returned:
+
+     1. The candidate in `folders` that already contains data.
+     2. `data_dir`, if it is set and the configuration file's directory is read-only.
+     3. The configuration file's directory.
 
     Raises: ConfigError if several candidates contain data and `reads_data` is true.
     """

@@ -14,7 +14,9 @@ from bleepstore.util.text_files import read_text
 def credentials_in(path: str, scope: str, setting: str) -> service_account.Credentials:
     """Load credentials from a service account's JSON file.
 
-    Raises: ConfigError, whose message names the configuration setting that is given as `setting`.
+    `setting` is the name to show in error messages, such as "storage.gcp.credentials_file".
+
+    Raises: ConfigError.
     """
     try:
         account = json.loads(read_text(path))

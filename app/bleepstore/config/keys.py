@@ -30,9 +30,9 @@ class MasterKey:
 class MasterKeyRing:
     """Parses master keys: NAME:KEY entries, separated by commas or newlines or given as a YAML list.
 
-    A # starts a comment, which runs to the end of the line. However, a valid entry that follows a comma is loaded even
-    inside a comment, because objects may be encrypted with its key. For example, "#old:KEY,new:KEY" ignores `old` but
-    loads `new`.
+    A # starts a comment, which runs to the end of the line. There is one exception: a valid entry after a comma is
+    still loaded, so "#old:KEY,new:KEY" ignores `old` but loads `new`. Ignoring `new` as well would make any objects
+    encrypted with it unreadable.
 
     Error messages never include the keys.
     """

@@ -88,7 +88,8 @@ def setting(default: T, kind: Kind[T], help: str, *, is_secret: bool = False) ->
 def walk(section: object, prefix: str = "") -> Iterator[Setting]:
     """Yield a `Setting` for every field of a configuration section and its subsections, in declaration order.
 
-    The `default` of each `Setting` is the field's current value in `section`.
+    Each field's value in `section` is reported as `Setting.default`. If `section` is a loaded configuration, that
+    attribute therefore holds the configured value instead of the built-in default.
     """
     for each in dataclasses.fields(section):  # type: ignore[arg-type]  # an instance of a dataclass that we made
         value = getattr(section, each.name)
@@ -292,9 +293,9 @@ class TextList:
 
 
 def shown(value: object) -> str:
-    """Return the text ", not VALUE", to append to an error message such as "must be a number".
+    """Return the end of an error message, which shows the rejected value. A long value is truncated.
 
-    A long value is truncated.
+    For example, `"must be a number" + shown("abc")` gives "must be a number, not 'abc'".
     """
     text = "nothing" if value is None else repr(value)
     return f", not {text if len(text) <= 60 else text[:57] + '...'}"

@@ -46,8 +46,8 @@ def load_with_places(
 ) -> tuple[Config, dict[str, str]]:
     """Load the configuration as `load_config` does, and also return where each setting was given.
 
-    The second result maps each dotted setting name to its source. A setting that was not given has no entry, unless it
-    is a data path. A command can supply its own default values in `defaults`.
+    The returned dictionary maps dotted setting names to their sources. It covers the settings that were given, and all
+    data paths. A command can supply its own default values in `defaults`.
 
     A relative data path is looked up in several directories. If more than one of them contains data at that path,
     loading fails because the path is ambiguous. A command that does not read the data can pass `reads_data=False` to

@@ -25,7 +25,7 @@ _METADATA_SERVICES: Final = {
 
 
 def places(config: Config) -> dict[str, str]:
-    """Return where the configuration stores the metadata and each backend's blobs.
+    """Return the configured locations of the metadata and of each backend's blobs.
 
     The keys of the result are "metadata", "storage", and "storage.NAME" for each named backend. Each value is an
     absolute path, or a bucket and the prefix of its blobs.
@@ -37,12 +37,13 @@ def places(config: Config) -> dict[str, str]:
 
 
 def origins(config: Config, given: Mapping[str, str]) -> dict[str, str]:
-    """Return which file, flag or default configured the location of the metadata and of each storage backend.
+    """Return the source of each location in `places()`: a configuration file, a flag or the default.
 
-    The keys are "metadata", "storage" and "storage.NAME", as in `places()`. Example values are "b.yaml:
-    storage.local.root_dir", "--data-dir" and "default".
+    The result has the same keys as `places()`. For example:
 
-    `given` maps the name of each setting to the source of its value, in the same format.
+        {"metadata": "--data-dir", "storage": "b.yaml: storage.local.root_dir"}
+
+    `given` maps setting names to their sources. The source of a setting that is not in `given` is "default".
     """
     storage = config.storage
     settings = {

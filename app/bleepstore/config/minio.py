@@ -83,9 +83,11 @@ def with_env_file(environ: Mapping[str, str]) -> Mapping[str, str]:
 
 
 def check_env_file_remains(in_force: Config, wanted: Config) -> None:
-    """Raise ConfigError on a reload if the file at the path in MINIO_CONFIG_ENV_FILE has disappeared.
+    """Reject a configuration reload if MinIO's environment file (MINIO_CONFIG_ENV_FILE) has disappeared.
 
     The file may have held the root user's credentials, which the reloaded configuration would then lack.
+
+    Raises: ConfigError.
     """
     if ENV_FILE in wanted.ignored_variables and ENV_FILE not in in_force.ignored_variables:
         raise ConfigError(f"{ENV_FILE}: the file is gone, or the server's user cannot access its directory")
@@ -112,7 +114,10 @@ def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:
 
 
 def _address(place: str, text: str) -> dict[str, str]:
-    """Convert "host:port" to `server.host` and `server.port`. An empty host is omitted. Raises: ConfigError."""
+    """Convert "host:port" to the settings `server.host` and `server.port`.
+
+    For ":9000", the result contains only `server.port`. Raises: ConfigError.
+    """
     host, colon, port = text.rpartition(":")
     if not colon or not port.isdecimal():
         raise ConfigError(f"{place}: expected HOST:PORT or :PORT, not {text!r}")

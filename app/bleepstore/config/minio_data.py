@@ -72,7 +72,7 @@ def with_folders(config: Config) -> Config:
 
 
 def skipped_directory_warnings(config: Config) -> list[str]:
-    """Return a warning, with the reason, for each directory that `with_folders` does not turn into a bucket."""
+    """Return warnings that explain why subdirectories of the data directory were not turned into buckets."""
     lines = [
         f"no bucket is created for the directory {entry.path}: {obstacle}"
         for entry in _folders(config)
@@ -83,7 +83,7 @@ def skipped_directory_warnings(config: Config) -> list[str]:
 
 
 def _folders(config: Config) -> list[os.DirEntry[str]]:
-    """Return the data directory's subdirectories that may be intended as buckets, sorted by name.
+    """Return the data directory's subdirectories that are candidates to become buckets, sorted by name.
 
     Names that are already in `server.default_buckets` are excluded.
     """

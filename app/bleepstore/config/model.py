@@ -452,8 +452,8 @@ class Config:
     def data_dir(self) -> str | None:
         """The directory that holds the store's lock file, or None if no data is kept in local files.
 
-        If the metadata is in local files, this is the directory that contains them. Otherwise it is the parent of the
-        directory or file in which the objects are stored.
+        It is the parent directory of the metadata path. If the metadata is not in local files, it is the parent
+        directory of the path where the objects are stored.
         """
         storage = self.storage
         files = {"local": storage.local.root_dir.rstrip("/"), "sqlite": storage.sqlite.path}

@@ -22,9 +22,9 @@ if TYPE_CHECKING:
 
 
 def check_new(config: Config, given: Mapping[str, Given]) -> None:
-    """Raise ConfigError for configuration mistakes that are tolerated only in an existing store.
+    """Check the configuration of a store that is about to be created. Raise ConfigError if it has certain mistakes.
 
-    Do nothing if the store already exists.
+    Do nothing if the store already exists, so that it keeps working despite those mistakes.
     """
     if config.metadata.path and os.path.exists(config.metadata.path):
         return

@@ -44,15 +44,10 @@ class SearchDirs:
     """The directories against which the relative paths in a configuration file are resolved.
 
     `home` is searched first, and is normally the directory that contains the configuration file. `others` holds the
-    fallbacks: the directory of the file's target if the file is a symbolic link, and the working directory. A link's
-    target is only a fallback because Kubernetes mounts files as links into a directory whose name changes.
+    fallbacks: the directory of the file's target (if the file is a symbolic link), then the working directory.
 
-    In two cases the configuration file has no usable directory:
-
-     * The file is a pipe.
-     * Only the file is mounted into a container, so the directory around it disappears with the container.
-
-    `home` is then the data directory if one is set, and otherwise the working directory.
+    A configuration file has no usable directory if it is a pipe, or if it is mounted into a container as a single file.
+    In those cases, `home` is the data directory if one is set, and otherwise the working directory.
     """
 
     file: str
@@ -72,11 +67,14 @@ class SearchDirs:
             is_regular = stat.S_ISREG(os.stat(file).st_mode)
         except OSError:
             return None  # the error is reported later, when the file is read
+        # A symbolic link's own directory comes before its target's. Kubernetes mounts files as links, and the directory
+        # that they point into changes its name.
         folders = [os.path.dirname(path) for path in (os.path.abspath(file), os.path.realpath(file)) if is_regular]
         try:
             folders.append(current or os.getcwd())
         except OSError:
             folders += [] if folders else ["/"]  # the working directory was deleted
+        # A pipe has no directory, and the directory around a mounted file disappears with the container.
         if not is_regular or _is_mounted(file):
             folders.insert(0, os.path.abspath(data_dir) if data_dir else folders[-1])
         home, *others = dict.fromkeys(folders)

@@ -184,7 +184,9 @@ def _from_environment(
 
 
 def _without_quotes(setting: Setting, value: str) -> str:
-    """Strip the quotes that `docker --env-file` and lists in Compose files leave around a value.
+    """Strip the quotes around a value.
+
+    Docker keeps such quotes if a variable comes from `--env-file` or from a list in a Compose file.
 
     Credentials and object key prefixes are returned unchanged, because their quotes may be intentional. File paths are
     also unchanged, because `clean_path` strips their quotes later.

@@ -30,9 +30,10 @@ class Variables:
     def expand(self, value: object, key: str = "", keeps: Callable[[str, str], bool] = lambda *_: False) -> object:
         """Return `value` with ${NAME} expanded in all of its strings, including nested ones. Raises: ValueError.
 
-        The callback `keeps` can exempt a string from expansion by returning true. It receives the mapping key under
-        which the string appears, and the string. For `value` itself, that key is `key`. Mapping keys are never
-        expanded.
+        A string is left unchanged if `keeps(name, string)` returns true. For example, {"region": "${R}"} leads to the
+        call `keeps("region", "${R}")`. A string that is not inside a mapping gets the argument `key` as its name.
+
+        In a mapping, only the values are expanded.
         """
         return _mapped(value, key, lambda key, text: text if keeps(key, text) else self.expand_text(text))
 

@@ -51,7 +51,7 @@ def _location(mark: Any) -> str:
 
 
 def _without_values(message: str) -> str:
-    """Remove quotations of the input from a PyYAML error message, because they may contain secrets.
+    """Remove excerpts of the YAML file from a PyYAML error message, because they may contain secrets.
 
     If the message quotes a token that the parser expected, as in "expected ':'", that token is kept.
     """

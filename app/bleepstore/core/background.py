@@ -83,7 +83,7 @@ class Background:
                 self._sleep(BATCH_PAUSE_S)
 
     def _attempt(self, step: Step, now_s: float) -> bool:
-        """Run one batch of a periodic job (`step`), and schedule the job's next run.
+        """Run one batch of a periodic step, and schedule the step's next run.
 
         Return True if more work may remain. Return False if the work is done, or if the batch raised an exception.
         """
@@ -122,7 +122,7 @@ class Background:
         step.before = None
 
     def _current_moment(self) -> Moment:
-        """Return the current time, which the task passes to each of its periodic jobs (`Step.run`)."""
+        """Return the current time, which is passed to `Step.run` each time a step runs."""
         return self._clock.read()
 
     def _take_lease(self, now: Moment) -> bool:
@@ -159,9 +159,9 @@ class Background:
         """Hook for subclasses that is called after every run of a `Step`, whether or not the run succeeded."""
 
     def _lost(self) -> None:
-        """Hook that is called when this process fails to get the task's lease, because another process holds it.
+        """Hook that is called when this process tries to acquire or renew the lease, but another process holds it.
 
-        Subclasses may override this to discard work in progress.
+        Subclasses may override this to discard any unfinished work from when this process held the lease.
         """
 
 

@@ -71,9 +71,10 @@ class Placement:
         return next((name for matches, name in self._patterns if matches(bucket.name)), self.default)
 
     def storage_for(self, bucket: Bucket, storage_class: str = "") -> ObjectStorage:
-        """Return the backend for new data in a bucket.
+        """Return the backend that is configured for `storage_class`, or the bucket's backend if there is none.
 
-        If a backend serves `storage_class`, that backend is returned. Otherwise the bucket's backend is returned.
+        New data in the bucket is written to this backend.
+
         Raises: ServiceUnavailable if the bucket's backend is not configured.
         """
         name = self.classes.get(storage_class) or self.name_for(bucket)

@@ -53,8 +53,10 @@ class Directory(Protocol):
 class KnownUsers:
     """A `Directory` of the users in the configuration and the users in the metadata store.
 
-    `names` maps canonical user ids to display names. The callback `is_kept(name)` returns whether the metadata store
-    has a user with that name. If the name has the form "role/NAME", the callback checks for a role instead.
+    `names` maps the canonical ids of the configured users to their display names.
+
+    The callback `is_kept` takes an IAM user name, such as "alice", and returns whether that user exists in the metadata
+    store. Given "role/NAME", it checks for a role instead.
     """
 
     names: Mapping[str, str] = field(default_factory=dict)

@@ -84,8 +84,10 @@ def write_condition(get: GetHeader) -> Condition | None:
 def rename_conditions(get: GetHeader) -> tuple[Condition | None, Condition | None]:
     """Parse the conditional headers of a RenameObject request into (source condition, destination condition).
 
-    Unlike other writes, a rename supports If-Modified-Since, for both the source and the destination. If an object also
-    has an If-None-Match condition, its If-Modified-Since condition is ignored. Raises: InvalidArgument.
+    The source and the destination each have their own set of headers. Unlike other writes, a rename supports
+    If-Modified-Since, but ignores it if the same set includes If-None-Match.
+
+    Raises: InvalidArgument.
     """
     source, target = (_with_modified_since(get, prefix) for prefix in ("x-amz-rename-source-", ""))
     return source, target

@@ -35,8 +35,8 @@ def iso_date(moment_ms: int) -> str:
 def iso_dates(moments_ms: Iterable[int]) -> list[str]:
     """Format many timestamps as ISO 8601 dates, with the same results as `iso_date()`.
 
-    Only the formatted day is cached, not the time of day, because the timestamps in a listing share few days but have
-    many different seconds.
+    A listing's timestamps usually fall on just a few days, but at many different times. The formatted day is therefore
+    cached, and the time of day is not.
     """
     return [
         f"{_iso_day(moment_s // _DAY_S)}{_ISO_MINUTES[moment_s // 60 % 1_440]}{_ISO_SECONDS[moment_s % 60]}"

@@ -104,7 +104,10 @@ class Digests:
         return (self._sha256 or self._checksums["SHA256"]).digest().hex()
 
     def checksum(self, algorithm: str) -> str:
-        """Return the checksum for `algorithm`, as base64. Raises: KeyError if the constructor was not given it."""
+        """Return the checksum for `algorithm`, as base64.
+
+        Raises: KeyError if `algorithm` was not passed to the constructor.
+        """
         return _base64(self._checksums[algorithm].digest())
 
 

@@ -1,10 +1,16 @@
 """Data types for server-side encryption: the settings that a client requests, and the state stored with an object.
 
-    master key  ──wraps──>  data key (per object or upload)  ──with a salt──>  blob key  ──encrypts──>  frames
+There are three levels of keys:
 
-The object's row stores the wrapped data key. A master key can therefore be rotated without rewriting objects, and a
-copy reuses its source's data key, wrapped again. A blob consists of frames of FRAME_BYTES, each followed by an
-authentication tag, so a range read decrypts only the frames that it covers. Source: specs/encryption.md.
+* A *master key* wraps (encrypts) data keys.
+* Each object or upload has a *data key*, which is stored in its row in wrapped form.
+* Each blob is encrypted with a *blob key*, which is derived from the data key and a salt.
+
+A master key can therefore be rotated without rewriting objects. When an object is copied, the source's data key is
+wrapped again and reused for the new object.
+
+A blob consists of frames of FRAME_BYTES, each followed by an authentication tag, so a range read decrypts only the
+frames that it covers. Source: specs/encryption.md.
 """
 
 from __future__ import annotations

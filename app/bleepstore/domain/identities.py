@@ -181,8 +181,8 @@ class AccessKey(IdentityRecord):
 
     `name` is the access key id, `user` is its owner (possibly ROOT), and `sealed` is the encrypted secret.
 
-    `policy`, if not empty, restricts what the user may do with this key. `inherited` holds further restrictions,
-    inherited from the credentials that created the key.
+    `policy`, if not empty, restricts what the user may do with this key. It is either a policy document or the name of
+    a managed policy. `inherited` holds further restrictions, which come from the credentials that created the key.
 
     `inherited` is not stored as a field of its own, because release 0.2 cannot load a record with an unknown field.
     Instead, a key with inherited restrictions stores all its restrictions in `policy`, as a JSON list. Release 0.2

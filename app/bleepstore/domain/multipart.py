@@ -98,7 +98,7 @@ def locate(runs: Iterable[PartRun], start: int, length: int) -> list[Stretch]:
 
 
 def _append(stretches: list[Stretch], found: Stretch) -> None:
-    """Append the range of parts `found` to the list, or merge it into the last range if its part numbers follow on."""
+    """Append `found` to `stretches`, or merge it with the last stretch if the two have consecutive part numbers."""
     if stretches and stretches[-1].last_number + 1 == found.first_number:
         before = stretches[-1]
         length_bytes = before.length_bytes + found.length_bytes

@@ -133,7 +133,10 @@ def is_version_id(text: str) -> bool:
 
 
 def has_version_time(version_id: str) -> bool:
-    """Return whether a version id starts with a timestamp. An object's timestamped ids sort from oldest to newest."""
+    """Return whether a version id starts with a timestamp.
+
+    Only such ids can be compared by age: for a given object, they sort from oldest to newest.
+    """
     digits = version_id[:VERSION_TIME_DIGITS]
     return len(digits) == VERSION_TIME_DIGITS and digits.isascii() and digits.isdigit()
 
@@ -150,10 +153,10 @@ def version_id_after(newest: str | None, version_id: str) -> str:
 
 
 def is_same_version_id(stored: str, version_id: str) -> bool:
-    """Return whether a stored version id (`stored`) is the id that was generated as `version_id`.
+    """Return whether two version ids are equal apart from their leading timestamps.
 
-    `version_id_after` may advance the timestamp at the start of an id before the id is stored, so the comparison
-    ignores the timestamps.
+    `version_id` is an id as it was generated, and `stored` is an id from the metadata. The timestamps are ignored
+    because `version_id_after` may advance an id's timestamp before the id is stored.
     """
     return stored[VERSION_TIME_DIGITS:] == version_id[VERSION_TIME_DIGITS:] != ""
 

@@ -1,4 +1,4 @@
-"""The interface through which `core` reads a request body, and verification of the digests declared for it."""
+"""Defines how `core` reads a request body, and verifies the body against the digests that the client declared."""
 
 from __future__ import annotations
 

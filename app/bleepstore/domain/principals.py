@@ -20,8 +20,8 @@ class CallerIdentity(Protocol):
     def account(self) -> Principal:
         """The principal of the account to which the caller belongs.
 
-        This is normally the root user. However, each user who is defined in the server's configuration is a separate
-        account. If the caller has temporary credentials of such a user, the result is that user's principal.
+        For an IAM user or a role session, this is the root user. A user who is defined in the server's configuration
+        is a separate account, so for any credentials of such a user, this is that user's own principal.
         """
 
     @property
@@ -70,7 +70,8 @@ class Origin(NamedTuple):
     * `packed_limits`: the same policies as `limits`, in the form that is stored in a session token.
     * `expires_ms`: the expiry time of the caller's credentials. Every new access key and session inherits it.
     * `role_limits`: the session policies of a caller who assumed a role or signed in through an identity provider. A
-      new access key inherits them. As at AWS, a session for another role does not.
+      new access key inherits them. If the caller assumes another role, the new session does not inherit them, which
+      matches AWS.
     """
 
     user: str = ""

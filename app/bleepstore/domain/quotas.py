@@ -30,8 +30,7 @@ NO_LIMITS: Final = Limits()
 class Quota(NamedTuple):
     """The quota limits of a bucket or a user, together with the current usage.
 
-    The usage is in two fields: `size_bytes` is the total size of all versions, and `objects` is the number of current
-    versions.
+    `size_bytes` and `objects` are the usage. Noncurrent versions count towards `size_bytes`, but not towards `objects`.
     """
 
     max_bytes: int | None

@@ -79,7 +79,7 @@ def _list(of: type[PolicyTarget], call: Call) -> str:
 def _named(of: type[PolicyTarget], call: Call) -> PolicyTarget:
     """Return the user, group or role that the call names.
 
-    As at AWS, the name parameter is required for these actions and does not default to the caller.
+    These actions require the name parameter, as they do in AWS IAM. It does not default to the caller.
     """
     call.need(targets.PARAMETERS[of])
     return targets.target(call, of)

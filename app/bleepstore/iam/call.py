@@ -118,8 +118,7 @@ class Call:
         * `resource` is "*", an ARN, or the part of an ARN after ARN_PREFIX.
         * `keys` holds the values of policy condition keys, by lower-case name.
         * `named`, if given, replaces the ARN in the error message. Use it if the ARN would reveal the IAM path of a
-          user
-          or other identity.
+          user or other identity.
 
         Raises: AccessDenied, MissingAuthenticationToken.
         """

@@ -48,9 +48,8 @@ class WebIdentity(NamedTuple):
 
     `provider` is the issuer URL without its scheme, as it appears in the provider's ARN.
 
-    `configured` holds the provider's settings from the server configuration. It is None if the provider was created
-    through the IAM API instead. Policies may refer to the provider by the URL in these settings, as well as by
-    `provider`.
+    `configured` holds the provider's settings from the server configuration, or None if the provider was created
+    through the IAM API.
     """
 
     provider: str
@@ -59,12 +58,12 @@ class WebIdentity(NamedTuple):
 
     @property
     def provider_names(self) -> frozenset[str]:
-        """The names by which a role's trust policy may refer to the token's identity provider.
+        """The names of the token's identity provider, for matching against a role's trust policy.
 
-        Each name starts with ":provider/", to match the form in which a compiled trust policy stores providers
-        (`Principals.roles`).
+        One name comes from the issuer URL. A provider in the server configuration is also known by its configured URL.
         """
         names = (self.provider, *(() if self.configured is None else (self.configured.name,)))
+        # A compiled trust policy stores providers in `Principals.roles` with a prefix, as in ":provider/example.com".
         return frozenset(f"{PROVIDER}{name}" for name in names)
 
     @property

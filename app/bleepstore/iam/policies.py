@@ -84,7 +84,7 @@ def _in_full(found: ManagedPolicy, uses: Uses) -> str:
 
 
 class Uses(NamedTuple):
-    """The number of identities that have each managed policy attached, and that use it as a permissions boundary.
+    """Two counts for each managed policy: its attachments to identities, and its uses as a permissions boundary.
 
     A customer-managed policy stores both counts in its own record. For built-in policies, `of()` computes the counts by
     scanning all identities.

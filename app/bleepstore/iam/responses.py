@@ -23,10 +23,12 @@ T = TypeVar("T")
 def page(
     call: Call, name: str, items: Iterable[T], render: Callable[[T], str], marker: Callable[[T], str] = str
 ) -> str:
-    """Render one page of a list: up to MaxItems items in the element `name`, followed by IsTruncated and Marker.
+    """Render one page of a list: up to MaxItems items, followed by IsTruncated and Marker.
 
-    The caller must already have skipped the items up to the request's Marker. The parameter `marker` is a function that
-    converts the last item of the page to the Marker for the next page.
+    The caller must already have skipped the items up to the request's Marker.
+
+    `name` is the XML tag that encloses the items, such as "Users". The function `marker` converts the last item of the
+    page to the Marker for the next page.
     """
     found, is_truncated = first(call, items)
     return f"{members(name, map(render, found))}{rest(marker(found[-1]) if is_truncated else '')}"

@@ -42,9 +42,8 @@ _log = logging.getLogger("bleepstore.identities")
 class SessionSpec:
     """The specification of an STS session that is about to be issued. Most fields match those of `Session`.
 
-    `limits` holds the session policies. `origin` describes the credentials that requested the session. Any policies
-    that restrict those credentials also restrict the session, and the session expires no later than those credentials
-    do.
+    `limits` holds the session policies. `origin` describes the caller's credentials. The session inherits the policies
+    that restrict those credentials, and cannot outlive them.
     """
 
     duration_s: int
@@ -122,7 +121,9 @@ def _session(spec: SessionSpec, now_s: int) -> Session:
 
 
 def require_user(call: Call) -> Origin:
-    """Check that the request is signed with a user's long-term access key. Return the key's owner and restrictions.
+    """Check that the request is signed with a user's long-term access key, and return the key's `Origin`.
+
+    The result identifies the user, and holds the policies and expiry time that restrict the key.
 
     Raises: AccessDenied for anonymous callers and for temporary credentials. Temporary credentials are rejected because
     they could otherwise be renewed indefinitely.
@@ -173,10 +174,11 @@ def read_duration(call: Call, default_s: int, longest_s: int) -> int:
 
 
 def read_text(call: Call, name: str, chars_max: int) -> tuple[str, ...] | None:
-    """Return the value of the request parameter called `name`, or None if the request does not have it.
+    """Return the request parameter called `name` as a one-item tuple, or None if it is missing or empty.
 
-    The value is wrapped in a one-item tuple, because policy condition keys take their values in that form. Raises:
-    ValidationError unless the value has 2 to `chars_max` printable characters.
+    The result is a tuple because policy condition keys take their values in that form.
+
+    Raises: ValidationError unless the value has 2 to `chars_max` printable characters.
     """
     text = call.get(name)
     if not text:
@@ -189,8 +191,8 @@ def read_text(call: Call, name: str, chars_max: int) -> tuple[str, ...] | None:
 def read_limits(call: Call) -> PolicyLimits:
     """Return the session policies from the Policy and PolicyArns parameters, or an empty tuple if there are none.
 
-    `PolicyLimits` is a tuple of policy sets, each of which must allow an action. All policies of the request go into
-    one set, so they are evaluated together as a single restriction on the session.
+    `PolicyLimits` is a tuple of policy sets. An action is permitted only if every set allows it. All policies of the
+    request go into one set, so they are evaluated together as a single restriction on the session.
 
     Raises: ValidationError, MalformedPolicyDocument.
     """
@@ -224,9 +226,10 @@ class SessionTags(NamedTuple):
     transitive: Tags = ()
 
     def after(self, inherited: Tags) -> SessionTags:
-        """Return a copy with `inherited` added to the transitive tags, which carry over when a session assumes a role.
+        """Return these tags combined with `inherited`, the transitive tags of the caller's own session.
 
-        `inherited` holds the transitive tags of the caller's own session.
+        The inherited tags stay transitive, so they carry over again if the new session assumes another role.
+
         Raises: ValidationError if the request sets one of the inherited tags again.
         """
         taken = {name.lower() for name, _ in inherited}

@@ -87,8 +87,7 @@ def log_denial(call: Call, role: Role | None, action: str) -> None:
 def warn_of_useless_session(call: Call) -> None:
     """Log a warning if the caller's access key has a policy that allows only STS actions.
 
-    When the caller assumes a role, that policy also restricts the temporary credentials that they receive. Those
-    credentials could therefore do nothing except assume other roles.
+    A role session inherits the access key's policy, so the session could do nothing except assume other roles.
     """
     for limit in call.principal.origin.limits:
         if all(

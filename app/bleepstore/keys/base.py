@@ -64,20 +64,20 @@ class MasterKeys(ABC):
 
 
 def unreachable(url: str, error: Exception) -> ServiceUnavailable:
-    """Log that a key service did not respond, and return the error for the client."""
+    """Log that a key service did not respond. Return a ServiceUnavailable to send to the client."""
     # Log only the exception's class, because its message can contain a token.
     _log.warning("kms.unreachable", extra={"url": url, "reason": type(error).__name__})
     return ServiceUnavailable("The key management service is not responding. Please try again.")
 
 
 def failed(url: str, reason: str) -> ServiceUnavailable:
-    """Log that a key service returned a transient error, and return the error for the client."""
+    """Log that a key service reported a transient failure. Return a ServiceUnavailable to send to the client."""
     _log.warning("kms.failed", extra={"url": url, "reason": reason})
     return ServiceUnavailable("The key management service is busy. Please try again.")
 
 
 def credentials_refused(url: str, reason: str) -> ServiceUnavailable:
-    """Log that a key service rejected this server's credentials, and return the error for the client.
+    """Log that a key service rejected this server's credentials. Return a ServiceUnavailable to send to the client.
 
     The error tells the client to retry, because the client is not at fault and the credentials may be renewed.
     """

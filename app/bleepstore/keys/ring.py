@@ -54,7 +54,7 @@ class KeyRing(MasterKeys):
         return None
 
     def is_wrapped_by_named_key(self, wrapped: Wrapped, context: str) -> bool:
-        """Return whether the master key that is currently named `wrapped.key_id` can decrypt the data key `wrapped`."""
+        """Return whether the data key `wrapped` can be decrypted with the master key that its `key_id` now names."""
         return self._opened_by(wrapped.key_id, wrapped, context) is not None
 
     def _opened_by(self, name: str, wrapped: Wrapped, context: str) -> bytes | None:

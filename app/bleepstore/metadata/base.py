@@ -74,8 +74,9 @@ class MetadataStore(
     * `is_volatile`: the rows are lost when the process ends.
     * `keeps_notes`: the methods `note`, `put_note`, `progress` and `some_blobs` are implemented. The server needs them
       to check that the files in a storage backend belong to this metadata.
-    * `doubts_copies`: the methods `move_blob` and `move_part` accept the argument `sure_until_s`. When a bucket moves
-      to another backend, this lets rows that share a blob also share its copy. Otherwise each row gets its own copy.
+    * `doubts_copies`: `move_blob` and `move_part` accept `sure_until_s`, the deadline after which the engine no longer
+      assumes that a copied blob still exists. With such an engine, moving a bucket to another backend copies a shared
+      blob only once. With other engines, the blob is copied once for each row that refers to it.
     * `locks`: the engine enforces Object Lock.
     * `is_remote`: the data is on a database server that may be temporarily unavailable. The method `migrate` needs that
       server to be available, but `open` does not.
@@ -156,7 +157,10 @@ class MetadataStore(
         return None
 
     def put_note(self, name: str, text: str, expected: str | None) -> bool:
-        """Set a system property if its current value is `expected` (None means unset). Return whether it was set."""
+        """Set a system property ("note") to `text` if its current value is `expected`. Return whether it was set.
+
+        If `expected` is None, the property is set only if it has no value yet.
+        """
         return False
 
     def progress(self) -> int:
@@ -214,8 +218,10 @@ class MetadataStore(
         """Return the total usage of all buckets, and the individual usage of the buckets that store the most bytes.
 
         The parameter `largest` is the number of buckets to report individually. The result includes every acknowledged
-        commit. Some engines have to count rows, which is slow, so callers should cache the result for longer than the
-        call took.
+        commit.
+
+        The call can be slow, because some engines have to count rows. Callers should therefore cache the result. For
+        example, a result that took 5 seconds to compute should be reused for more than 5 seconds.
         """
 
     def file_bytes(self) -> Mapping[str, int]:
@@ -268,8 +274,8 @@ class MetadataStore(
         `pieces` yields the snapshot's bytes. The snapshot may come from this release or an older one. Leases are not
         restored.
 
-        The callback `edit_notes` can change the system properties, which are named strings such as the store's id. It
-        receives the snapshot's properties by name, and returns the properties that the restored store should have.
+        The callback `edit_notes` can change the notes (system properties, such as the store's id). It receives the
+        snapshot's notes as a mapping from name to value, and returns the notes that the restored store should have.
 
         Raises: ServiceUnavailable.
         """
@@ -281,15 +287,15 @@ class MetadataStore(
     def lease(self, name: str, holder: str, now_ms: int, ttl_ms: int) -> bool:
         """Acquire or renew a lease for `holder`. Return False while another holder has a valid lease.
 
-        A `ttl_ms` of 0 releases the lease. If an existing lease would expire more than twice `ttl_ms` from now, its
-        holder's clock must have been wrong, so that lease is treated as invalid.
+        A `ttl_ms` of 0 releases the lease. An existing lease that expires after `now_ms + 2 * ttl_ms` is treated as
+        invalid, because its holder's clock must have been wrong.
         """
 
 
 if not TYPE_CHECKING:
 
     def __getattr__(name: str) -> object:
-        """Let plug-ins import the interface's types and errors from this module too."""
+        """Re-export the public names of `domain.types` and `domain.errors`, so that plug-ins can import them here."""
         for module in (types, errors):
             if not name.startswith("_") and name in vars(module):
                 return vars(module)[name]

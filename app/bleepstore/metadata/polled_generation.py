@@ -42,9 +42,10 @@ class PolledGeneration:
         self._reading = Lock()
 
     def value(self) -> int:
-        """Return twice the counter's value, or UNKNOWN if the local copy of the counter has expired. Never blocks.
+        """Return an even number that identifies the current generation, or UNKNOWN if the local copy has expired.
 
-        The value is doubled to make it even, because callers treat any odd number, such as UNKNOWN, as "do not cache".
+        Callers treat any odd number, such as UNKNOWN, as "do not cache", so the counter is doubled to make it even.
+        This method never blocks.
         """
         now_s = self._used_s = self._monotonic()
         if not self._is_running:

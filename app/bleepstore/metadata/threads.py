@@ -45,8 +45,8 @@ def in_threads(*, except_for: Collection[str] = ()) -> Callable[[S], S]:
     Two kinds of method are not wrapped:
 
      * The methods named in `except_for`.
-     * Default implementations inherited from `MetadataStore`. They only call other methods, several at a time, and
-       those methods are wrapped.
+     * Default implementations inherited from `MetadataStore`. These only call the engine's own methods (sometimes
+       concurrently), and each such call already goes through the pool.
 
     A wrapped method uses the pool only when it is called from the thread of gevent's event loop. In any other native
     thread, it runs directly.

@@ -99,16 +99,13 @@ class HealthChecks:
     def _while_running(self, began_s: float) -> Mapping[str, Report]:
         """Return each component's health report without starting new checks, because a round of checks is in progress.
 
-        The result depends on how long that round has been running:
-
-        * For less than CHECK_MAX_S: return the latest reports. If this is the very first round, wait for it.
-        * For CHECK_MAX_S or longer: report a failure for the component that is being checked, and for every component
-          that has never been checked.
+        Normally these are the cached reports. A round that has already taken CHECK_MAX_S counts as stuck, and the
+        component being checked is then reported as failed. So is any component that has never been checked.
         """
         while self._began_s == began_s and self._clock() - began_s < CHECK_MAX_S:
             if self._finished_s is not None:
                 return self._reports
-            self._sleep(WAIT_STEP_S)
+            self._sleep(WAIT_STEP_S)  # nothing is cached yet, so wait for the first round to finish
         if self._began_s != began_s and self._finished_s is not None:
             return self._reports
         running_s = self._clock() - began_s

@@ -146,7 +146,7 @@ def _request_text(
 ) -> str:  # fmt: skip
     """Format a `request.finished` event as a line of text.
 
-    The output is that of the general `text_line`. This runs for every request, so it uses one f-string for speed.
+    This is a faster equivalent of `text_line`. It uses a single f-string, because it runs for every request.
     """
     status, bytes_in, bytes_out, ms = numbers
     return (
@@ -163,7 +163,7 @@ def _request_json(
 ) -> str:  # fmt: skip
     """Format a `request.finished` event as a line of JSON.
 
-    The output is that of the general `json_line`. This runs for every request, so it uses one f-string for speed.
+    This is a faster equivalent of `json_line`. It uses a single f-string, because it runs for every request.
     """
     status, bytes_in, bytes_out, ms = numbers
     return (

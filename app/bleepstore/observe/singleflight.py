@@ -19,10 +19,10 @@ CHEAP_S = 0.01
 
 
 class SingleFlight(Generic[T]):
-    """Runs one computation at a time per key (`kind`), and shares its result with all callers that arrive meanwhile.
+    """Runs one computation of each `kind` at a time, and shares its result with all callers that arrive meanwhile.
 
     A caller may therefore get the result of a computation that began shortly before its own call. Use this class only
-    from the gevent event loop's thread, and with a small set of keys.
+    from the gevent event loop's thread, and with only a few different values of `kind`.
     """
 
     def __init__(self) -> None:
@@ -80,8 +80,8 @@ def _outcome_of(call: _Call[T]) -> _Outcome[T] | None:
 class CachedReading(Generic[T]):
     """A thread-safe cache for the result of one function. Results that were cheap to compute are not cached.
 
-    A result stays cached for KEPT_FOR (20) times as long as the CPU time that the call took. Expensive calls therefore
-    use at most a twentieth of one CPU.
+    A result's lifetime is the call's CPU time multiplied by KEPT_FOR (20). For example, a call that takes 0.1 s is
+    cached for 2 s. Expensive calls therefore use at most a twentieth of one CPU.
     """
 
     def __init__(

@@ -82,11 +82,11 @@ class Threads:
 
         Return a callable that waits for the function and returns its result or raises its exception.
 
-        In the following cases, start nothing and return None. The caller must then use `offload`.
+        If any of the following is true, start nothing and return None. The caller must then use `offload`.
 
          * The caller is not in the gevent hub's thread.
          * The pool has not been used yet.
-         * The pool limits how long a caller may wait for a free thread (`wait_max_s`).
+         * The pool was created with `wait_max_s`, a limit on the wait for a free thread.
         """
         if _gevent is None or not _gevent.is_hub_thread() or self._pool is None or self._wait_max_s is not None:
             return None
@@ -231,7 +231,7 @@ class SerialThread(QueueThread[T, R]):
     def probe(self, item: T, wait_max_s: float) -> bool:
         """Queue `item` and return whether it was processed within `wait_max_s` seconds.
 
-        Unlike `submit`, this method stops waiting after that time even if work on the item has started.
+        The time limit covers both queueing and processing. In `submit`, it covers only the time in the queue.
 
         Raises: any error that occurred while the item was processed.
         """
@@ -280,7 +280,7 @@ class SerialThread(QueueThread[T, R]):
                 ticket.lock.acquire()
 
     def _withdraw_late(self) -> bool:
-        """Fail with SlowDown every overdue item that a greenlet submitted and that is still in the queue.
+        """Remove overdue items from the queue if a greenlet submitted them. Those greenlets get SlowDown.
 
         A timer on the gevent hub calls this method periodically. Return False, which stops the timer, if the queue is
         empty.

@@ -18,10 +18,10 @@ def _nothing() -> None:
 
 
 class Ticket(Generic[T, R]):
-    """A work item in a SerialThread's queue, with its result or error once it has been processed.
+    """A work item in a `QueueThread`'s queue, with its result or error once it has been processed.
 
-    The submitter waits for the item to complete. If the submitter is a greenlet, it is stored in `greenlet` so that it
-    can be woken. If it is a thread, it blocks on `lock`.
+    The submitter waits for that outcome. A submitting greenlet is stored in `greenlet` so that it can be woken. A
+    submitting thread blocks on `lock`.
     """
 
     __slots__ = ("deadline_s", "error", "greenlet", "is_done", "item", "lock", "result")
@@ -46,8 +46,8 @@ class QueueThread(ABC, Generic[T, R]):
      2. `perform(tickets)` sets `result` or `error` on every ticket. The submitters are woken when it returns.
      3. `settle()` runs after the submitters have been woken.
 
-    Each ticket leaves the queue exactly once. If the thread takes the ticket, the thread must complete it. If the
-    submitter withdraws the ticket, the submitter must complete it.
+    Each ticket leaves the queue exactly once: either the thread takes it, or it is withdrawn. Whoever removes a ticket
+    must set its result or error and make sure that the submitter stops waiting.
     """
 
     def __init__(

@@ -320,9 +320,10 @@ def _object_size(outcome: HandledOutcome, request: S3Request | None) -> int | No
 
 
 def _needed_acl(request: S3Request) -> bool:
-    """Return whether the request needed an ACL to be allowed.
+    """Return whether the request's authorisation depended on an ACL.
 
-    It did if the caller owns neither the bucket nor the object, and the bucket policy does not allow the action.
+    This is the case if the caller owns neither the bucket nor the object, and the bucket policy does not allow the
+    action.
     """
     bucket, version, principal = request.bucket, request.version, request.principal
     owners = (bucket.owner_id, None if version is None else version.owner_id)

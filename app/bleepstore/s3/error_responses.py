@@ -72,8 +72,8 @@ class ErrorResponder:
     def _region(self, error: S3Error, outcome: HandledOutcome, incoming: Incoming) -> str:
         """Return the region that clients must sign for, to be included in an error response.
 
-        This lets a client that is configured for the wrong region learn the right one. Return "" if the request's
-        bucket is not known to exist.
+        This lets a client that is configured for the wrong region learn the right one. Return "" unless the request
+        names a bucket and the server can confirm that it exists.
         """
         if not outcome.bucket or isinstance(error, NoSuchBucket) or outcome.method == "OPTIONS":
             return ""

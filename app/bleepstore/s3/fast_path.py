@@ -64,8 +64,9 @@ class FastPath:
     def alike(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
         """Return a `TemplateRouter` that uses this request as a template to route similar requests quickly.
 
-        It applies to later read requests that have nearly the same headers. Return None if this request's signature is
-        not in the Authorization header.
+        The router handles later GET or HEAD requests that have nearly the same headers as this one.
+
+        Return None if this request's signature is not in the Authorization header.
         """
         return self._pipeline.alike(routed, headers)
 

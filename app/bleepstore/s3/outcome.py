@@ -23,7 +23,7 @@ PLAIN: Final = (Protocols("HTTP/1.0"), Protocols())  # without TLS; indexed by t
 
 
 def over_tls(version: str | None, cipher: tuple[str, str, int] | None) -> tuple[Protocols, Protocols]:
-    """Return two `Protocols` values for a TLS connection: one for its HTTP/1.0 requests and one for HTTP/1.1.
+    """Return the possible `Protocols` of a request on a TLS connection, indexed by the HTTP minor version (0 or 1).
 
     The arguments are the results of `SSLSocket.version()` and `SSLSocket.cipher()`.
     """
@@ -96,9 +96,10 @@ class Counts(Protocol):
 class RequestTracker:
     """Updates metrics and logs when a response starts and when it ends.
 
-    Call `begin` before sending the first byte, and call the tracker itself when sending has ended. This order ensures
-    that a request appears in the metrics before its client has the complete response. If `counts` is None, no metrics
-    are collected.
+    Call `tracker.begin()` before sending the first byte, so that the request appears in the metrics before its client
+    has the complete response. Call `tracker(sent_bytes)` when sending has ended.
+
+    If `counts` is None, no metrics are collected.
     """
 
     __slots__ = ("_counts", "_is_begun", "_offset", "_record", "outcome")

@@ -426,8 +426,8 @@ class Pipeline:
     ) -> None:
         """Cache the headers of a response, so that `repeat()` can serve later reads of the same object or its tags.
 
-        `form` is the cache key, or None if the request cannot be cached. The headers are attached to the metadata
-        engine's cache entry for the object. If the engine has no entry for the object, nothing is cached.
+        `form` is the cache key, or None if the request cannot be cached. The headers are stored with the object's
+        metadata, so they are cached only if the metadata engine already has that object in memory.
         """
         found = request.looked_up
         if form is None or found is None or (found.described is not None and form in found.described):

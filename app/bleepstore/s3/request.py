@@ -149,7 +149,7 @@ class Headers:
         return [(name[len(prefix) :], self.values[name]) for name in self.beginning_with(prefix)]
 
     def with_values(self, values: Sequence[str]) -> Headers:
-        """Return a copy of these headers in which `values` replaces the values, one for each header in order.
+        """Return headers with the same names but new values. `values` must have one item per header, in the same order.
 
         The caller must already have stripped the surrounding whitespace from the new values.
         """
@@ -197,8 +197,7 @@ class Query:
     def of_signature(cls, algorithm: str, credential: str, date: str, expires: str, signed_headers: str) -> Self:
         """Build the `Query` of a presigned URL that has only signature parameters.
 
-        This is faster than the constructor, which would inspect every parameter to find out whether any is not part of
-        the signature.
+        This is faster than the constructor, which would check each parameter to see if it belongs to the signature.
         """
         query = cls.__new__(cls)
         query._values = {
@@ -293,8 +292,8 @@ class S3Request:
     def policy_headers(self) -> Headers:
         """The headers that policy conditions are evaluated against.
 
-        These are normally the request's own headers. Some operations, such as a rename, substitute the headers of an
-        equivalent write by setting the field `described`.
+        These are the request's own headers, unless the field `described` is set to override them. For example, a rename
+        is authorised as a copy, so it sets `described` to the headers that a copy request would have.
         """
         return self.described or self.headers
 
@@ -320,8 +319,8 @@ class S3Request:
     def version(self) -> Version | None:
         """The object version that the request addresses, which may be a delete marker.
 
-        None if the version does not exist. Also None if the operation does not have the version looked up in advance
-        (see `rule.needs`).
+        None if the version does not exist. The version is read before the view runs, but only if the operation's
+        routing rule asks for it (`rule.needs`). For other operations, this is always None.
         """
         return None if self.looked_up is None else self.looked_up.version
 

@@ -35,11 +35,12 @@ class SentBody:
 
     `length` is the response's Content-Length. For HEAD, this is the length of a body that is not sent.
 
-    Instead of iterating, an HTTP server may send the body directly from one of two attributes: `whole` (bytes, sent in
-    one write) or `span` (a range of a file). The server must then:
+    In two cases, an HTTP server may send the body directly instead of iterating:
 
-     * call `begin(len(whole))` or, for a file range, `begin(None)` before it sends the first byte
-     * set `sent` to the number of body bytes sent
+     * The body is in memory. The server calls `begin(len(whole))`, then sends the bytes in `whole` in one write.
+     * The body is a range of a file. The server calls `begin(None)`, then sends the range in `span`.
+
+    In both cases, the server must set `sent` to the number of body bytes that it has sent.
     """
 
     __slots__ = ("_body", "_finish", "begin", "length", "sent", "span", "whole")
@@ -110,8 +111,9 @@ def finalise(response: S3Response, method: str, request_id: str) -> None:
 def describe(response: S3Response, place: int, *, has_document: bool = False) -> Described | None:
     """Serialise the headers of a 200 response, so that the response cache can send them again.
 
-    If `has_document` is true, the result also includes the response's XML body. The parameter `place` is the offset of
-    the metrics counter to increment each time the cached response is sent.
+    If `has_document` is true, the result also includes the response's XML body. The parameter `place` identifies the
+    metrics counter to increment each time the cached response is sent. It comes from `cached_offset()` in
+    observe/metrics/requests.py.
 
     Return None if the response cannot be cached: the status is not 200, the length is unknown, a header has characters
     that cannot be sent, or the XML body is too long.

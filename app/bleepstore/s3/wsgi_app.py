@@ -69,8 +69,8 @@ class WsgiApp:
 
     The constructor's arguments include:
 
-    * `lifecycle`: the hooks that open and close a worker process's resources (see `bleepstore.Lifecycle`). This class
-      only keeps them in an attribute, where the worker finds them.
+    * `lifecycle`: the hooks that open and close a worker process's resources (see `bleepstore.Lifecycle`). The worker
+      reads them from the `lifecycle` attribute. This class never calls them.
     * `health`: the health checks, or None if probes are disabled.
     * `elsewhere`: the non-S3 paths, such as /metrics, that are served on a separate port instead of the S3 port.
     """
@@ -165,8 +165,8 @@ class WsgiApp:
     def _is_hidden(self, environ: Environ) -> bool:
         """Return whether to respond with 404 because the request arrived on the wrong port.
 
-        Call this only for a path, such as /metrics, that is configured to be served on a separate port. A request for
-        that path on the S3 port gets a 404, unless it is an S3 request for a bucket of the same name.
+        Call this only for a path, such as /metrics, that is configured to be served on a separate port. On the S3
+        port, /metrics then gets a 404, unless the request is an S3 request for a bucket named "metrics".
         """
         return not environ.get(LISTENER) and asks_service(environ, self._domains)
 

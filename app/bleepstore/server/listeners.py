@@ -55,9 +55,9 @@ def listeners(config: Config) -> tuple[Listener, ...]:
 def names_of(binds: Sequence[str], *configs: Config) -> tuple[str, ...]:
     """Return the name of the listener (such as "metrics" or "console") for each address in `binds`.
 
-    Each name comes from the first of `configs` that contains the address. An address that is in none of them is treated
-    as the S3 listener. The caller passes several configurations because a reload can change the configured addresses
-    while the old sockets stay open.
+    A reload can change the configured addresses while the old sockets stay open, so an address may appear only in an
+    earlier configuration. Each address is therefore looked up in all of `configs`, and the first match wins. If there
+    is no match, the name is `S3`.
     """
     names = {each.bind: each.name for config in reversed(configs) for each in listeners(config)}
     return tuple(names.get(bind, S3) for bind in binds)

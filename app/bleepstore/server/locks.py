@@ -1,13 +1,14 @@
 """The lock on a data directory, `<data>/.lock`.
 
-A server's workers hold the lock in shared mode. Recovery and migration hold it exclusively. The file has one line,
-which identifies the server that last recovered the directory:
-
-    <server id> <master's process id> <host name>
-
-Every start creates a new server id, so two masters are never confused, even if both have process id 1 in different
-containers. The file is opened after the fork and with O_CLOEXEC, so no other process inherits the lock. The kernel
+A server's workers hold the lock in shared mode. Recovery at startup and migration hold it exclusively. The kernel
 releases the lock when its holder exits, even after a crash.
+
+When a server has finished recovery, it replaces the contents of the file with one line that identifies the server:
+
+    <server id> <process id of the Gunicorn master> <host name>
+
+The server id is new at every start, so two servers are never confused, even if both run as process 1 in different
+containers.
 """
 
 from __future__ import annotations
@@ -34,9 +35,10 @@ class DataLocked(Exception):
 
 
 class DataLock:
-    """The lock on a data directory. Use one instance per process. A missing directory is created.
+    """The lock on a data directory. Use one instance per process.
 
-    A shared lock is held until the process exits. Only tests release it earlier.
+    Taking the lock creates the directory if it does not exist. A process that takes the lock in shared mode keeps it
+    until the process exits. Only tests release it earlier.
     """
 
     def __init__(self, directory: str | os.PathLike[str], monotonic: Callable[[], float] = time.monotonic) -> None:
@@ -85,6 +87,7 @@ class DataLock:
 
     def _take(self, operation: int, wait_ms: int) -> None:
         file_modes.make_directories(self._path.parent)
+        # The file is opened after the fork and with O_CLOEXEC, so no other process inherits the lock.
         fd = file_modes.open_file(self._path, os.O_RDWR)
         file_modes.restrict(self._path)
         deadline = self._monotonic() + wait_ms / 1_000

@@ -191,10 +191,10 @@ def _share_modules(server: Any, config: Config) -> None:
 
 
 def _setup_keeping_listeners(server: Any, setup: Callable[[Any], None], app: Any) -> None:
-    """Run Gunicorn's `setup()` for a reload, but ignore new listen addresses if they overlap with the old ones.
+    """Run Gunicorn's `setup()` for a reload, but keep the old list of listen addresses if only part of it has changed.
 
-    When any address changes, Gunicorn binds all addresses again. Binding an unchanged address would fail, because the
-    workers still listen on it, and that failure would stop the master. In that case the whole old list is kept.
+    For example, a change from [:9000] to [:9000, :9001] is ignored. Gunicorn would bind both addresses, although the
+    workers still listen on :9000. That bind would fail and stop the master.
     """
     bound = list(server.cfg.bind)
     setup(app)

@@ -74,11 +74,11 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
 
 
 def backend_warnings(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[str]:
-    """Yield a warning for each unavailable storage backend.
+    """Yield a warning for each unavailable storage backend, or raise if the problem must stop the server starting.
 
-    The server can start without such a backend. Only requests for that backend's buckets fail, with ServiceUnavailable.
+    An unavailable backend normally affects only the buckets stored on it: their requests fail with ServiceUnavailable.
 
-    Raises: PlaceForeign if the main backend belongs to another store.
+    Raises: PlaceForeign if the main backend is unavailable because it belongs to another store.
     """
     for name, error in unavailable.items():
         if name == MAIN and isinstance(error, PlaceForeign):

@@ -24,8 +24,8 @@ def gunicorn_settings(
 ) -> dict[str, Any]:
     """Return Gunicorn's settings for this configuration. Raises: ConfigError.
 
-    The result has the settings that differ from Gunicorn's defaults. It also sets the defaults that the server relies
-    on explicitly, in case Gunicorn changes them.
+    A setting is included if its value differs from Gunicorn's default, or if the server relies on that default and
+    Gunicorn might change it.
 
     Only tests pass the parameters `limits` and `shared`, which are otherwise derived from the configuration. The
     callback `reread` reloads the configuration on SIGHUP. If it is None, SIGHUP only replaces the workers.

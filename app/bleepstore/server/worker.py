@@ -141,7 +141,9 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         self._is_troubled = bool(trouble)
 
     def _services(self, lifecycle: Lifecycle | None) -> dict[str, Service]:
-        """Return a mapping from each listener's name to its `Service`, the state that the listener's connections share.
+        """Return each listener's `Service`, keyed by the listener's name.
+
+        A `Service` holds the state that a listener's connections share.
 
         Only the S3 listener gets the fast path, which serves requests without going through WSGI.
 
@@ -252,7 +254,7 @@ def _lifecycle_of(application: object) -> Lifecycle | None:
 
 
 def _is_outdated(lifecycle: Lifecycle) -> bool:
-    """Return whether the metadata database has reverted to an older state since this worker started."""
+    """Return whether the metadata was rolled back while this worker ran, for example by a restore from a backup."""
     gate = lifecycle.store.delete_gate
     return isinstance(gate, OwnershipMonitor) and gate.is_outdated
 

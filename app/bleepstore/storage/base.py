@@ -39,7 +39,7 @@ class PlaceUnavailable(ServiceUnavailable):
 
     The server recognises the second case by the ownership marker, a small document that is stored with the blobs.
 
-    The message is sent to clients. `advice` is logged for the operator.
+    Clients see the exception's `message`, while its `advice` is logged for the operator.
     """
 
     def __init__(self, message: str, advice: str) -> None:
@@ -65,10 +65,11 @@ class BlobWriter(ABC):
     def room(self) -> memoryview:
         """Return a non-empty buffer for the blob's next bytes.
 
-        Fill it from the start, then pass the count to `wrote()`.
+        Fill all or part of the buffer from the start, then pass the number of bytes to `wrote()`. If space is left
+        over, the next call to `room()` returns that space.
 
-        The caller need not fill the whole buffer: the next call returns the unused remainder. Bytes that were already
-        written stay unchanged until the whole buffer is full, so another thread may keep reading them until then.
+        The buffer's memory may be reused only once it is completely full. Until then, another thread can safely read
+        the part that has been filled.
 
         A backend that has its own write buffers overrides this method and returns one of them, which avoids a copy.
         """
@@ -190,7 +191,7 @@ class ObjectStorage(ABC):
         """Release all open resources, even if their disk has disappeared. Never raises."""
 
     def settle(self, max_s: float) -> None:  # noqa: B027 - most backends have nothing to do
-        """Consolidate the backend's files, so that an operator who copies them gets every blob.
+        """Prepare the backend's files for being copied by an operator, so that the copy contains every blob.
 
         For example, the SQLite backend moves its write-ahead log into the database file. The server calls this at a
         clean shutdown, when no process has the files open. The method gives up after `max_s`. Correctness must not
@@ -231,7 +232,7 @@ class ObjectStorage(ABC):
 
         The write is durable and atomic. `mark` is at most MARK_MAX_BYTES long.
 
-        If the backend's directory or bucket is missing, this method creates it only when called before `open()`.
+        Before `open()`, this method also creates a missing directory or bucket. After `open()`, it never does.
 
         Raises: ServiceUnavailable, SlowDown.
         """

@@ -38,8 +38,9 @@ class GuardedBackend(ObjectStorage):
 
     The storage location is where the backend keeps its data, such as a directory.
 
-    `below` is the wrapped backend, and `backend` is its name. The metadata prefixes blob references with that name
-    (`name:`). Remove the prefix before passing a reference to this class.
+    The constructor takes the backend's name (`backend`) and the backend to wrap (`below`).
+
+    Where the metadata refers to a blob as "NAME:BLOB", pass only "BLOB" to this class.
     """
 
     def __init__(
@@ -159,9 +160,9 @@ class GuardedBackend(ObjectStorage):
         return self._below
 
     def _check_location_if_due(self) -> None:
-        """Raise an error if the storage location is unusable.
+        """Check the storage location, and raise an error if it is unusable.
 
-        The result of a check is cached for CHECK_INTERVAL_S seconds. A transient failure, such as a service that did
+        The result is cached for CHECK_INTERVAL_S seconds. A transient failure, such as a service that did
         not respond, is not cached, so the next call checks again.
         """
         now_s = self._monotonic()

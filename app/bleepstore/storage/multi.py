@@ -73,7 +73,7 @@ class MultiBackend(ObjectStorage):
         return Health(ok=not failed, detail="; ".join(failed))
 
     def read_mark(self) -> bytes | None:
-        """Return the main backend's ownership marker, which identifies the metadata that its blobs belong to.
+        """Return the main backend's ownership marker, which identifies the metadata database that owns its blobs.
 
         Each of the other backends has its own marker.
         """
@@ -111,7 +111,7 @@ class MultiBackend(ObjectStorage):
         self.holder(ref).delete(ref)
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
-        """Yield the blobs of all backends that were last written before `before_ms`.
+        """Scan all backends, and yield each blob that was last written before `before_ms`.
 
         If one backend fails, scan the rest and then raise the first error.
         """
@@ -214,13 +214,12 @@ class NamedBackend(ObjectStorage):
         return BlobRef(ref.removeprefix(self._prefix))
 
     def _readable(self) -> ObjectStorage:
-        """Return the wrapped backend, ready for `read()` or `scan()`.
-
-        The backend is opened first if necessary, with one exception. A backend that has `keeps_mark` set can be read
-        and scanned without being opened, so it is left unopened until `open()` is called.
+        """Return the wrapped backend for a call to `read()` or `scan()`, opening it first if necessary.
 
         Raises: ServiceUnavailable if the backend cannot be opened.
         """
+        # Backends with an ownership marker must support `read()` and `scan()` before `open()` (see `ObjectStorage`), so
+        # a read does not trigger the first attempt to open them.
         is_before_open = self.keeps_mark and not self._is_open and self._tried_s is None
         return self._below if is_before_open else self._opened()
 

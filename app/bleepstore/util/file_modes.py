@@ -46,8 +46,10 @@ def make_directory(path: str | os.PathLike[str], owned_like: str | None = None) 
     """Create a directory whose parent exists. Raises: OSError.
 
     If the process runs as root, the new directory gets the same owner as the directory `owned_like`, which defaults to
-    the parent. A parent that another thread has only just created may still belong to root. If that can happen, pass an
-    older directory as `owned_like`.
+    the parent.
+
+    If another thread may be creating the parent at the same time, pass a directory that already has the right owner.
+    The parent briefly belongs to root, between that thread's `mkdir` and `chown`.
     """
     parent = os.path.dirname(os.path.abspath(path))
     os.mkdir(path, directory_mode(parent))
@@ -80,10 +82,11 @@ def make_directories(path: str | os.PathLike[str]) -> None:
 
 
 def restrict(path: str | os.PathLike[str]) -> None:
-    """Tighten the mode of an existing file or directory, so that it allows no more access than a new one would.
+    """Remove from an existing file or directory any permissions that the server would not give to a new one.
 
-    This is needed because older releases created files with wider permissions. Do nothing if the path is missing,
-    belongs to another user or is on a read-only file system.
+    Do nothing if the path is missing, belongs to another user or is on a read-only file system.
+
+    Older releases created files with wider permissions, which this function corrects.
     """
     with suppress(OSError):
         mode = stat.S_IMODE(os.stat(path).st_mode)

@@ -7,8 +7,8 @@ no class exists twice.
 In earlier releases, the whole package was called `app`. That name works as an alias in three cases:
 
 * The process has loaded a third-party metadata engine or storage backend.
-* The process runs from a source checkout (app.py).
-* The process imports `app`, and no other module has that name (app/_bleepstore_former_name.py).
+* The process runs from a source checkout, where app.py sets up the alias.
+* The process imports `app`, and no other module has that name. app/_bleepstore_former_name.py handles this case.
 """
 
 from __future__ import annotations
@@ -58,8 +58,8 @@ def install() -> None:
 def forward_missing_names(package: str) -> Callable[[str], object]:
     """Return a module-level `__getattr__` that keeps `from package import name` working for names that have moved.
 
-    It is for a package whose import path belonged to a plain module in an earlier release. If the package lacks a name,
-    the returned function looks the name up in that module, at the module's current path.
+    Use it in a package that has replaced a module of the same name. For example, storage/local.py of earlier releases
+    is now storage/local/backend.py, so a name that the package `storage.local` lacks is looked up in backend.py.
     """
 
     def forward(name: str) -> object:

@@ -2,10 +2,10 @@
 
 The SQLite metadata engine and the SQLite storage backend both guard against two such changes:
 
-* **A log that belongs to another database file** (`foreign_log_message`). A killed server leaves its write-ahead log
-  behind. If a backup is then copied over the database file, SQLite replays the old log onto the backup, and the result
-  is a mixture of both. To detect this, a separate state file describes the database file as of the last complete
-  checkpoint. A database file that does not match the state file is not opened.
+* **A backup restored next to an old write-ahead log** (`foreign_log_message`). A killed server leaves its log behind.
+  If a backup is then copied over the database file, SQLite replays the old log onto the backup, and the result is a
+  mixture of both. To prevent this, a separate state file records what the database file looked like at the last
+  complete checkpoint. A database file that does not match the state file is not opened.
 * **A deleted or replaced file** (`FileWatch`). A process can keep writing to an open file after the file has been
   deleted or replaced, but those writes are gone at the next start.
 
@@ -94,10 +94,9 @@ class FileWatch:
     SQLite never replaces its files while a connection is open. If a path has a different inode than when it was opened,
     another program must have replaced the file.
 
-    Calling stat on every file in every check would be costly, because on newer kernels a stat of the write-ahead log
-    slows down its next sync. Deleting or replacing a file changes its directory's modification time, so a check
-    normally inspects only the directories. For TICK_MAX_S seconds after a directory has changed, checks also inspect
-    the files.
+    A check normally inspects only the directories, whose modification time changes when a file is deleted or replaced.
+    Inspecting every file each time would be costly: on newer kernels, a stat of the write-ahead log slows down its next
+    sync.
 
     Use the object in one thread at a time. If several threads use it concurrently, a change may be detected late.
     """
@@ -140,6 +139,8 @@ class FileWatch:
         now_s = self._clock_s()
         if seen != self._seen:
             self._changed_s = now_s
+        # A second change within the same clock tick would not alter the directory's modification time. So keep
+        # inspecting the files themselves for TICK_MAX_S seconds after a change.
         is_recent = now_s - self._changed_s <= TICK_MAX_S
         changed = self._first_changed(self._opened if is_recent or self._is_comparison_due else self._always_compared)
         if changed is None:

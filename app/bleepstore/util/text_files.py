@@ -26,7 +26,7 @@ _BOMS = (
 
 
 class TypedNumber(int):
-    """An integer from a YAML file that also keeps its original spelling. `str` returns the original text.
+    """An integer from a YAML file that also keeps its original spelling. `str(number)` returns that spelling.
 
     The value alone is not enough to recover the text, because YAML reads 0123 as 83 and 12:30 as 750.
     """
@@ -46,7 +46,10 @@ class TypedNumber(int):
 
 
 def read_text(path: str, max_bytes: int = TEXT_MAX_BYTES) -> str:
-    """Return the text of a file or pipe, with "\\n" for every line end. Raises: ValueError, which names the path."""
+    """Return the text of a file or pipe, with all line endings converted to "\\n".
+
+    Raises: ValueError, whose message includes the path.
+    """
     try:
         return with_newlines(decoded(read_bytes(path, max_bytes)))
     except OSError as error:
@@ -58,8 +61,8 @@ def read_text(path: str, max_bytes: int = TEXT_MAX_BYTES) -> str:
 def read_secret(path: str, *, keeps_blanks: bool = False) -> str:
     """Return the secret in a file or pipe, without surrounding whitespace. Raises: ValueError.
 
-    If `keeps_blanks` is true, only blank lines are removed and other whitespace is kept. Use this for a secret that may
-    begin or end with a space.
+    Pass `keeps_blanks=True` for a secret that may begin or end with a space: " abc \\n" then yields " abc " instead of
+    "abc". In that mode, only blank lines and the final newline are removed.
     """
     text = read_text(path, SECRET_MAX_BYTES)
     if not text.strip():
@@ -80,7 +83,7 @@ def read_bytes(path: str, max_bytes: int = TEXT_MAX_BYTES) -> bytes:
 
 
 def decoded(data: bytes) -> str:
-    """Decode a file's content and drop its byte order mark. Raises: ValueError, which names the invalid line."""
+    """Decode a file's content and drop its byte order mark. Raises: ValueError, with the line number of the error."""
     encoding = _encoding(data)
     try:
         return data.decode(encoding)

@@ -1,9 +1,14 @@
 """Routes requests to MinIO's admin API and renders its errors. See specs/minio-admin.md.
 
-The clients are `mc admin`, `mc quota` and minio-py's MinioAdmin. A request and an error response look like this:
+The clients are `mc admin`, `mc quota` and minio-py's MinioAdmin. A request looks like this:
 
-    PUT /minio/admin/v3/add-user?accessKey=ann HTTP/1.1      HTTP/1.1 404 Not Found
-    Authorization: AWS4-HMAC-SHA256 Credential=…//s3/…       {"Code": "XMinioAdminNoSuchUser", "Message": …, …}
+    PUT /minio/admin/v3/add-user?accessKey=ann HTTP/1.1
+    Authorization: AWS4-HMAC-SHA256 Credential=…//s3/…
+
+An error response looks like this:
+
+    HTTP/1.1 404 Not Found
+    {"Code": "XMinioAdminNoSuchUser", "Message": …, …}
 """
 
 from __future__ import annotations

@@ -86,7 +86,7 @@ class Call:
         return ROOT if name == self.identities.root.access_key else name
 
     def shown_name(self, name: str) -> str:
-        """Translate a BleepStore user name for MinIO's clients, which identify the root user by the root access key."""
+        """Return the name that MinIO's clients use for a user: the access key for root, and otherwise `name` itself."""
         return self.identities.root.access_key if name == ROOT else name
 
     # -- Parameters and body -------------------------------------------------------------------------------------

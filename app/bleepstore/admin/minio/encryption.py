@@ -7,8 +7,8 @@ Each chunk is 16 KiB of ciphertext followed by a 16-byte authentication tag. The
 Chunks are numbered from 1. A chunk's nonce is the message nonce followed by the chunk's number as 4 little-endian
 bytes.
 
-A chunk's associated data is one flag byte followed by a tag. The flag is 0x80 for the last chunk and 0x00 for the
-others. The tag is the same for all chunks, and is obtained by encrypting an empty plaintext as chunk 0.
+A chunk's associated data is one flag byte followed by the *header tag*. The flag is 0x80 for the last chunk and 0x00
+for the others. The header tag is computed once per message, by encrypting an empty plaintext as chunk 0.
 
 Source: "Encrypted Message Format", minio/crypto.py of minio-py.
 """
@@ -92,7 +92,7 @@ def _derive_cipher(header: bytes, secret_key: str) -> tuple[AESGCM | ChaCha20Pol
 
     * a cipher that uses the derived key
     * the message's nonce
-    * the authentication tag that is part of every chunk's associated data
+    * the header tag, which is part of every chunk's associated data
     """
     from argon2.low_level import Type, hash_secret_raw
 

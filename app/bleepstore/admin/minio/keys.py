@@ -26,7 +26,7 @@ _NO_POLICY: Final = ({"Version": "", "Statement": None}, {"Version": "", "Statem
 
 
 def add(call: Call) -> S3Response:
-    """Create an access key for a user, or for the caller."""
+    """Create an access key for the user that the request names, or for the caller if it names none."""
     fields = call.sealed_fields()
     owner = call.user_name(fields.text("targetUser") or call.request.principal.name)
     call.permissions.as_iam("CreateAccessKey", User, owner)

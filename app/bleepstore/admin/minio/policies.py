@@ -104,7 +104,7 @@ def attach(call: Call) -> S3Response:
 
 
 def detach(call: Call) -> S3Response:
-    """Detach policies from a user or group. Policies that are not attached are not an error."""
+    """Detach policies from a user or group. A policy that exists but is not attached is skipped."""
     fields = call.sealed_fields()
     unwanted = fields.texts("policies")
     _, removed = _change(
@@ -184,8 +184,8 @@ def _change(
     def permitted(before: Sequence[str]) -> list[str]:
         """Authorise the change, and return the names of the policies that the user or group will have afterwards.
 
-        The client needs permission for every policy that the request names or removes. For example, attaching a policy
-        requires permission even if that policy is already attached.
+        The client needs permission for each policy listed in the request, even one that is already attached. If the
+        change also detaches other policies, as `replace` can, the client needs permission for those too.
         """
         after = dict.fromkeys(edit_names(before))
         touched = dict.fromkeys((*named, *(each for each in before if each not in after)))

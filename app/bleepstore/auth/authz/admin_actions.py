@@ -41,11 +41,10 @@ def _allow(policies: Iterable[Policy], action: str, values: Values) -> bool:
 
 
 def _covers(statement: Statement, action: str, values: Values) -> bool:
-    """Return whether a statement applies to an admin action.
+    """Return whether a statement applies to an admin action, given that its Action or NotAction element matches.
 
-    The caller has already checked that the statement's Action or NotAction element matches. That match may be
-    accidental, for example a wildcard in a statement that was written for S3. To be safe, a doubtful match counts for a
-    Deny statement but not for an Allow statement.
+    That match alone is not enough, because a wildcard in a statement written for S3 can match an admin action by
+    accident. To be safe, the test is stricter for an Allow statement than for a Deny statement.
     """
     actions, resources = statement.actions, statement.resources
     is_named = not actions.negated and any(

@@ -5,7 +5,7 @@ rules are:
 
  * An identity may perform an action if its policies allow the action and its account also has the permission.
  * In a bucket of the identity's own account, the bucket policy can also grant the action directly to the identity.
- * In another account's bucket, the identity's policies must allow the action. So must the bucket's policy or ACL.
+ * In another account's bucket, both the identity's policies and the bucket's policy or ACL must allow the action.
  * An explicit Deny overrides any Allow.
 
 Source: "Policy evaluation logic" and "Cross-account policy evaluation logic", AWS IAM user guide; specs/identities.md.
@@ -147,9 +147,10 @@ class IamIdentity:
     def is_within_limits(
         self, principal: Principal, action: str, bucket: Bucket, key: str, context: RequestContext
     ) -> bool:
-        """Return whether the policies that restrict the identity, such as a session policy, allow the action.
+        """Return whether the action is within the limits placed on the identity's permissions.
 
-        The policies that grant the identity its permissions are not consulted.
+        Session policies, an access key's policy and a permissions boundary are such limits. This method does not check
+        whether the identity has been granted the permission.
         """
         values = resource.values_of(bucket, None, context)
         limits = IdentityPolicies(None, self.own_policies.limits)
@@ -162,11 +163,11 @@ class IamIdentity:
         return bucket.owner_id == principal.id or resource.might_permit(self.account, action, bucket)
 
     def _bucket_for_account(self, principal: Principal, bucket: Bucket) -> Bucket:
-        """Return `bucket`, with its bucket policy removed if the identity's account owns the bucket.
+        """Return the bucket to use when checking the permissions of the identity's account.
 
-        The result is used to check the account's permissions, after the identity's own have been checked. In the
-        account's own bucket, the policy has already been evaluated for the identity. The policy of another account's
-        bucket is still needed, because it may grant access to the identity's account as a whole.
+        If the account owns the bucket, the result has no bucket policy, because the caller evaluates that policy for
+        the identity itself. Another account's bucket is returned unchanged, because its bucket policy may grant access
+        to the identity's whole account.
         """
         is_own = bucket.owner_id == principal.id
         return resource.without_policy(bucket) if is_own and resource.has_policy(bucket) else bucket

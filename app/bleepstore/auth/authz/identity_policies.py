@@ -52,11 +52,13 @@ class IdentityPolicies:
         return self.ruling(principal, action, values, late)(arn, None)
 
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> Decide:
-        """Return a function that takes a resource's ARN and evaluates the identity's policies for `action` on it.
+        """Return a function, `decide(arn, late_values)`, that evaluates the policies for `action` on one resource.
 
-        `values` looks up the request's condition keys. Some keys cannot be looked up in advance, because their values
-        depend on the resource or are not known yet. `late` lists the prefixes of those keys. The returned function
-        takes a lookup for them as its second argument. See `PolicyEvaluator`.
+        Some condition keys are "late": their values depend on the resource or are not known yet. See `PolicyEvaluator`.
+
+        * `late` lists the prefixes of the late keys.
+        * `values` is a function that returns the request's value for any other key.
+        * `late_values` is a function that returns the value of any key, late or not. It may be None.
         """
 
         rule = _YieldingRuling if self.is_long else _ruling
@@ -149,7 +151,7 @@ def _ruling(
 class _YieldingRuling:
     """Evaluates several long policies for one caller and action, on any number of resources.
 
-    Unlike `PolicyEvaluator`, it pauses between policies so that other requests can run.
+    Unlike `PolicyEvaluator`, it yields to other requests between one policy and the next.
     """
 
     def __init__(

@@ -1,7 +1,8 @@
 """Decides whether a principal may perform an action on a bucket or an object.
 
-The bucket policy is evaluated first, and its Deny applies even to the bucket owner. If no statement applies, ownership
-decides, and then ACLs. The bucket's public access block can override public policies and public ACLs.
+The bucket policy is evaluated first, and its Deny applies even to the bucket owner. If no statement applies, the caller
+needs to own the resource or have a grant in its ACL. The bucket's public access block can override public policies and
+public ACLs.
 
 With BucketOwnerEnforced, ACLs are ignored and the bucket owner owns every object. A bucket without ownership controls
 behaves as ObjectWriter: the writer of an object owns it, and the bucket owner may delete the object but not read it.
@@ -154,7 +155,7 @@ def permits(
     `version` is the requested or current version, or None if there is none. Without a version, actions that need an
     existing object are denied. Use `may_list` to decide whether the caller may then be told that the object is missing.
 
-    `context` supplies the values for policy conditions. If a policy needs it and it is None, the action is denied.
+    `context` supplies the values for policy conditions. Without a context, a policy that needs one denies the action.
     """
     if principal.member is not None:
         return principal.member.permits(principal, action, bucket, version, key, context)
@@ -193,8 +194,8 @@ def permits_on_keys(
     The returned function takes two arguments: an object key, and a callback that looks up the values of policy
     condition keys for that object.
 
-    Everything that is the same for all objects is evaluated only once, in advance. `late` lists the name prefixes of
-    the condition keys whose values differ between objects. Those condition keys are evaluated for each object.
+    Whatever is the same for all objects is evaluated once, in advance. Some condition keys have a different value for
+    each object, and must be evaluated every time. Pass the prefixes of their names in `late`.
     """
     if principal.member is not None:
         return principal.member.permits_on_keys(principal, action, bucket, context, late)
@@ -228,7 +229,7 @@ def policy_on_keys(
 def may_list(principal: Principal, bucket: Bucket, key: str, context: RequestContext) -> bool:
     """Return whether the caller may list the bucket with `key` as the prefix.
 
-    If no object has that key, a caller with this permission is allowed to learn that it does not exist.
+    Only a caller with this permission may be told that the object `key` does not exist.
     """
     return permits(principal, "s3:ListBucket", bucket, None, None, ContextOverride(context, {"s3:prefix": (key,)}))
 
@@ -259,11 +260,11 @@ def permits_with_write(
 ) -> bool:
     """Return whether a caller may set tags or an ACL as part of writing an object.
 
-    `write` is the write's own action, which has already been authorised. `action` is the additional action that sets
-    the tags or the ACL. If a policy denies `action`, the result is False. Otherwise:
+    `write` and `action` are IAM actions. For a PutObject with tags, `write` is s3:PutObject, which has already been
+    authorised, and `action` is s3:PutObjectTagging.
 
-    * An IAM user or role needs a policy that allows `action`.
-    * Any other caller needs such a policy only if neither ownership nor the bucket's ACL permits the write.
+    A policy that denies `action` always wins. Otherwise, an IAM user or role needs a policy that allows `action`. For
+    any other caller, it is also enough to own the bucket or to have write access through its ACL.
     """
     if denies(principal, action, bucket, key, context):
         return False
@@ -404,10 +405,9 @@ def by_policy(
 def _is_above_policy(principal: Principal, action: str, bucket: Bucket) -> bool:
     """Return whether the bucket policy must be ignored for this caller and action.
 
-    The policy is ignored if both of these are true:
-
-    * The action gets, puts or deletes the bucket policy itself.
-    * The caller is not an IAM user or role in the bucket owner's account.
+    This applies only to getting, putting and deleting the policy itself. A policy cannot deny these actions to the
+    bucket owner, or grant them to anyone outside the owner's account. It still applies to the owner's IAM users and
+    roles.
     """
     return action in OWNER_ONLY and (principal.is_account or principal.id != bucket.owner_id)
 

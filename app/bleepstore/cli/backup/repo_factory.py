@@ -72,7 +72,9 @@ def locked_for_reading(target: Repository) -> Iterator[Callable[[], object]]:
 
 @contextmanager
 def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
-    """Yield a new temporary directory under `parent`, after removing any that killed backups left there.
+    """Yield a new temporary directory under `parent`.
+
+    A backup process that is killed leaves its temporary directory behind. Such directories are removed first.
 
     Raises: BackupError if using `needed_bytes` would leave less free disk space than the safety margin that
     `default_reserve_bytes()` returns.

@@ -107,8 +107,9 @@ class Deliverer(Background):
     def _take_lease(self, now: Moment) -> bool:
         """Try to become the one process that delivers access logs, and return whether this process has that role.
 
-        Other background tasks choose their process with a lease in the metadata. This task instead locks the file
-        `.lock` in the directory of undelivered records. The kernel releases the lock when the process exits or dies.
+        The role belongs to the process that locks the file `.lock` in the directory of undelivered records. The kernel
+        releases the lock when that process exits or dies. Unlike other background tasks, this one uses no lease in the
+        metadata.
         """
         if self._lock_fd >= 0:
             return True

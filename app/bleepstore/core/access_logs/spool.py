@@ -8,17 +8,17 @@ it stops writing to it and makes it available for delivery. The suffix shows a f
     TIME-RANDOM.left   recovered from a dead worker
     TIME-RANDOM.kept   records whose delivery failed and will be retried
 
-TIME is when the file was sealed, in milliseconds. A file has one line for each source (a bucket whose requests are
-logged) and one for each record. The last line may be incomplete.
+TIME is when the file was sealed, in milliseconds. A file contains three kinds of line:
 
-    S 0 ["bucket", "owner", "region", "{configuration}"]     a source, and its number in this file
-    R 0 1771761600000 4442587FB7D0A2F9 79a5… bucket […] …    source number, time in ms, request id, the record
-    B 0 1771761600000 4442587FB7D0A2F9 79a5… bucket […] …    a response has begun; the request's R line replaces it
+    S 0 ["bucket", "owner", "region", "{configuration}"]
+    B 0 1771761600000 4442587FB7D0A2F9 79a5… bucket […] …
+    R 0 1771761600000 4442587FB7D0A2F9 79a5… bucket […] …
 
-The R line is written before the last byte of the response is sent, so it survives if the process is killed.
-
-A streamed response also gets a B line when it starts. The B line is delivered only if the worker dies before writing
-the R line. If a file is sealed while the response is still streaming, the B line is copied to the worker's next file.
+* An S line assigns a number to a source (a bucket whose requests are logged). The number applies only in this file.
+* An R line holds a source number, the time in milliseconds, the request id and the log record. It is written before the
+  last byte of the response is sent, so killing the worker does not lose the record.
+* A B line is a provisional R line, written when a streamed response begins. It is delivered only if the worker dies
+  before writing the R line.
 """
 
 from __future__ import annotations
@@ -74,8 +74,8 @@ class Spool:
     multiple of `interval_s` seconds. A sealed file receives no more records and is ready for delivery. All workers seal
     their files at the same time, so that the files can be delivered together.
 
-    By default, a missing `data_dir` is not created, because its absence means that a disk is missing. If `data_dir` is
-    used only for the spool, pass `is_alone=True` to have it created.
+    By default, `data_dir` must already exist: creating it could hide the fact that the data disk is missing. Pass
+    `is_alone=True` if the directory holds nothing but the spool. It is then created when needed.
     """
 
     def __init__(
@@ -123,7 +123,7 @@ class Spool:
         if file is None:
             return
         try:
-            if self._begun:
+            if self._begun:  # copy the B lines of responses that are still streaming to the next file
                 self._open().write("B", self._begun.values())
             os.rename(file.path, sealed_path(self.directory, int(self._wall_clock_s() * 1_000), SEALED))
         except OSError as error:
@@ -325,7 +325,7 @@ def read(path: str) -> Iterator[SpooledRecord]:
     with suppress(FileNotFoundError), open(path, encoding="ascii", errors="replace", newline="\n") as file:
         for line in file:
             kind, _, rest = line.partition(" ")
-            if not line.endswith("\n"):
+            if not line.endswith("\n"):  # the last line may be incomplete
                 break
             with suppress(ValueError, TypeError, KeyError):
                 if kind == "S":
@@ -344,7 +344,7 @@ def read(path: str) -> Iterator[SpooledRecord]:
 
 
 def keep(directory: str, records: Sequence[SpooledRecord], sealed_ms: int) -> None:
-    """Save records whose delivery failed in a new spool file (suffix .kept), so that delivery can be retried.
+    """Write undelivered records to a new spool file (suffix .kept), so that their delivery can be retried.
 
     Call this before deleting the spool files that the records came from. `sealed_ms` is the time at which the oldest of
     those files was sealed (closed for writing). Raises: OSError.

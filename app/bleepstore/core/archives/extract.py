@@ -222,7 +222,10 @@ class _Groups:
         return None if self._is_ended else [(file, _NOTHING) for file in self._next_batch()]
 
     def contents(self) -> Files | None:
-        """Return the next small files with their data, or one large file to be streamed, or None at the end."""
+        """Return the next group of entries with their data, or None at the end of the archive.
+
+        Small files are read into memory. A large file is returned in a group of its own, and its data is streamed.
+        """
         if self._next is not None:
             file, self._next = self._next, None
             return [(file, _FilePayload(self, file.size_bytes))]

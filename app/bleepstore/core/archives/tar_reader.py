@@ -71,8 +71,10 @@ class TarEntry(NamedTuple):
 class TarReader:
     """Reads the entries of a tar archive in order. An entry's data can be read until the next call to `next_file`.
 
-    Every method raises InvalidRequest if the archive is damaged or truncated. To be sure that the archive is complete,
-    call `skip` after the last entry until it returns True.
+    Every method raises InvalidRequest if the archive is damaged or truncated.
+
+    A compressed archive ends with a checksum, which comes after the last entry. To verify it, and so be sure that the
+    archive is complete, read all the entries and then call `skip` until it returns True.
     """
 
     def __init__(self, body: Body, max_bytes: int) -> None:

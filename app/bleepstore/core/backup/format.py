@@ -116,8 +116,8 @@ def name_of_object(ref: BlobRef) -> str:
 def in_order(backends: Iterable[str]) -> list[tuple[str, str | None]]:
     """Return the backup repository's blob directories, one per storage backend, as sorted (directory, backend) pairs.
 
-    The main backend is always included, in addition to `backends`. It appears as None rather than by name, because
-    `MetadataCopy.blobs` expects that.
+    The main backend is always included, with None in place of its name, as `MetadataCopy.blobs` expects. For example,
+    `["cold"]` gives `[("objects/cold/", "cold"), ("objects/main/", None)]`.
     """
     names: list[tuple[str, str | None]] = [(MAIN, None), *((name, name) for name in backends)]
     return sorted(((f"objects/{name}/", backend) for name, backend in names), key=lambda each: each[0])

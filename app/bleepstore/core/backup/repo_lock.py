@@ -8,7 +8,7 @@ renewed within the time given in STALE_S is assumed to belong to a killed run, a
 * A starting run writes its lock file and then checks for other runs' `.deletes` files. If it finds any, it waits until
   the deletion has finished.
 
-Each run writes its own file before it checks for others. If two runs overlap, at least one therefore sees the other.
+Because each run writes its own file before it checks, two overlapping runs cannot both miss each other.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class RepositoryLock:
 
     @property
     def suffix(self) -> str:
-        """The last few hexadecimal digits of this backup run's name. The id of the snapshot ends with the same digits.
+        """The hexadecimal digits that end both the name of this run's lock file and the id of its snapshot.
 
         `enter()` ensures that no other active run in the repository has the same suffix.
         """

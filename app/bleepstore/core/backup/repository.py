@@ -64,7 +64,7 @@ class Repository(ABC):
 
     @abstractmethod
     def clean_up(self) -> None:
-        """Remove the partial files that killed writers left. Call this only while no other process is writing."""
+        """Remove partial files left by interrupted writes. Call this only while no other process is writing."""
 
     @abstractmethod
     def close(self) -> None: ...

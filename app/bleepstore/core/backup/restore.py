@@ -3,9 +3,9 @@
 The blobs are restored first, and the size and digest of each are checked. The metadata is restored last, in one step,
 so a server cannot serve a half-restored store. An interrupted restore resumes when it is run again.
 
-A restore may find blobs already in a storage backend. A marker file (`RestoreMarker`), which names the snapshot while a
-restore is unfinished, shows where they came from. If the file exists, the blobs come from an interrupted restore.
-Otherwise they belong to an existing store, and the restore is rejected.
+While a restore is unfinished, a marker file (`RestoreMarker`) names its snapshot. If a storage backend already contains
+blobs and the marker exists, the blobs come from an interrupted restore. Without the marker, they belong to an existing
+store, and the restore is rejected.
 """
 
 from __future__ import annotations
@@ -227,9 +227,9 @@ def notes_for_metadata_restore(notes: Mapping[str, str]) -> dict[str, str]:
     The storage may hold blobs that were written after the backup. The restored metadata does not refer to them, so
     garbage collection would delete them.
 
-    To prevent that, the result omits the ids of the server runs that last used each storage location. At its next
-    start, the server therefore concludes that an unknown server has used the location. It suspends deletes there until
-    the operator decides how to proceed. This happens even if the backup is very recent.
+    To prevent that, the result omits the ids that record which run of the server last used each storage location. At
+    its next start, the server therefore concludes that an unknown server has used the location. It suspends deletes
+    there until the operator decides how to proceed. This happens even if the backup is very recent.
     """
     kept = {name: text for name, text in notes.items() if name != PINS and not name.startswith(ORPHANS)}
     return kept | {name: _without_session(text) for name, text in kept.items() if name.startswith(OWNERSHIP_RECORDS)}

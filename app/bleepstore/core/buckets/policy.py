@@ -70,7 +70,7 @@ def is_public(bucket: Bucket) -> bool:
 
 
 def canned(name: str, bucket: str) -> str:
-    """Return the canned policy "download", "upload" or "public" (both), which grants anonymous access to a bucket."""
+    """Return a canned policy that grants anonymous access. `name` is "download", "upload" or "public" (both)."""
     from bleepstore.domain.policy.parser import ARN_PREFIX
 
     on_bucket, on_objects = _CANNED[name]

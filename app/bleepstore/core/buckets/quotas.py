@@ -45,7 +45,7 @@ def require_room(store: Store, bucket: str, key: str, user_id: str | None, size_
     """Raise QuotaExceeded if an object of this size would exceed the bucket's or the user's quota.
 
     This is only an early check, which avoids receiving a body that would be rejected. The metadata engine enforces the
-    quotas when it commits the write (invariant I7 in DESIGN.md).
+    quotas when it commits the write, as it does every precondition of a write (invariant I7 in DESIGN.md).
 
     `user_id` is the user whose quota is charged for the object. It is None for the root user, who has no quota.
 

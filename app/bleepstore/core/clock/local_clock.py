@@ -1,6 +1,7 @@
-"""Gives requests the time without any I/O, by extrapolating from the last reading of the store's clock.
+"""Lets a request read the current time without any I/O.
 
-The store's clock (store_clock.py) is a clock kept in the metadata, as a safeguard against wrong system clocks.
+To guard against wrong system clocks, the store keeps its own clock in the metadata (store_clock.py). This module
+extrapolates from the last reading of that clock.
 """
 
 from __future__ import annotations
@@ -10,10 +11,13 @@ from collections.abc import Callable
 
 
 class LocalClock:
-    """One process's estimate of the store's clock, which is kept in the metadata to guard against wrong wall clocks.
+    """One process's estimate of the time on the store's clock.
 
-    The estimate is the last reading of that clock, plus the monotonic time that has passed since. It errs on the safe
-    side: if the wall clock is wrong, an object's retention period, for example, may start or end late, but never early.
+    The store's clock is kept in the metadata, to guard against wrong wall clocks. The estimate is its last reading plus
+    the monotonic time that has elapsed since.
+
+    The estimate errs on the safe side. For example, a wrong wall clock can make an object's retention period last
+    longer, because its start or its end is dated too late. It cannot make either of them too early.
 
     If `is_trusted` is true, the operator vouches for the wall clock, and `date_ms()` simply returns the wall-clock
     time.
@@ -30,19 +34,19 @@ class LocalClock:
         self._date_ms: int | None = None
 
     def set(self, monotonic_ms: int, date_ms: int, floor_ms: int) -> None:
-        """Record a new reading of the shared clock that is kept in the metadata. Later times are extrapolated from it.
+        """Record a new reading of the store's clock. Later times are extrapolated from this reading.
 
         * `monotonic_ms`: this machine's monotonic time when the reading was taken.
-        * `date_ms`: the time that the shared clock showed.
+        * `date_ms`: the time that the store's clock showed.
         * `floor_ms`: the earliest timestamp that `stamp_ms()` may return at that moment.
         """
         self._date_ms, self._floor_ms = date_ms - monotonic_ms, floor_ms - monotonic_ms
 
     def stamp_ms(self) -> int:
-        """Return the timestamp for a new metadata row: the wall-clock time, but no earlier than a lower limit.
+        """Return the timestamp for a new metadata row. This is normally the wall-clock time.
 
-        The limit is the `floor_ms` last passed to `set()`, plus the monotonic time that has passed since. It takes
-        effect if the wall clock has fallen too far behind, for example because it was set back.
+        If the wall clock has fallen too far behind, for example because it was set back, return the earliest allowed
+        timestamp instead. That is the `floor_ms` from the last call to `set()`, plus the monotonic time elapsed since.
         """
         wall_ms, floor_ms = self.wall_ms(), self.monotonic() * 1_000 + self._floor_ms
         return wall_ms if wall_ms >= floor_ms else int(floor_ms)

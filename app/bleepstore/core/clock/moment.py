@@ -6,8 +6,11 @@ and never goes back (see store_clock.py).
 To convert between the two, steady time is divided into periods called *spans*. Each span records what the wall clock
 showed during that period. When the wall clock jumps, a new span begins:
 
-  steady time   ├──── S ────────┼─ gap ─┼──────── S' ─────────>      counted, never goes back
-  wall clock    W, W+1, W+2 …     W…?     W', W'+1, W'+2 …           one span for each period without a jump
+  steady time   ├─── old span ───┼─ gap ─┼─── new span ───>
+  wall clock     500, 501, 502 …     ?     200, 201, 202 …
+
+Here the clock was set back at some unknown point between two readings. The gap between those readings is also stored as
+a span, but only a lower bound for its wall-clock time is known.
 """
 
 from __future__ import annotations
@@ -22,9 +25,10 @@ JUMP_MIN_MS: Final = 1_000  # a larger drift between the wall clock and steady t
 class Span(NamedTuple):
     """One period in the history of the wall clock. The period lasts until the next `Span` starts.
 
-    * `start_ms`: the start of the period in steady time, which is a monotonic counter.
-    * `wall_ms`: a lower bound for the wall-clock timestamps that were written during the period.
-    * `is_steady`: True if the wall clock showed exactly `wall_ms` at the start, and did not jump during the period.
+    * `start_ms`: when the period began, measured on the store's monotonic counter.
+    * `wall_ms`: no timestamp written during the period is earlier than this.
+    * `is_steady`: True if the wall clock started the period at exactly `wall_ms` and ran without a jump. If False,
+      `wall_ms` is only a lower bound.
     """
 
     start_ms: int
@@ -36,9 +40,11 @@ class Moment(NamedTuple):
     """A point in time, with the clock readings that are needed to compute ages even if the wall clock has jumped.
 
     * `steady_ms`: the value of a counter that is driven by monotonic clocks and never goes back ("steady time").
-    * `wall_ms`: a lower bound for the timestamps that any of the store's machines writes at this point.
+    * `wall_ms`: the time on the wall clock that is furthest behind, less a safety margin if there are several machines.
+      A timestamp written now is never earlier than this.
     * `spans`: the history of the wall clock up to this point.
-    * `date_ms`: a conservative estimate of the real date and time. It is never later than the true time.
+    * `date_ms`: the date that decides when object locks end and lifecycle rules apply. Wall clocks can be wrong, so the
+      store keeps this estimate itself. It is never later than the true time.
     * `is_ahead`: True if this machine's wall clock is far ahead of another machine's.
     """
 
@@ -75,12 +81,12 @@ class Moment(NamedTuple):
         return max(reached_ms, default=0) > self.wall_ms + JUMP_MIN_MS
 
     def is_past(self, stamp_ms: int, age_s: float) -> bool:
-        """Return whether a row with a timestamp in the future (`stamp_ms`) is in fact at least `age_s` seconds old.
+        """Return whether a row written before the wall clock was set back is at least `age_s` seconds old.
 
-        A timestamp can be in the future if the wall clock was set back after the row was written. This method finds the
-        row's real age from the history of the wall clock.
+        The timestamp of such a row, `stamp_ms`, can appear to be in the future. This method finds the row's real age
+        from the history of the wall clock.
 
-        Return False for any timestamp that is not in the future. Use `before()` for those timestamps.
+        If `stamp_ms` is not in the future, the result is always False. Use `before()` in that case.
         """
         latest_ms = None
         for span, end_ms in self._ended():

@@ -1,12 +1,10 @@
 """The store's clock, which all servers share through the metadata. It protects them against wrong wall clocks.
 
 Any wall clock can be wrong or jump, for example because of a dead battery, the first NTP reply or an operator's
-mistake. Elapsed time is therefore measured with each machine's monotonic clock, which is compared only with its own
-earlier readings. The store's clock has two values:
+mistake. The store's clock therefore keeps two values of its own:
 
-* *Steady time* counts elapsed time, and decides when grace periods and leases end. It advances while some process reads
-  the clock regularly. After a long gap between two readings, it advances by at most UNWATCHED_MAX_MS milliseconds. If
-  the store has only one machine, steady time does not advance across a reboot.
+* *Steady time* counts elapsed time, and decides when grace periods and leases end. It is measured with the machines'
+  monotonic clocks. Time during which no process reads the store's clock may be counted only in part (see `advanced`).
 * The *date* is an estimate of the real date and time. It decides when object locks end and when lifecycle rules apply.
   It advances with steady time, and is also corrected towards the wall clocks. On a single machine the correction is
   slow, in case the wall clock is wrong. It is immediate if two machines agree, or if the operator confirms that a
@@ -61,9 +59,10 @@ class Reading(NamedTuple):
 
 
 class Machine(NamedTuple):
-    """A machine's latest reading of its own clocks, and the time at which that reading was taken.
+    """One machine's entry in the state of the store's clock.
 
-    That time, `steady_ms`, is in steady time: a count of elapsed milliseconds that all machines of the store share.
+    `reading` holds the values that the machine last read from its monotonic and wall clocks. `steady_ms` is the store's
+    steady time at that moment. Steady time is a count of elapsed milliseconds that all machines share.
     """
 
     reading: Reading
@@ -95,18 +94,19 @@ class State(NamedTuple):
 
     @property
     def wall_ms(self) -> int:
-        """A lower bound for any timestamp that any machine writes at this moment.
+        """A lower bound for the timestamps that the store's machines write at this moment.
 
-        This is the time on the wall clock that is furthest behind. With several machines, LAG_MAX_MS is subtracted as a
-        safety margin, because their counts of elapsed time can differ by that much.
+        This is the time on the wall clock that is furthest behind, minus a safety margin if there are several machines.
         """
+        # The other machines' wall clocks are extrapolated using steady time, on which two machines can disagree by up
+        # to LAG_MAX_MS.
         return self.earliest_ms - (LAG_MAX_MS if len(self.machines) > 1 else 0)
 
     def moment(self) -> Moment:
         """Return this state as a `Moment`, the form in which other modules use the current time.
 
-        `Moment.is_ahead` is set if the wall clock of the machine that took the latest reading is far ahead of another
-        machine's.
+        `Moment.is_ahead` refers to the machine that took the latest reading. It is set if that machine's wall clock is
+        far ahead of another machine's.
         """
         is_ahead = self.machines[-1].reading.wall_ms - self.earliest_ms > DIFFERENCE_MAX_MS
         return Moment(self.steady_ms, self.wall_ms, self.spans, min(self.date_ms, self.earliest_ms), is_ahead)
@@ -116,7 +116,7 @@ class StoreClock:
     """Reads and updates the store's clock, the time that all servers share through the metadata.
 
     Any process may use this class. The parameter `boot` identifies the machine's current boot (see `boot_id`). Every
-    reading also updates `LocalClock`, which estimates the time in this process between readings.
+    reading also updates the process's `LocalClock`, which supplies an estimated time between readings.
 
     The clock's state is read with `MetadataStore.note()`, so every method can raise that call's errors.
     """
@@ -209,10 +209,13 @@ def advanced(state: State | None, now: Reading) -> State:
     """
     if state is None:
         return State(now.wall_ms, now.wall_ms, (Machine(now, now.wall_ms),), (Span(now.wall_ms, now.wall_ms, True),))
+    # A monotonic clock can be compared only with its own earlier readings, and a reboot starts a new one. If the store
+    # has only one machine, steady time therefore does not advance across a reboot.
     mine = next((each for each in state.machines if each.reading.boot == now.boot), None)
     steady_ms, unwatched_ms = state.steady_ms, 0
     if mine is not None:
         elapsed_ms = max(now.monotonic_ms - mine.reading.monotonic_ms, 0)
+        # However long the gap between two readings, steady time advances by at most UNWATCHED_MAX_MS.
         steady_ms = max(steady_ms, mine.steady_ms + min(elapsed_ms, UNWATCHED_MAX_MS))
         unwatched_ms = max(mine.steady_ms + elapsed_ms - steady_ms, 0)
     # If no machine has read the clock for a long time, drop the other machines from the state. Otherwise each of them
@@ -231,10 +234,11 @@ def advanced(state: State | None, now: Reading) -> State:
 def _corrected(state: State, witnesses: Sequence[Machine], watched_ms: int) -> int:
     """Return the store's estimate of the real time (`state.date_ms`), corrected towards the machines' wall clocks.
 
-    The correction is limited, so that a single wrong wall clock cannot make the estimate jump.
+    A single wrong wall clock cannot make the estimate jump. If the store has one machine, the estimate moves only in
+    small steps. If it has several, the correction waits until there are `witnesses`. The estimate then moves straight
+    into the range spanned by their wall clocks and this machine's.
 
-    `witnesses` lists the other machines that have saved a clock reading since this machine's previous reading. If there
-    are any, the estimate is moved into the range spanned by the witnesses' wall clocks and this machine's.
+    `witnesses` lists the other machines that have saved a clock reading since this machine's previous reading.
     """
     now = state.machines[-1].reading
     if witnesses:  # at least one clock is right, so the true date is within their range
@@ -248,12 +252,13 @@ def _corrected(state: State, witnesses: Sequence[Machine], watched_ms: int) -> i
 
 
 def _with_spans(previous: State, now: State, elapsed_ms: int) -> State:
-    """Return the clock state `now`, with any wall-clock jump since the state `previous` added to its history.
+    """Return the clock state `now`. If the wall clock has jumped since `previous`, record the jump in the result.
 
-    The history is the field `spans`. Each span records what the wall clock showed during one period. If several
-    machines use the store, only the wall clock that is furthest behind is checked for jumps.
+    Jumps are recorded in the field `spans`, the history of the wall clock. The history is a list of periods, and a new
+    period begins after each jump.
     """
     last = previous.spans[-1]
+    # If several machines use the store, `now.wall_ms` follows only the wall clock that is furthest behind.
     if abs(now.wall_ms - (last.wall_ms + now.steady_ms - last.start_ms)) <= JUMP_MIN_MS:
         return now
     # The wall clock jumped at an unknown time since the last reading, so a timestamp from the gap may be brand new.
@@ -262,13 +267,11 @@ def _with_spans(previous: State, now: State, elapsed_ms: int) -> State:
 
 
 def _bounded(spans: tuple[Span, ...]) -> tuple[Span, ...]:
-    """Limit the history of the wall clock (`spans`) to SPANS_MAX entries, by merging the oldest entries.
-
-    Each entry covers one period, and its `wall_ms` is a lower bound for the timestamps written during that period. A
-    merged entry therefore keeps the lower of the two values.
-    """
+    """Limit the history of the wall clock (`spans`) to SPANS_MAX periods, by merging the oldest periods."""
     while len(spans) > SPANS_MAX:
         first, second, *rest = spans
+        # No row or file written during a period has a timestamp below the period's `wall_ms`. Taking the minimum keeps
+        # that true for the merged period.
         spans = (Span(first.start_ms, min(first.wall_ms, second.wall_ms), False), *rest)
     return spans
 
@@ -318,8 +321,8 @@ def loaded(text: str | None) -> State | None:
 def _loaded_former(text: str | None) -> State | None:
     """Parse the clock state in the format of earlier releases, or return None if it is missing or unreadable.
 
-    That format holds a single clock reading and lacks the field `date_ms`, so the reading's wall-clock time is used for
-    that field.
+    That format describes only one machine and has no `date_ms`. The machine's saved wall-clock time is used as the
+    date.
     """
     try:
         steady_ms, reading, spans = json.loads(text or "null")
@@ -331,13 +334,11 @@ def _loaded_former(text: str | None) -> State | None:
 def boot_id() -> str:
     """Return an id for this process's monotonic clock. Processes that share that clock get the same id.
 
-    The id has the form "BOOT/NAMESPACE":
+    The id has the form "BOOT/NAMESPACE": the kernel's boot id, and the process's time namespace. Two containers on one
+    kernel may have different monotonic clocks, but they always share the wall clock. Comparing only the BOOT parts
+    therefore shows whether two processes use the same wall clock.
 
-    * BOOT is the kernel's boot id. It identifies the wall clock, which all containers on one kernel share.
-    * NAMESPACE is the process's time namespace, because a container may have its own monotonic clock. This part and the
-      slash are omitted if the kernel has no time namespaces.
-
-    If the kernel's boot id cannot be read, the result is a random id.
+    If the kernel has no time namespaces, the id is just "BOOT". If the boot id cannot be read, the id is random.
     """
     try:
         with open("/proc/sys/kernel/random/boot_id") as file:

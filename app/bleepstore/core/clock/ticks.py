@@ -1,12 +1,12 @@
 """The progress counter, which detects that the metadata was rolled back to an older state.
 
-The counter is stored in the metadata and only ever increases. Copies of its value are kept outside the metadata, so a
-stored value that is lower than a copy reveals a rollback. Each process keeps a copy in memory. Another copy survives
-restarts: it is in the ownership marker, a small document that is stored alongside the blobs.
+The counter is stored in the metadata and only ever increases. Its value is also copied to two places that a rollback
+does not affect: each process's memory, and the ownership marker (a small document alongside the blobs, which survives
+restarts). If the marker says 120 but the metadata says 100, the metadata was rolled back.
 
-Each session (one run of a server) has its own count. If all sessions shared one count, a server that started on
-restored metadata could increment that count until it reached the marker's copy, which would hide the rollback. With
-separate counts, the old session's count stays too low.
+Each session (one run of a server) has its own count. With a single shared count, a server that started on the restored
+metadata could count from 100 back up to 120 and hide the rollback. With separate counts, the old session's count stays
+at 100, so the rollback can still be detected.
 
 The counts of the last SESSIONS_MAX sessions are stored in ascending order under the name "ticks" (see
 `MetadataStore.note`). Engines that implement `MetadataStore.progress` do not need this counter.
@@ -43,7 +43,7 @@ class Ticks:
         self._after_last_advance: dict[str, int] | None = None
 
     def read(self) -> dict[str, int]:
-        """Return the stored counts, which reveal metadata rollbacks, by the id of each recent server run (session)."""
+        """Return a dict that maps the id of each recent server run (session) to its rollback-detection count."""
         return self._read()[1]
 
     def count(self, session: str) -> int:
@@ -63,10 +63,10 @@ class Ticks:
         return 0
 
     def advance(self, session: str) -> None:
-        """Increment the rollback-detection counter, unless another process has done so since this method's last call.
+        """Increment the rollback-detection counter, unless it has changed since the previous call to `advance()`.
 
-        With a remote metadata engine, every worker calls this once per TICK_S. Because a worker skips the write when
-        another has made it, the counter is written only about once per TICK_S in total.
+        With a remote metadata engine, every worker calls this once per TICK_S. The first worker increments the counter,
+        and the others see the change and skip their write. This results in about one write per TICK_S in total.
         """
         if self.read() == self._after_last_advance:
             self.count(session)
@@ -75,8 +75,8 @@ class Ticks:
     def is_behind(self, marker: OwnershipMarker) -> bool:
         """Return whether the metadata has been rolled back to a state from before `marker` was written.
 
-        The marker is stored alongside the blobs, and holds copies of counters in the metadata that only ever increase.
-        A lower value in the metadata therefore reveals a rollback.
+        The metadata has counters that only ever increase. The marker, which is stored alongside the blobs, records
+        their values. A counter that is now lower than its recorded value therefore reveals a rollback.
 
         Read `marker` before calling this method. A marker that was read after the metadata could hold newer values,
         which would look like a rollback.
@@ -95,11 +95,8 @@ class Ticks:
 
 
 def _lacks(counts: dict[str, int], session: str, count: int) -> bool:
-    """Return whether the count that `counts` holds for a server run (`session`) is lower than `count`.
-
-    A missing session normally counts as 0. However, `counts` keeps only the SESSIONS_MAX highest counts, so if it is
-    full, the session may have been dropped. The lowest remaining count is then used, as an upper bound for the dropped
-    one.
-    """
+    """Return whether a server run (`session`) has definitely not reached `count`, according to `counts`."""
+    # A missing session normally counts as 0. But `counts` keeps only the SESSIONS_MAX highest entries, so if it is
+    # full, the session may have been evicted. Assume the highest value that it could have had: the lowest one left.
     dropped_below = min(counts.values()) if len(counts) >= SESSIONS_MAX else 0
     return counts.get(session, dropped_below) < count

@@ -3,8 +3,8 @@
 Each blob has its own key, derived from the object's data key and a random salt. A frame's number is its nonce, so
 frames cannot be reordered. The metadata row records the blob's length, so truncation is detected.
 
-Blobs are processed in threads. Small objects that are stored inline in the metadata are processed directly by the
-caller.
+Blobs are encrypted and decrypted in worker threads. For a small object that is stored inline in the metadata,
+`seal_inline` and `open_inline` do the work in the calling thread.
 """
 
 from __future__ import annotations
@@ -228,8 +228,10 @@ def opened(
 ) -> Body:
     """Open an encrypted blob, and return the range [start, start + length) of its plaintext.
 
-    `size_bytes` is the size of the whole plaintext. Only the frames that overlap the range are read. A range that fits
-    in one chunk is decrypted immediately. A longer range is returned as an iterator that decrypts on demand.
+    `size_bytes` is the size of the whole plaintext. Only the frames that overlap the range are read.
+
+    A range of up to CHUNK_MAX_BYTES is decrypted immediately and returned as bytes. A longer range is returned as an
+    iterator that decrypts on demand.
 
     Raises: BlobMissing, InternalError, and any error of `ObjectStorage.read`.
     """
@@ -248,19 +250,18 @@ def opened(
 
 
 class _DecryptingReader:
-    """An iterator that decrypts a range of an encrypted blob.
+    """An iterator that decrypts a range of an encrypted blob, and yields `length` bytes of plaintext in total.
 
-    The argument `body` supplies `sealed_length` bytes of ciphertext, beginning with the frame whose index is `number`.
-    The iterator drops the first `skip` bytes of the plaintext and yields the next `length` bytes.
+    `body` supplies the encrypted frames that overlap the range.
     """
 
     def __init__(self, body: Body, sealed_length: int, cipher: Cipher, number: int, skip: int, length: int) -> None:
         self._body = body
-        self._frames = _frames(body, sealed_length)
+        self._frames = _frames(body, sealed_length)  # `sealed_length` is the size of `body`
         self._cipher = cipher
-        self._number = number
+        self._number = number  # the next frame's index in the blob
         self._in_frames = plain_bytes(sealed_length)  # plaintext bytes in the frames not yet decrypted
-        self._skip = skip
+        self._skip = skip  # plaintext bytes to drop, because the range may begin in the middle of a frame
         self._left = length
 
     def __iter__(self) -> Iterator[bytes]:

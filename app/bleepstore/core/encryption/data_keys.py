@@ -54,10 +54,9 @@ class Keys:
 
      * `ring` wraps the data keys for SSE-S3.
      * `kms` wraps the data keys for SSE-KMS. If only one of `ring` and `kms` is configured, it serves both kinds.
-     * `former_kms` is a service from an earlier configuration. It wraps no new data keys, and only unwraps old ones.
+     * `former_kms` is a key service that the store used in the past. It only unwraps existing data keys.
 
-    A stored data key is always unwrapped by the provider that wrapped it. If `by_default` is true, objects are
-    encrypted even when neither the request nor the bucket asks for encryption.
+    A stored data key is always unwrapped by the provider that wrapped it.
     """
 
     def __init__(
@@ -73,7 +72,7 @@ class Keys:
         self._all = [each for each in (ring, kms, former_kms) if each is not None]
         # Each service has its own threads, so a service that hangs delays only the requests that need its keys.
         self._threads = {id(each): runtime.Threads(runtime.REMOTE_THREADS, THREAD_WAIT_MAX_S) for each in self._all}
-        self.by_default = by_default
+        self.by_default = by_default  # encrypt objects even if neither the request nor the bucket asks for encryption
         self._monotonic = monotonic
         self._cache: OrderedDict[tuple[str, str, str], _CachedKey] = OrderedDict()
 

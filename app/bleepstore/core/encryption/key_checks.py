@@ -4,8 +4,8 @@ The metadata keeps a *check value* for each key name, in the system property "ma
 value is a random data key, wrapped with the master key like an object's data key. It therefore reveals no more about
 the master key than any encrypted object does.
 
-Objects can be older than the check values, so an object takes precedence when the two disagree. A master key that fails
-its check value is still accepted if it decrypts an object that was encrypted under the key's name.
+A master key that fails its check value is still accepted if it decrypts an object that was encrypted under the key's
+name. The object may be older than the check value, and is then the better evidence of which key is the original.
 
 Source: specs/encryption.md.
 """
@@ -49,15 +49,15 @@ class WrongMasterKey(S3Error):
 def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, records: bool = True) -> None:
     """Raise WrongMasterKey if a key in `ring` differs from the master key that the store has used under that name.
 
-    1. Each key is tested against its stored *check value*, a random data key that was wrapped with the original key. A
-       key that unwraps this value is accepted.
-    2. The other keys are tested against objects that were encrypted under their names. A key that decrypts at least one
-       object is accepted. The search stops after SAMPLE_ROWS rows, unless a key seems wrong and
-       `may_read_all` is true.
-    3. A remaining key is rejected if it failed on a check value or an object. Otherwise it is accepted as a new key.
+    A key is accepted if it decrypts its stored *check value* (a random data key, wrapped with the original master key)
+    or at least one object that was encrypted under its name. A new key, for which neither a check value nor an object
+    is found, is also accepted.
 
-    If the parameter `records` is true, a new check value is stored for each key that was accepted in step 2 or 3.
-    Errors of the metadata engine are passed on.
+    The search for such objects stops after SAMPLE_ROWS rows. If `may_read_all` is true, it goes beyond that limit for
+    as long as a key appears to be wrong.
+
+    If `records` is true, a check value is stored for each accepted key that has no matching one yet. Errors from the
+    metadata engine propagate.
     """
     for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
         text = metadata.note(NOTE)
@@ -69,6 +69,7 @@ def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, 
         ]
         if not unproven:
             return
+        # An unproven key that has a check value has failed to decrypt it, so that key already appears to be wrong.
         _check_against_objects(metadata, ring, set(unproven), set(unproven) & checks.keys(), may_read_all=may_read_all)
         new = {name: ring.wrap(secrets.token_bytes(KEY_BYTES), name, "").text for name in unproven}
         if not records or metadata.put_note(NOTE, _dump(checks, new), text):
@@ -76,9 +77,9 @@ def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, 
 
 
 def import_check_values(metadata: MetadataStore, exported: str) -> None:
-    """Import another store's check values, which are used to detect a wrongly configured master key.
+    """Import the check values that another store has exported. They are used to detect a wrong master key.
 
-    Call this when importing that store's objects. An imported value replaces an existing value for the same key name.
+    Call this when importing the exported objects. An imported value replaces an existing value for the same key name.
     """
     for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
         text = metadata.note(NOTE)
@@ -96,10 +97,10 @@ def _check_against_objects(
 ) -> None:
     """Test the master keys in `names` against the stored objects that were encrypted under those names.
 
-    The set `contradicted` holds the names of keys that appear to be wrong. The caller passes the keys that failed an
-    earlier test, and this function adds any key that fails to decrypt an object.
+    `contradicted` holds the names of the keys that are suspected of being wrong, and is updated in place. A key also
+    becomes suspect if it fails on one of its objects. Decrypting a single object is enough to accept a suspect key.
 
-    Raises: WrongMasterKey if a key in `contradicted` decrypts no object at all.
+    Raises: WrongMasterKey if a suspect key has decrypted no object by the end of the search.
     """
     proven: set[str] = set()
     lacking: set[str] = set()
@@ -129,7 +130,7 @@ def _check_against_objects(
 def _encryptions(metadata: MetadataStore) -> Iterator[Encryption | None]:
     """Yield the encryption details of stored objects, or None for each unencrypted object.
 
-    The oldest unfinished multipart uploads come first, followed by all versions.
+    The scan covers the oldest PAGE unfinished multipart uploads, and then all object versions.
     """
     yield from (upload.encryption for upload in metadata.stale_uploads(_ANY_TIME_MS, PAGE))
     after = 0

@@ -2,8 +2,8 @@
 
 The same metadata produces the same file on every engine. Buckets, uploads and identities are sorted by name.
 
-A bucket's versions are listed in the order in which they were written, so that an import recreates that order. It
-determines each key's version history, and the scans that apply lifecycle rules depend on it.
+A bucket's versions are listed in the order in which they were written, so that an import recreates that order. Both
+the version history of each key and the scans that apply lifecycle rules depend on the order.
 """
 
 from __future__ import annotations

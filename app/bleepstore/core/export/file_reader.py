@@ -92,11 +92,8 @@ class CheckedFile:
 
      * `buckets` maps each bucket name to the number of the line that defines the bucket.
      * `writers` is the set of users whose quotas are charged for the file's versions.
-     * `shared` holds the parts of multipart uploads that several versions use, by upload id and part number.
-
-    `shared` exists because of appends. Appending to an object creates versions that use different parts of one upload.
-    The importer needs all of that upload's parts when it reaches the first of these versions. It takes the parts of the
-    later versions from `shared`.
+     * `shared` lets the importer find all parts of an upload as soon as it reaches the first version that uses the
+       upload. It maps upload ids to the parts of the later versions, by part number.
     """
 
     def __init__(self, path: str, file: IO[bytes]) -> None:
@@ -164,6 +161,7 @@ class CheckedFile:
             manifest = record.version.content.manifest
             if manifest is not None:
                 first = self._first_runs.setdefault(manifest.upload_id, manifest.runs)
+                # Appending to an object creates versions that share one upload but have different lists of parts.
                 if first != manifest.runs or manifest.upload_id in self.shared:
                     self.shared.setdefault(manifest.upload_id, {}).update((each.number, each) for each in record.parts)
 

@@ -36,11 +36,9 @@ def publish_version(
 ) -> None:
     """Import an object version that consists of uploaded parts. Create and complete its upload first, if necessary.
 
-    Several versions can share the parts of one upload, for example after a copy or an append. `shared` holds the parts
-    that versions later in the import need, by part number. It is None if there are no such versions.
-
-    Completing an upload discards every part that the completed version does not use. If `shared` is given, the upload
-    is therefore completed as a temporary version that uses both `parts` and `shared`.
+    Several versions can share one upload, for example after a copy or an append. If more versions of this upload are
+    still to be imported, pass their parts in `shared`, keyed by part number, so that those parts are kept. Otherwise
+    pass None.
 
     If `salt` is not empty, the upload gets a new id derived from the salt, to avoid a collision with an existing
     upload.
@@ -56,6 +54,8 @@ def publish_version(
         if shared is None:
             _complete(metadata, new, upload_id, parts)
             return
+        # Completing an upload discards every part that the resulting version does not use. To keep the shared parts,
+        # complete it with a placeholder version that uses all the parts, and then publish the real version.
         needed = {**shared, **{each.number: each for each in parts}}
         whole = Manifest(upload_id, runs_of((number, needed[number].size_bytes) for number in sorted(needed)))
         placeholder = new._replace(version_id=PLACEHOLDER, etag="", content=Content(manifest=whole), lock=None)
@@ -81,7 +81,7 @@ def fill_upload(metadata: MetadataStore, upload: Upload, parts: Sequence[Part]) 
 
 
 def _try_publish(metadata: MetadataStore, new: NewVersion) -> bool:
-    """Commit a version that refers to an upload's parts. Return False if that upload has not been imported yet."""
+    """Commit a multipart version. Return False if its upload has not been imported yet."""
     try:
         metadata.publish(new, None, new_op_id())
     except BlobCondemned:

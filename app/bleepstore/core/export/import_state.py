@@ -26,7 +26,7 @@ class ImportProgress(NamedTuple):
      * `line` is the number of lines of the file that have been imported.
      * `digest` is the digest of those lines, or empty if no import is in progress.
      * `bucket` is the bucket that is being imported.
-     * `kept` lists the buckets in the file that were skipped because the store already had them.
+     * `kept` lists the buckets that the store already had. The import keeps them and skips their copies in the file.
 
     This record is stored by field name, so the fields must not be renamed.
     """

@@ -75,7 +75,8 @@ class Report:
 
     * `kept` names the buckets that were skipped because the store already had them.
     * `left_out` counts access keys that were skipped because the file lacks their secrets.
-    * `aborted` counts unfinished uploads that cannot be continued, because replacing their bucket aborted them.
+    * `aborted` counts multipart uploads in the file that could not be restored. These uploads were also open in the
+      store, and were aborted when the import replaced their bucket.
     * `identities_skipped` counts the users, keys and policies that were skipped because the store has its own
       identities.
     """
@@ -251,11 +252,11 @@ class Importer:
         self._flush_identities()
 
     def _note(self, name: str, text: str) -> None:
-        """Import one of the store's internal name-value properties.
+        """Import an internal name-value property from the file.
 
         Two properties are imported only conditionally:
 
-        * The store's id is imported only into a new, empty store.
+        * The id of the exported store is imported only if the destination store is new and empty.
         * The key that encrypts the users' secrets is imported only if the file's users are imported too.
         """
         if name == key_checks.NOTE:
@@ -297,20 +298,18 @@ class Importer:
     def _limits(self, user: str, max_bytes: int | None, max_objects: int | None) -> None:
         """Set a user's quota to the one in the file.
 
-        Quotas come after all versions in the file, so the new quota cannot cause an imported version to be rejected.
-
-        The import suspends users' existing quotas while it runs, and restores them at the end. This method removes the
-        user from the list of quotas to restore, so that the old quota does not overwrite the new one.
+        The new quota cannot cause an imported version to be rejected, because the file lists versions before quotas.
         """
         self._metadata.limit_user(user, Limits(max_bytes, max_objects))
+        # The import suspends existing quotas and restores them at the end. Remove this user from the list to restore,
+        # or the old quota would overwrite the new one.
         self._state = self._state._replace(quotas=tuple(each for each in self._state.quotas if each[0] != user))
 
     def _bucket(self, new: NewBucket) -> None:
-        """Create a bucket from the file. If the name exists, skip the bucket or, with `replaces`, replace the old one.
+        """Create a bucket from the file.
 
-        If the file has the bucket's versioning as suspended, the bucket is first created with versioning enabled, so
-        that the imported versions keep their ids. A later line of the file, with the bucket's settings, suspends
-        versioning.
+        If the store already has a bucket with that name, the file's bucket is skipped by default. With the option
+        `replaces`, the existing bucket is deleted first.
         """
         self._flush_identities()
         if self._has_bucket(new.name):
@@ -321,6 +320,8 @@ class Importer:
                 return
             self._remove_bucket(new.name)
         self._save(bucket=new.name)
+        # If versioning was suspended in the exported bucket, enable it for now, so that the imported versions keep
+        # their ids. A later line of the file holds the bucket's settings and suspends it again.
         versioning = Versioning.ENABLED if new.versioning else Versioning.UNVERSIONED
         self._metadata.create_bucket(replace(new, versioning=versioning), new_op_id())
         self.report.buckets += 1

@@ -1,6 +1,6 @@
 """The checks that garbage collection (the sweep) must pass before it deletes blobs.
 
-* No metadata import may be unfinished.
+* If a metadata import was started, it must have finished.
 * The store's `DeleteGate` must allow deletes on the blob's storage backend.
 * To delete orphans (blobs that no metadata row refers to), the metadata must also be undamaged.
 """
@@ -31,12 +31,12 @@ def backends_of(storage: ObjectStorage) -> dict[str, ObjectStorage]:
 
 
 class DeleteGuard:
-    """Checks whether garbage collection may delete blobs on each storage backend, and records why not.
+    """Checks whether garbage collection may delete blobs on each storage backend.
 
     `reasons` maps the name of each blocked backend to the latest reason for the block.
 
-    If the metadata is damaged, `reasons` also has an entry with the key METADATA. Damage blocks only the deletion of
-    orphans (blobs that no metadata row refers to), but does so on every backend.
+    If the metadata is damaged, `reasons` also has an entry with the key METADATA. Orphans (blobs that no metadata row
+    refers to) then cannot be deleted on any backend. Other deletes are not affected.
     """
 
     def __init__(self, store: Store) -> None:
@@ -53,14 +53,13 @@ class DeleteGuard:
     def rejection(self, name: str) -> str | None:
         """Return why garbage collection must not delete blobs on the backend `name` now, or None if it may.
 
-        While deletes are blocked, blobs must not be marked for deletion either. Exceptions from the `DeleteGate`
-        propagate.
+        If a reason is returned, the caller must not mark blobs for deletion either.
 
-        For a backend that is not in the configuration, the result is None, because its blobs cannot be reached anyway.
+        Raises: any error that the store's `DeleteGate` raises.
         """
         backend = self._backends.get(name)
         if backend is None:
-            return None
+            return None  # the backend is not in the configuration, so its blobs cannot be reached anyway
         is_importing = import_state.is_unfinished(self._store.metadata)
         reason = import_state.UNFINISHED if is_importing else backend.threads.offload(self._gate.rejection, name)
         if reason is None:

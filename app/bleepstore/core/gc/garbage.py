@@ -1,7 +1,7 @@
 """Deletes garbage (blobs that are no longer referenced) after a grace period. See invariant I4 in DESIGN.md.
 
-A storage backend may be unavailable, or deleting from it may be suspended. That backend's garbage is then retried only
-after all other garbage is gone, so that it does not delay the other backends.
+If a storage backend is unavailable, or deletes on it are suspended, the collector skips it so that the other backends
+are not delayed. It tries that backend again after all other garbage is gone.
 """
 
 from __future__ import annotations
@@ -72,8 +72,8 @@ class GarbageCollector:
 
         Return whether more may remain.
 
-        With one storage backend, a failed delete raises its error immediately. With several, the first error is saved.
-        A later call raises it, once the garbage on the working backends has been deleted.
+        If the store has only one backend, a failed delete raises its error immediately. If it has several, the garbage
+        on the working backends is deleted first, and a later call then raises the first error.
         """
         if is_pinned(self._store.metadata, self._store.now_ms()):
             return False  # a backup is running
@@ -121,8 +121,9 @@ class GarbageCollector:
     def _collect(self, row: Garbage, now: Moment) -> int | Exception:
         """Delete one batch of the unreferenced blobs that `row` lists.
 
-        Return the number of blobs deleted, or an error for the caller to raise. The row itself is deleted when it has
-        no blobs left.
+        Return the number of blobs deleted. The row itself is deleted when it has no blobs left.
+
+        An exception that should stop the batch is returned instead of raised, and the caller must raise it.
         """
         names: set[str] = set()
         blobs: Sequence[BlobRef] = ()
@@ -160,7 +161,7 @@ class GarbageCollector:
     def _recheck(self, row: Garbage) -> None:
         """Ask the metadata engine to confirm that no object needs the blobs that `row` lists for deletion.
 
-        If a blob is still needed, the engine keeps it, and this method logs an error.
+        If a blob is still needed, the engine cancels its deletion, and this method logs an error.
         """
         if self._store.metadata.spare(row):
             self._report.garbage_spared += 1
@@ -215,8 +216,8 @@ def rows_older_than(read: Callable[[int, int], Sequence[Row]], now: Moment, age_
 
     The rows are fetched by calling `read(before_ms, limit)`.
 
-    A row that was written while the wall clock was too far ahead can be old enough and still have a timestamp in the
-    future. These rows are returned too, but only when no correctly dated row is old enough.
+    If the wall clock has been set back, some rows may have timestamps in the future. Their real age is worked out from
+    the clock's recorded history. They are considered only when no correctly dated row is old enough.
     """
     rows = read(now.before(age_s), limit)
     if rows or not now.was_ahead():
@@ -237,8 +238,9 @@ def has_parts_on(store: Store, upload_id: str, names: Collection[str]) -> bool:
 def delete_all(storage: ObjectStorage, blobs: Sequence[BlobRef], until_s: float) -> Sequence[BlobRef]:
     """Delete blobs until the monotonic clock reaches `until_s`. Return the blobs that were deleted.
 
-    The caller has checked that the blobs are safe to delete, and the deadline limits how long that check is trusted.
-    This process could be suspended for hours, while an operator restores older metadata that still refers to the blobs.
+    The deadline exists because the caller's check that the blobs are safe to delete can go stale. For example, if this
+    process were suspended for hours, an operator might meanwhile restore older metadata that still refers to them.
+
     Blobs that miss the deadline are left for a later batch, which checks them again.
     """
     for count, blob in enumerate(blobs):

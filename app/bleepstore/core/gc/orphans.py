@@ -26,9 +26,9 @@ _log = logging.getLogger("bleepstore.sweep")
 
 
 def record_backend_names(store: Store) -> None:
-    """Record the names of all storage backends in the metadata, before any blob is stored under those names.
+    """Try to record the names of all storage backends in the metadata. Call this before storing blobs on them.
 
-    If the metadata is not writable now, the names are recorded at a later server start or garbage collection run.
+    If the metadata is not writable now, no error is raised. A later server start or garbage collection run tries again.
     """
     if store.placement is None:
         return
@@ -68,7 +68,7 @@ class OrphanScanner:
         self._scan, self._batch, self._census, self._due = None, (), None, []
 
     def run(self, now: Moment) -> bool:
-        """Scan for or delete one batch of orphans (unreferenced blobs). Return whether to call this method again.
+        """Do one batch of work, finding or deleting orphans (unreferenced blobs). Return whether to call again.
 
         Return False if the work is complete or if deleting is currently not allowed.
 
@@ -162,24 +162,23 @@ class OrphanScanner:
 def other_names(store: Store, name: str) -> list[str]:
     """Return all known backend names except `name`.
 
-    If the backend `name` was renamed, it may have had one of these names before.
+    These are the possible former names of that backend, in case it has been renamed.
     """
     known = {MAIN, *store.storage.members(), *store.metadata.backends()}
     return sorted(known - {name})
 
 
 def refs_under_other_names(store: Store, names: Sequence[str], blobs: Sequence[BlobRef]) -> set[BlobRef]:
-    """Find the blobs that look unreferenced only because their backend has been renamed.
+    """Return the references that the metadata has to `blobs` under any of the backend names in `names`.
 
-    A blob reference consists of the backend's name and a random id. The name changes if the backend is renamed or
-    becomes the main backend, but the metadata still has the old references.
+    This detects a renamed backend. For example, after "old" is renamed to "new", the blob "new:ID" looks unreferenced,
+    because the metadata still calls it "old:ID". The result then contains "old:ID".
 
-    `blobs` must be unreferenced under the current name. This function combines their ids with each of the backend names
-    in `names`, and returns the resulting references that the metadata knows. The ids are random, so a match is
-    certainly the same blob.
+    `blobs` must be unreferenced under the backend's current name.
     """
     found: set[BlobRef] = set()
     for name in names if blobs else ():
+        # Blob ids are random, so the same id under another backend name is certainly the same blob.
         others = [_renamed(blob, name) for blob in blobs]
         found |= set(others) - set(store.metadata.unreferenced(others))
     return found
@@ -191,6 +190,7 @@ def bare_ref(blob: BlobRef) -> str:
 
 
 def _renamed(blob: BlobRef, name: str) -> BlobRef:
+    # References on the main backend have no name prefix, so becoming the main backend also counts as a rename.
     return BlobRef(bare_ref(blob) if name == MAIN else f"{name}:{bare_ref(blob)}")
 
 

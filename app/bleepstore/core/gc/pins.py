@@ -9,8 +9,8 @@ leaves no race:
 * If a blob was marked before the pin was set, the backup's snapshot does not refer to the blob.
 * If a blob was marked afterwards, the collector sees the pin and does not delete the blob.
 
-Pins only save work. A backup is correct without one, because it checks every blob and takes another snapshot if a blob
-is gone.
+Pins are only an optimisation. A backup is correct without one, because it checks every blob and takes another snapshot
+if a blob is gone.
 """
 
 from __future__ import annotations

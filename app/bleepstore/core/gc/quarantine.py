@@ -11,8 +11,8 @@ The list is stored in the metadata as a system property (a named string) that co
 
     {"found": {STEADY_MS: DIGESTS, …}, "unlisted": N, "expected": N, "expected_ms": STEADY_MS, "is_suspended": BOOL}
 
-STEADY_MS is a timestamp. DIGESTS identifies the orphans found at that time: it has one hash of DIGEST_CHARS characters
-for each blob reference, without separators. The class `Quarantine` explains the other fields.
+"found" groups the orphans by the time at which they were found. Each blob reference is hashed to DIGEST_CHARS
+characters, and DIGESTS is a group's hashes joined without separators. The class `Quarantine` explains the other fields.
 """
 
 from __future__ import annotations
@@ -103,9 +103,9 @@ class Census:
                 kept.append(blob)
 
     def conclude(self, now: Moment) -> tuple[Quarantine, int, list[BlobRef]]:
-        """Save the orphans (unreferenced blobs) that a complete scan found as the backend's new quarantine list.
+        """Finish a complete scan, and save its orphans (unreferenced blobs) as the backend's new quarantine.
 
-        Return the saved state, the number of new orphans, and the orphans that have been listed long enough to delete.
+        Return the saved quarantine, the number of new orphans, and the orphans that are now due for deletion.
         """
         limits = self._store.limits
         blobs = {_digest(blob): blob for blob in islice(chain(self._listed, self._others), LISTED_MAX)}
@@ -134,17 +134,15 @@ class Census:
 
 
 def suspension_threshold(blobs: int) -> int:
-    """Return the most new orphans (unreferenced blobs) that one scan may find without suspending their deletion.
+    """Return the limit on new orphans (unreferenced blobs) per scan. Above it, deletion of orphans is suspended.
 
-    A write that is killed can leave an orphan, so a few orphans are normal. A number above the threshold suggests that
-    metadata was lost instead.
+    A write that is killed can leave an orphan, so a few orphans are normal. A larger number suggests that metadata was
+    lost instead.
 
-    `blobs` is the number of blobs on the backend, orphans included. The threshold is computed in three steps:
-
-     1. Take 1% of `blobs`, but at least KILLED_OF_ONE_CLIENT and at most KILLED_MAX.
-     2. Cap the result at half of `blobs`, so that a small store cannot lose most of its blobs unnoticed.
-     3. If the result is 0, use 1.
+    `blobs` is the number of blobs on the backend, orphans included.
     """
+    # Allow 1% of the blobs, within fixed bounds. Also cap the limit at half of the blobs, so that a small store cannot
+    # lose most of them unnoticed. The limit is always at least 1.
     return min(max(blobs // 100, KILLED_OF_ONE_CLIENT), KILLED_MAX, max(blobs // 2, 1))
 
 
@@ -154,10 +152,10 @@ def quarantines(store: Store) -> dict[str, Quarantine]:
 
 
 def suspensions(store: Store) -> dict[str, Quarantine]:
-    """Return the quarantine state of each backend on which a scan found suspiciously many unreferenced blobs.
+    """Return the quarantines in which a scan found suspiciously many unreferenced blobs, by backend name.
 
-    The keys are backend names. So many unreferenced blobs suggest that metadata rows were lost, which can affect every
-    backend. While the result is not empty, unreferenced blobs are therefore not deleted on any backend.
+    Such a scan suggests that metadata rows were lost, and the loss can affect every backend. While the result has any
+    entry, no backend's unreferenced blobs are deleted.
     """
     return {name: state for name, state in quarantines(store).items() if state.is_suspended}
 
@@ -177,9 +175,9 @@ def confirm(store: Store) -> int:
 def expect(metadata: MetadataStore, name: str, count: int, now: Moment) -> None:
     """Record that garbage collection had to leave `count` unused blobs on a backend that is not configured.
 
-    If the backend is configured again, a scan will find these blobs, and no metadata row will refer to them. A large
-    number of unreferenced blobs is normally taken as a sign of lost metadata, and stops their deletion. The recorded
-    number is subtracted first, so that these blobs do not cause a false alarm.
+    If the backend is configured again, a scan will find that no metadata row refers to these blobs. That could look
+    like lost metadata, and suspend their deletion. To avoid this false alarm, the scan subtracts `count` from the
+    number of new unreferenced blobs that it finds.
     """
     change(metadata, name, lambda old: old._replace(expected=old.expected + count, expected_ms=now.steady_ms))
 

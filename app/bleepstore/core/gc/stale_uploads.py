@@ -1,4 +1,4 @@
-"""Aborts stale multipart uploads, and removes the old records that marked blobs for deletion ("condemned" them)."""
+"""Aborts stale multipart uploads, and removes the expired tombstones of garbage-collected ("condemned") blobs."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ from bleepstore.domain.names import new_op_id
 
 
 class Expiry:
-    """Aborts stale multipart uploads, and removes the old records that marked blobs for deletion.
+    """Aborts stale multipart uploads, and removes the expired tombstones of garbage-collected blobs.
 
-    It works in batches, and counts the aborted uploads and removed records in `report`. Use an instance from one thread
-    or greenlet at a time.
+    It works in batches, and counts the aborted uploads and removed tombstones in `report`. Use an instance from one
+    thread or greenlet at a time.
     """
 
     def __init__(
@@ -68,11 +68,11 @@ class Expiry:
         return False
 
     def expire_condemned(self, now: Moment) -> bool:
-        """Remove one batch of the old records that marked blobs for deletion. Return whether more may remain.
+        """Remove one batch of expired blob tombstones, and return whether more may remain.
 
-        The garbage collector writes such a record before it deletes a blob. The record stops a request that is still
-        running from committing an object that refers to the blob. It is removed once it is so old that no such request
-        can still be running.
+        Before the garbage collector deletes a blob, it writes a tombstone: a record that marks the blob as condemned.
+        This stops requests in progress from committing an object that refers to the blob. The tombstone expires when
+        all those requests must have ended.
         """
         before_ms = now.steady_ms - self._store.limits.condemned_keep_s * 1_000
         expired = self._store.metadata.expire_condemned(before_ms, BATCH_ROWS_MAX)

@@ -121,7 +121,10 @@ class Sweeper(Background):
     # -- steps: each runs one batch, and returns whether more may remain -------------------------------------------
 
     def _check_guard(self, now: Moment) -> bool:
-        """Recheck whether it is safe to delete blobs on each backend, so that any change is logged promptly."""
+        """Check on each backend whether deleting blobs is allowed, and record the result for the log.
+
+        This lets the sweep report promptly that deletes have been blocked, or are allowed again.
+        """
         self._guard.blocked()
         return False
 

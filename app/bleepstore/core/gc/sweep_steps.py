@@ -26,9 +26,9 @@ class SweepReport:
 
 
 class StepObserver(Protocol):
-    """Receives the metrics of periodic background tasks (`Step`): run durations, failures and actions performed.
+    """Receives the metrics of a periodic `Step`: how long it ran, whether it failed, and which actions it performed.
 
-    A task works in batches. One run consists of consecutive batches, and ends when the task has no work left.
+    A duration covers all the batches that the step processed until it had no work left.
     """
 
     def ran(self, seconds: float) -> None: ...

@@ -65,11 +65,11 @@ _log = logging.getLogger("bleepstore.identities")
 class Identities:
     """Looks up users, groups, roles and policies, and keeps a per-process cache of credentials.
 
-    Most users are stored in the metadata. The constructor receives the users that the server's configuration defines:
+    Most users are stored in the metadata. The others, including the root user (`root`), are defined in the server's
+    configuration. The constructor receives their credentials in two mappings:
 
-    * `root` is the root user.
-    * `fixed` has the credentials of the configured users, by user name.
-    * `configured` has the credentials of the configured users and the root user, by access key.
+    * `fixed` is keyed by user name, and excludes root.
+    * `configured` is keyed by access key, and includes root.
     """
 
     def __init__(
@@ -101,9 +101,10 @@ class Identities:
         return Issuers(configured=self.openid)
 
     def prepare(self) -> None:
-        """Decrypt the key that protects the users' secrets in advance, so that the first request need not wait.
+        """Decrypt the identity key now, so that the first request need not wait for it.
 
-        This method runs in the background. A failure is logged, not raised.
+        The identity key protects the users' secrets. This method runs in the background. A failure is logged, not
+        raised.
         """
         try:
             self.key.open()
@@ -115,8 +116,8 @@ class Identities:
     def credential(self, access_key: str, now_s: float) -> Credential | None:
         """Return the credential for a stored access key, or None if the key is unknown, disabled or expired.
 
-        Negative results are cached too. The response time therefore does not reveal whether a key is valid, and a
-        client that keeps sending an invalid key causes no further metadata reads.
+        Both valid and invalid keys are cached, so repeated lookups take the same time for either, and timing does not
+        reveal which keys are valid. A client that keeps sending an invalid key also causes no further metadata reads.
         """
         found = self._cached(access_key, "")
         if found is None and access_key not in self._refused:
@@ -274,8 +275,8 @@ class Identities:
         A session becomes invalid in any of these cases:
 
         * The session is revoked.
-        * Its user is disabled or deleted.
-        * The access key that its token refers to is deleted.
+        * The session's user is disabled or deleted.
+        * The session token refers to an access key, and that key is deleted.
         """
         origin = self.origin_of(ties.user) if ties.user else Origin()
         if origin is None or origin.user_id != ties.user_id:
@@ -295,10 +296,10 @@ class Identities:
         )
 
     def _untied_origin(self, session: Session) -> Origin | None:
-        """Return the user and restrictions (`Origin`) for a session token of release 0.2, or None if it is invalid.
+        """Return the user and restrictions (`Origin`) of a session issued by release 0.2, or None if it is invalid.
 
-        Tokens of that release identify their user only by name, not by unique id. A token is therefore rejected if
-        there is any sign that the name has since passed to a different user.
+        Session tokens from that release contain the user's name but no unique id. A token is therefore rejected if
+        there is any sign that the name now belongs to a different user.
         """
         if not session.user:
             # This session cannot be revoked, so credentials that it creates must expire when it does.
@@ -422,7 +423,7 @@ class Identities:
         return (BUILT_IN[name] for name in sorted(BUILT_IN) if name > after and self.find(ManagedPolicy, name) is None)
 
     def root_user(self) -> User:
-        """Return the root user. Its access keys are the one from the configuration and any stored in the metadata."""
+        """Return the root user, with the access key from the configuration and any further keys in the metadata."""
         stored = self.find(User, ROOT)
         keys = (self.root.access_key, *(stored.keys if stored else ()))
         return User(name=ROOT, id=self.root.id, keys=keys, is_fixed=True)
@@ -462,10 +463,10 @@ def _was_created_after(record: IdentityRecord, session: Session) -> bool:
 
 
 def _federated(principal: Principal, name: str) -> Principal:
-    """Return the principal for a federated user called `name`, derived from `principal`.
+    """Return a copy of `principal` that represents the federated user `name`.
 
-    The federated user keeps the restricted permissions of `principal`, but policies see it under its own ARN and user
-    id.
+    The copy has the same permissions and restrictions. When policies are evaluated, the caller's ARN and user id are
+    those of the federated user.
     """
     member = principal.member
     assert isinstance(member, IamIdentity), "a federated user has limits"

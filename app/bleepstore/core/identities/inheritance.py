@@ -49,8 +49,8 @@ def changed(before: AccessKey, after: AccessKey, by: Actor) -> AccessKey:
     """Check that the caller `by` may change an access key from `before` to `after`, and return the key to store.
 
     Disabling or relabelling a key is always allowed. Any other change could give the caller more privileges, so it is
-    rejected if the key is less restricted than the caller's credentials. Restricting the key instead is not an option,
-    because that would break the clients that already use it.
+    rejected if the key is less restricted than the caller's credentials. Adding the caller's restrictions to such a key
+    would also be secure, but would break the clients that already use it.
 
     Raises: AccessDenied, LimitExceeded.
     """

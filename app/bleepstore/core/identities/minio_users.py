@@ -29,9 +29,10 @@ def put_account(
 ) -> None:
     """Create a MinIO-style user, whose access key id is the user's name. If the key exists, change its secret.
 
-    Raises: UnmodifiableEntity, EntityAlreadyExists (the key belongs to another user), LimitExceeded, ValidationError,
-    AccessDenied (the call would change or reactivate an access key that is less restricted than the caller's
-    credentials).
+    The caller must not gain access this way. If an existing key is less restricted than the caller's own credentials,
+    the caller may not change or reactivate it, and gets AccessDenied.
+
+    Also raises: UnmodifiableEntity, EntityAlreadyExists (another user owns the key), LimitExceeded, ValidationError.
     """
     users.check_key(name, secret)
     sealed, user_id = identities.key.seal(secret, name), new_id(Kind.USER)

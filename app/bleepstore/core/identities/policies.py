@@ -185,7 +185,7 @@ def _names_in(arn: str) -> set[str]:
 
 
 def _first_holder(identities: Identities, policy: str) -> IdentityRecord | None:
-    """Return an identity or access key that refers to a managed policy, or None. This scans all identities."""
+    """Return the first identity or access key that uses `policy`, or None. This scans all identities."""
     for kind in (User, Group, Role):
         for holder in paced(identities.all(kind, containing=policy)):
             if policy in holder.policies or (isinstance(holder, User | Role) and policy == holder.boundary):

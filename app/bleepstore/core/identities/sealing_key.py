@@ -67,10 +67,11 @@ class IdentityKey:
     """Encrypts and decrypts users' secrets with the identity key, a random key that is stored in the metadata.
 
     The identity key is itself encrypted with the current passphrase (the parameter `configured`). If that passphrase
-    does not decrypt the key, these earlier passphrases are tried:
+    does not decrypt the key, these fallbacks are tried:
 
      * `former`: the passphrase that was configured previously.
-     * `literal`: the passphrases exactly as written in the configuration file, with ${NAME} variables not expanded.
+     * `literal`: the unexpanded text of each passphrase setting that contains a ${NAME} variable. Earlier releases used
+       that text itself as the passphrase.
 
     If one of them works, the key is encrypted again with the current passphrase.
     """

@@ -35,12 +35,8 @@ _TIES: Final = "Ties"
 class Ties(NamedTuple):
     """Identifies the user, role and access key from which a session (a set of temporary credentials) was created.
 
-    * `role_id`: the unique id of the session's role.
-    * `inherited`: the number of policy sets, counted from the start of `Session.limits`, that also restrict any session
-      created from this one.
-
-    The other fields have the same meaning as in `Origin`. Session tokens issued by release 0.2 do not contain this
-    record.
+    Fields without a comment have the same meaning as in `Origin`. Session tokens issued by release 0.2 do not contain
+    this record.
     """
 
     user: str
@@ -48,27 +44,20 @@ class Ties(NamedTuple):
     revocation: str
     expires_ms: int | None
     may_call_iam: bool
-    role_id: str
-    inherited: int
+    role_id: str  # the unique id of the session's role
+    inherited: int  # if this session creates another session, it passes on `Session.limits[:inherited]`
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Session:
     """The contents of a session token, which describes a set of temporary credentials.
 
-    The kind of caller depends on which of the fields `user`, `role`, `name` and `policies` are set:
+    Four fields say who the credentials belong to. They are used in these combinations:
 
-        Fields set         The caller is
-        user               that user
-        user and name      a federated user, who has a subset of that user's permissions
-        role and name      someone who assumed the role under this session name
-        name and policies  a user of the configured identity provider, with these managed policies
-
-    The field `limits` restricts the caller's permissions. Each of its entries is a set of policy documents or managed
-    policy names. The first entry may instead be a reference to an access key (see `packed`).
-
-    The field `values` maps policy condition keys, in lower case, to their values. The field `transitive` lists the
-    session tags that are passed on if these credentials are used to assume a role.
+        `user` alone           that user
+        `user` and `name`      a federated user, who has a subset of that user's permissions
+        `role` and `name`      someone who assumed the role under this session name
+        `name` and `policies`  a user of the configured identity provider, with these managed policies
     """
 
     until_s: int
@@ -77,9 +66,11 @@ class Session:
     role: str = ""
     name: str = ""
     policies: tuple[str, ...] = ()
+    # Sets of policies (documents or managed policy names) that restrict the session: every set must allow an action.
+    # The first entry can also be a reference to an access key, which stands for that key's policies (see `packed`).
     limits: PolicyLimits = ()
-    values: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    transitive: Tags = ()
+    values: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # policy condition values, by lower-case key
+    transitive: Tags = ()  # the session tags that are passed on if these credentials are used to assume a role
     ties: Ties | None = None
 
 

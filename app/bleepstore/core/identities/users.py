@@ -103,8 +103,9 @@ def update_user(identities: Identities, by: Actor, name: str, *, new_name: str =
 def enable_user(identities: Identities, by: Actor, name: str, *, is_enabled: bool) -> None:
     """Enable or disable a user.
 
-    Enabling a user reactivates their access keys, so it could give the caller (`by`) more access. It is therefore
-    denied if the caller's credentials have a restricting policy or an expiry that one of those keys lacks.
+    Enabling a user reactivates their access keys, which could give the caller (`by`) more access. It is therefore
+    denied if any of those keys is less restricted than the caller's credentials: if the key outlives them, or lacks a
+    policy that limits them.
 
     Raises: NoSuchEntity, UnmodifiableEntity, AccessDenied.
     """
@@ -194,16 +195,12 @@ def update_key(
     expires_ms: int | None = None,
     never_expires: bool = False,
 ) -> None:
-    """Update the given fields of an access key.
+    """Update the given fields of an access key. Passing `policy` replaces both its own and its inherited policies.
 
-    Passing `policy` replaces the key's own policy, and removes any policies that the key inherited from earlier
-    callers.
-
-    The caller (`by`) must not gain access through the key. Two rules therefore apply when the key is re-enabled, or
-    when its secret, policies or expiry change:
-
-    * The change is denied if the caller's credentials have a restricting policy or an expiry that the key lacks.
-    * The updated key inherits the caller's restricting policies and expiry.
+    The caller (`by`) must not gain access by re-enabling a key or by changing its secret, policies or expiry. Such a
+    change is denied if the key is currently less restricted than the caller's credentials. Nor can the change make it
+    less restricted than they are: the updated key inherits the policies that limit the caller, and expires no later
+    than the caller's credentials.
 
     Raises: NoSuchEntity, AccessDenied, LimitExceeded, ValidationError, MalformedPolicyDocument.
     """
@@ -253,7 +250,9 @@ def keys_of(identities: Identities, user_name: str) -> list[AccessKey]:
 
 
 def _owner(txn: IdentityTransaction, name: str) -> User:
-    """Return the record of the user who owns an access key. For root, the record is created if it does not exist yet.
+    """Return the record of the user `name`, in order to change that user's list of access keys.
+
+    If the root user has no record yet, return a new one.
 
     Raises: NoSuchEntity, UnmodifiableEntity.
     """

@@ -4,8 +4,8 @@ A scan reads a bucket's versions from oldest to newest. It stops when it reaches
 rule, and resumes there on its next run. The cost of a run therefore depends only on how many versions have become old
 enough since the previous run.
 
-Each distinct age in the rules, such as 30 days or 90 days, has its own scan. Some rules have no waiting period, for
-example a rule that removes a delete marker with no versions left. These rules share one scan of all new versions.
+Each distinct age in the rules, such as 30 days or 90 days, has its own scan. Rules with no waiting period share one
+scan, for an age of 0 days. An example is a rule that removes a delete marker once it is its key's only version.
 """
 
 from __future__ import annotations
@@ -61,10 +61,11 @@ def _scans(rules: Configuration) -> Iterator[Scan]:
 
 
 class ScanCursors:
-    """Records how far the search for versions that are due under lifecycle rules has got in each bucket.
+    """The saved positions (cursors) of every bucket's lifecycle scans.
 
-    Each search, or scan, has a cursor from which it resumes. All cursors are stored in the metadata as one JSON
-    document. Changing a bucket's rules resets that bucket's cursors, so all its versions are scanned again.
+    A scan looks for versions that a lifecycle rule should now act on, and resumes from its cursor on each run. All
+    cursors are stored in the metadata as one JSON document. Changing a bucket's rules resets that bucket's cursors, so
+    all its versions are scanned again.
     """
 
     def __init__(self, metadata: MetadataStore) -> None:

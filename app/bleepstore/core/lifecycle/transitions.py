@@ -37,8 +37,9 @@ class VersionChanged(Exception):
 def move(store: Store, version: Version, storage_class: str) -> None:
     """Change a version's storage class, and move its blobs to the backend for that class.
 
-    Raises: VersionChanged, ServiceUnavailable, SlowDown. WrongBytes if a blob's content does not match its metadata, in
-    which case the blob is not moved.
+    A blob whose content does not match its metadata is not moved.
+
+    Raises: WrongBytes (for such a blob), VersionChanged, ServiceUnavailable, SlowDown.
     """
     attributes = version.attributes._replace(storage_class=storage_class, restored=None)
     _move(store, version, store.storage_for(version.bucket, storage_class), attributes)
@@ -61,9 +62,10 @@ def follow_restore(store: Store, version: Version, date_ms: int) -> None:
 
 
 def restore(store: Store, version: Version, days: int) -> bool:
-    """Handle RestoreObject: schedule a temporary move of an object from its storage class's backend to the bucket's.
+    """Handle RestoreObject: schedule a temporary move of an object to its bucket's backend.
 
-    The object stays on the bucket's backend for `days` days, rounded up to the next midnight.
+    The object stays there for `days` days, rounded up to the next midnight. It then returns to the backend of its
+    storage class.
 
     Return False if a new restore was scheduled. Return True if the object is already restored, in which case only the
     expiry time changes.
@@ -89,9 +91,8 @@ def restore(store: Store, version: Version, days: int) -> bool:
 def _move(store: Store, version: Version, target: ObjectStorage, attributes: Attributes) -> None:
     """Move a version's blobs to the backend `target`, and then store `attributes` as the version's attributes.
 
-    The version may have changed since the lifecycle rules were evaluated. It is therefore read again just before its
-    first blob is replaced by a copy, and VersionChanged is raised if it differs. This check is not repeated for the
-    remaining blobs, because stopping halfway would leave the object split across two backends.
+    Raises: VersionChanged if the version has changed since the lifecycle rules were evaluated. Once one blob has moved,
+    the rest follow without that check, because stopping halfway would leave the object split across two backends.
     """
     has_begun = False
     for row in Rows(store.metadata, version.bucket).of(version):
@@ -99,6 +100,7 @@ def _move(store: Store, version: Version, target: ObjectStorage, attributes: Att
         if source is target:
             continue
         copy, sure_until_s = target.threads.offload(copy_blob, source, row.blob, row.expected, target)
+        # Read the version again just before the metadata is pointed at the first copy.
         has_begun = has_begun or _is_unchanged(store, version)
         if not (has_begun and row.exchange(copy, store.now_ms(), sure_until_s)):
             target.threads.offload(target.delete, copy)  # the commit definitely failed, so no row refers to the copy

@@ -3,8 +3,8 @@
 The worker saves its progress in the metadata. If its process is killed, the process that takes over harmlessly repeats
 the last few seconds of work.
 
-A machine's wall clock can be wrong, so it never decides when an action is due. The worker instead uses the date that
-all servers share through the metadata (core/clock/store_clock.py).
+To decide whether an action is due, the worker uses the date that all servers share through the metadata
+(core/clock/store_clock.py). It does not rely on the local wall clock, which may be wrong.
 
 An object can change after the rules were evaluated and before it is deleted. Each deletion therefore includes the
 conditions that made it due (`Premise`). The commit rejects the deletion if those conditions are no longer true.
@@ -86,8 +86,7 @@ _COUNTED: Final = {
 class DueDeletion(NamedTuple):
     """An object version that is due to be deleted or expired under the lifecycle rules.
 
-    The field `newest` identifies the latest version that the object had when the rules were evaluated, by its sequence
-    number.
+    The field `newest` is the sequence number of the object's latest version at the time the rules were evaluated.
     """
 
     verdict: Verdict
@@ -98,8 +97,8 @@ class DueDeletion(NamedTuple):
 class DueMove(NamedTuple):
     """A version whose blobs may have to move to another backend, because of a transition or a RestoreObject request.
 
-    For a transition, the field `storage_class` is the target class. For a restore, it is None, and the blobs move only
-    if the restore is still pending or has expired.
+    The field `storage_class` is the target class of a transition, or None for a restore. A restore moves the blobs
+    twice: to the bucket's backend at the start, and back again when the restored copy expires.
     """
 
     version: Version
@@ -158,10 +157,10 @@ class LifecycleRunner(Background):
         return True
 
     def _take_lease(self, now: Moment) -> bool:
-        """Try to take the lease that allows this process to apply the lifecycle rules. Return whether it was taken.
+        """Try to acquire the lease that allows this process to apply the lifecycle rules. Return True on success.
 
-        The lease is not taken if this machine's clock is far ahead of another machine's. This process would otherwise
-        write future timestamps on delete markers and on the rows that queue blobs for deletion.
+        Return False without trying if this machine's clock is far ahead of another machine's. With such a clock, the
+        process would write future timestamps on delete markers and on the rows that queue blobs for deletion.
         """
         if now.is_ahead:
             self._lost()
@@ -185,9 +184,9 @@ class LifecycleRunner(Background):
         cursors.save()
 
     def _names(self) -> Iterator[str]:
-        """Yield, in ascending order, the names of the buckets that have lifecycle work to check.
+        """Yield the names of the buckets to visit in this round, in ascending order.
 
-        These are the buckets that have lifecycle rules, or that have object keys scheduled to be evaluated again.
+        A bucket is included if it has lifecycle rules, or if any of its keys is scheduled to be evaluated again.
         """
         metadata = self._store.metadata
         yield from heapq.merge(
@@ -295,10 +294,10 @@ class _BucketWork:
         self._seen.clear()
 
     def scan(self, scan: Scan, cursor: int) -> Iterator[int]:
-        """Apply the rules to the bucket's versions that are at least `scan.days` days old, in the order of writing.
+        """Apply the rules to the bucket's versions that are at least `scan.days` days old.
 
-        `cursor` is the sequence number after which to start. After each batch, yield the value to pass as `cursor` in
-        order to resume from that point.
+        Versions are processed in the order in which they were written, starting after the sequence number `cursor`.
+        After each batch, yield a cursor from which a later call can resume.
         """
         at, first_waiting = cursor, None
         while True:
@@ -348,10 +347,10 @@ class _BucketWork:
     # -- applying actions ------------------------------------------------------------------------------------------
 
     def _due(self, version: Version) -> Iterator[DueDeletion | DueMove]:
-        """Evaluate all versions of the object that `version` belongs to, and return the lifecycle actions that are due.
+        """Return the lifecycle actions that are due for `version` and for the other versions of the same object.
 
-        The caller may pass several versions of one object in turn. To avoid duplicate actions, the result is empty if
-        an earlier evaluation of the object already covered `version`.
+        A scan may come across several versions of one object. The first call returns the actions for all of them, so
+        later calls return nothing, unless `version` was written after the object was evaluated.
         """
         if self._bucket.versioning is Versioning.UNVERSIONED:
             return self._chosen(evaluate(self._rules, [version], self._day_ms))
@@ -396,6 +395,7 @@ class _BucketWork:
         bucket = self._metadata.bucket(self._bucket.name)
         if (bucket.id, bucket.documents.get(DOCUMENT)) != (self._bucket.id, self._bucket.documents.get(DOCUMENT)):
             raise RulesChanged
+        # The generation must come from the same read as the rules compared above, or a rule change could be missed.
         removals = [self._removal(deletion, bucket.generation) for deletion in deletions]
         outcomes = self._metadata.remove_all([(removal, None, new_op_id()) for removal in removals])
         for deletion, removal, outcome in zip(deletions, removals, outcomes, strict=True):
@@ -420,11 +420,10 @@ class _BucketWork:
                 runtime.gather([partial(self._move, each) for each in moves], MOVES_MAX)
 
     def _removal(self, deletion: DueDeletion, generation: int) -> Removal:
-        """Build the request (`Removal`) that deletes a version, provided that the deletion is still due at commit time.
+        """Build a `Removal` that deletes a version only if the deletion is still due at commit time.
 
-        `generation` is the value of `Bucket.generation`, a counter that increases with every change to the bucket. The
-        commit fails if the counter has changed. The caller must read the value while the bucket still has the rules
-        that made the deletion due.
+        `generation` is the bucket's change counter (`Bucket.generation`). The commit fails if the counter has changed,
+        which prevents a deletion under outdated rules.
         """
         verdict, version, newest = deletion
         newer_min = 1 + verdict.newer_noncurrent if verdict.action is Action.DELETE_VERSION else 0

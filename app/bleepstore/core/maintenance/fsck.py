@@ -1,4 +1,4 @@
-"""fsck: checks that every blob that the metadata refers to exists, and that the metadata refers to every stored blob.
+"""fsck: compares the metadata with the storage, to find missing blobs and unreferenced blobs.
 
 fsck is read-only, works in batches, and runs with or without a server. It confirms each problem before reporting it,
 because a live store can change between two reads.
@@ -72,9 +72,9 @@ class FsckReport:
 
     @property
     def exit_code(self) -> int:
-        """Return fsck's exit status: 2 for errors, otherwise 1 for old orphans, otherwise 0.
+        """Return fsck's exit status: 2 if it found errors, 1 if it found only unreferenced blobs, and otherwise 0.
 
-        An orphan is a blob that the metadata has no record of. It counts as old after `storage.orphan_grace_s` seconds.
+        An unreferenced blob (an orphan) counts only once it is `storage.orphan_grace_s` seconds old.
         """
         if self.errors:
             return 2

@@ -39,7 +39,8 @@ class AdoptionReport:
 
     * `salvaged`: the number of blobs that became objects.
     * `young`: the number of blobs that were skipped because they may belong to a request that is still running.
-    * `given_up`: the number of blobs that were lost because the garbage collector had already marked them for deletion.
+    * `given_up`: the number of blobs that could not be recovered because the garbage collector had already marked them
+      for deletion.
     """
 
     salvaged: int = 0

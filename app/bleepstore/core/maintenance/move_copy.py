@@ -34,9 +34,8 @@ def copy_blob(
     Return the copy's reference and a `time.monotonic` deadline. Pass the deadline to `MetadataStore.move_blob` as
     `sure_until_s`.
 
-    The deadline guards against a race. Until a metadata row refers to the copy, garbage collection may delete the copy
-    as unused. It then leaves a tombstone, which makes `move_blob` fail. Tombstones expire, however, so the absence of
-    one proves that the copy still exists only until the deadline.
+    Garbage collection may delete the copy before a metadata row refers to it. `move_blob` can reliably detect such a
+    deletion only before the deadline.
 
     Raises: WrongBytes, and any error from the backends.
     """
@@ -50,6 +49,8 @@ def copy_blob(
             problems = fsck_blobs.differences(computed, expected)
             if problems:
                 raise WrongBytes(problems)
+            # Garbage collection leaves a tombstone for each blob that it deletes, and `move_blob` fails if the copy has
+            # one. Tombstones expire, but one for this copy cannot expire before this deadline.
             sure_until_s = time.monotonic() + SURE_S
             return writer.commit(), sure_until_s
     finally:

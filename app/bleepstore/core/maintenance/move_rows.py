@@ -72,7 +72,7 @@ class Rows:
                 yield from self._rows_of_parts(upload.upload_id, [PartRun(1, PART_NUMBER_MAX, 0)])
 
     def _rows_of_parts(self, upload_id: str, runs: Iterable[PartRun]) -> Iterator[Row]:
-        """Yield a `Row` for each part of an upload whose number is in one of the ranges `runs`.
+        """Yield a `Row` for each of the given parts of an upload. `runs` lists them as ranges of part numbers.
 
         Parts that an earlier call yielded are skipped. The ranges of different calls can overlap, because the versions
         created by appending to an object share one upload.

@@ -75,11 +75,11 @@ def append_object(
     data_key: bytes | None,
     writer: str | None = None,
 ) -> Stored:
-    """Receive a request body, append it to the object `version`, and commit the extended object.
+    """Receive a request body, append it to an existing object, and commit the extended object.
 
-    If the object's content is stored in the metadata database (inline), `version` must include that content. For an
-    encrypted object, pass its `data_key`. After the append, the whole object counts towards the quota of the user
-    `writer`.
+    `version` is the version to extend. If its content is stored in the metadata database (inline), it must include that
+    content. For an encrypted object, pass its `data_key`. `writer` is the user whose quota is charged for the whole
+    object after the append.
 
     The extended object has a full-object checksum if the old checksum can be combined with the checksum of the new
     bytes. Otherwise it has no checksum.

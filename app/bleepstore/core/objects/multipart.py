@@ -83,8 +83,8 @@ def create_upload(
 ) -> Upload:
     """Start a multipart upload.
 
-    `key_name` is the name by which the client referred to the SSE-KMS master key, for example an alias. It is empty if
-    the client named no key.
+    `key_name` is the client's name for the SSE-KMS master key, which may be an alias. An empty string means that the
+    client named no key. With None, no name is stored.
 
     Raises: NoSuchBucket, InvalidRequest (the checksum algorithm does not support the checksum type).
     """
@@ -124,7 +124,7 @@ def create_upload(
 
 
 def key_name_of(upload: Upload) -> str | None:
-    """Return the name by which the client referred to the upload's SSE-KMS master key, such as an alias.
+    """Return the alias or other name that the client used for the upload's SSE-KMS master key.
 
     Return None if no name was stored, for example because the client used the key's id.
     """
@@ -365,10 +365,9 @@ def _object_checksum(upload: Upload, parts: Sequence[Part], claimed: ExpectedObj
 
 
 def _undeclared_type(algorithm: str) -> str:
-    """Return the checksum type for an upload whose CreateMultipartUpload request named no checksum algorithm.
+    """Choose the checksum type when the client named `algorithm` only on the parts, not in CreateMultipartUpload.
 
-    `algorithm` is the algorithm of the checksums on the individual parts. Prefer FULL_OBJECT, and fall back to the
-    first type that the algorithm supports.
+    Return FULL_OBJECT if the algorithm supports it, and otherwise the first type that it does support.
     """
     types = digests.allowed_types(algorithm)
     return digests.FULL_OBJECT if digests.FULL_OBJECT in types else types[0]

@@ -1,4 +1,4 @@
-"""Renames all objects under a prefix, many per commit, while the bucket stays in use.
+"""Renames all objects under a prefix while the bucket stays in use. Each commit renames a batch of objects.
 
 An interrupted run can simply be started again, and needs no checkpoint: the objects that it renamed have left the
 prefix, so the next run finds only the remaining ones. At any time, each object exists at either its old key or its new

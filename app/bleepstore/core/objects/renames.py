@@ -31,8 +31,8 @@ def rename_object(
     `seen` is the version that the caller found at `source`, or None. If the rename creates a delete marker, `owner_id`
     becomes the marker's owner.
 
-    `token` is the client's idempotency token. A retry with the same token succeeds even though the object has already
-    left `source`. In any other case, the call fails if `source` has no object.
+    The call fails if `source` has no object, unless it is a retry of a rename that has already succeeded. A retry is
+    recognised by `token`, the client's idempotency token.
 
     Raises: any error of `Renaming.rename`.
     """
@@ -78,11 +78,10 @@ def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str) 
 
 
 def _schedule_restore_rechecks(store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]]) -> None:
-    """Make sure that objects restored with RestoreObject are still processed after they are renamed.
+    """Make sure that a temporary restore (RestoreObject) still completes and expires after its object is renamed.
 
-    The lifecycle worker performs a restore, and later ends it, when it rechecks the object's key at a scheduled time.
-    The existing rechecks are for the old keys, so this function schedules rechecks for the new keys. Each pair holds an
-    object and its new key.
+    The lifecycle worker does both jobs during scheduled rechecks of the object's key. The existing rechecks are for the
+    old keys, so this function schedules rechecks for the new keys. Each pair holds an object and its new key.
     """
     reminders = [
         Reminder(due_ms, key)

@@ -9,7 +9,8 @@ If the metadata has a record of the location:
 * A location whose marker matches the record belongs to this store.
 * A location without a marker belongs to this store if it has known blobs (the marker was deleted). Otherwise it counts
   as missing (the disk is not mounted).
-* A location with another store's marker is rejected if all of its blobs are unknown.
+* A location with another store's marker is rejected if all of its blobs are unknown. If it has a mix of known and
+  unknown blobs, it is accepted with deletes suspended.
 
 If the metadata has no record of the location:
 
@@ -94,8 +95,8 @@ class OwnershipCheck:
     def __init__(self, metadata: MetadataStore, store: str, adopt: str, known_as: Callable[[str], str | None]) -> None:
         """Prepare to check which storage locations belong to the store whose id is `store`.
 
-        The callback `known_as` takes the id of a storage location. It returns the name of the backend that uses that
-        location according to the metadata, or None if the metadata has no record of the location.
+        The callback `known_as` looks up a storage location's id in the metadata. It returns the name of the backend
+        that uses the location, or None if there is no record.
         """
         self._metadata = metadata
         self._store = store
@@ -176,10 +177,10 @@ class OwnershipCheck:
         raise missing_error(location, token)
 
     def _mismatched(self, location: StorageLocation, record: OwnershipRecord, marker: OwnershipMarker) -> Claim:
-        """Decide whether to use a storage location whose identity differs from the one that the metadata expects.
+        """Decide whether to use a storage location whose ownership marker does not match the record in the metadata.
 
-        `marker` is the identity that was read from the location, and `record` is the expected one. They differ if the
-        backend points to a different location than before, or if another store has overwritten the marker.
+        This happens if the backend points to a different location than before, or if another store has overwritten the
+        marker.
         """
         if marker.store == self._store:
             self._require_its_name(location, marker)
@@ -202,22 +203,22 @@ class OwnershipCheck:
             )
 
     def _may_lack_blobs(self, location: StorageLocation, marker: OwnershipMarker) -> bool:
-        """Return whether the metadata is out of date and the location may hold blobs that it does not refer to.
+        """Return whether the metadata is out of date and may lack rows for some of the location's blobs.
 
-        This can happen after an import, for example. The metadata has a counter that increases over time. `marker`,
-        which was read from the location, holds a saved copy of that counter. The metadata is out of date if its counter
-        is lower than the saved copy.
+        This can happen after an import, for example.
         """
+        # The location's marker holds a copy of the metadata's progress counter, which only ever increases. If the
+        # counter is now lower than that copy, the metadata is out of date.
         if not Ticks(self._metadata).is_behind(marker):
             return False
         return len(first_blobs(location.storage, SCANNED)) == SCANNED or not self._has_only_known_blobs(location)
 
     def _shared(self, location: StorageLocation, marker: OwnershipMarker) -> Claim:
-        """Decide whether to use a storage location in which some blobs are unknown to this store's metadata.
+        """Decide whether to use a storage location that holds blobs unknown to this store's metadata.
 
-        * If the metadata refers to other blobs in the location, another copy of the metadata has been using the
-          location. This store may use it too, but with deletes suspended.
-        * If the metadata refers to no blob in the location, the operator must approve its use with `--storage.adopt`.
+        * A mix of known and unknown blobs means that another copy of the metadata has been using the location. This
+          store may use the location too, but with deletes suspended.
+        * If all the blobs are unknown, the operator must approve the location with `--storage.adopt`.
         """
         if self._has_any_known_blob(location):
             return Claim(
@@ -255,7 +256,7 @@ class OwnershipCheck:
         return not found or not self._metadata.unreferenced(found)
 
     def _has_any_known_blob(self, location: StorageLocation) -> bool:
-        """Return whether the metadata refers to at least one blob in a non-empty storage location.
+        """Return whether the metadata refers to at least one blob in the location. The location must not be empty.
 
         The check uses two samples. First it takes some blob references from the metadata, and looks for those blobs in
         the location. If it finds none, it lists some blobs in the location, and looks them up in the metadata.

@@ -1,14 +1,16 @@
 """The documents that record which store owns a storage location.
 
-A storage location ("place" in stored names) is where a backend keeps its blobs: a directory, a database file, a bucket
-and prefix, or a container. One document, the ownership marker, is stored in the location itself. The others are named
-properties in the metadata:
+A storage location is where a backend keeps its blobs: a directory, a database file, a bucket and prefix, or a
+container. Field and property names call it a "place".
 
-    location   identity.json: OwnershipMarker           the store that owns the blobs, and how recent its metadata is
-    metadata   property "store"                         the store's id: 32 hexadecimal digits, created once
-               property "run": ServerRun                the most recent start of a server
-               property "place:NAME": OwnershipRecord   where the backend NAME keeps its blobs
-               property "ticks"                         a counter that reveals rollbacks: see core/clock/ticks.py
+One document is kept in the location itself, as identity.json. This is the `OwnershipMarker`, which says which store
+owns the blobs and how recent that store's metadata is. The other documents are named properties in the metadata:
+
+    Property                        Content
+    "store"                         the store's id: 32 hexadecimal digits, created once
+    "run" (ServerRun)               the most recent start of a server
+    "place:NAME" (OwnershipRecord)  where the backend NAME keeps its blobs
+    "ticks"                         a counter that reveals rollbacks: see core/clock/ticks.py
 
 If two servers with separate metadata use one location, the marker is the only document that both can see. Each run of a
 server (a "session") has a new id, and the marker names the session that wrote it. The two servers can therefore be told
@@ -31,51 +33,41 @@ class UnreadableMark(ValueError):
 
 
 class OwnershipMarker(NamedTuple):
-    """A document, stored alongside the blobs, that records which store and server own the storage location.
+    """A document, stored alongside the blobs, that records which installation and server own the storage location.
 
     The fields are stored by name, so they must not be renamed.
-
-    * `place`: the id of the storage location.
-    * `store`: the id of the store that owns the location.
-    * `session`: the id of the session (one run of a server) that wrote the marker.
-    * `beats`: how many periodic checks in a row found no other session's marker here, up to HEARTBEATS_MIN.
-    * `metadata`: where the store keeps its metadata, as information for operators.
-    * `seen`: when the marker was written, as information for operators.
-    * `home`: identifies the server's lock file (see `ServerRun`).
-    * `is_volatile`: the store's metadata is kept in memory.
-    * `is_disputed`: two servers have found each other's markers in this location.
-    * `is_unsettled`: deletes are suspended until the operator resumes them.
-    * `progress`: the counter `MetadataStore.progress` when the marker was written. A lower value in the metadata
-      reveals that the metadata was rolled back.
-    * `ticks`: a similar counter, for engines that lack `MetadataStore.progress` (core/clock/ticks.py). It needs its own
-      field, because earlier releases would compare any value in `progress` with `MetadataStore.progress`.
     """
 
-    place: str
-    store: str
-    session: str
+    place: str  # the id of the storage location
+    store: str  # the id of the installation that owns the location
+    session: str  # the id of the session (one run of a server) that wrote the marker
     format: int = FORMAT
+    # A copy of the counter `MetadataStore.progress`, taken when the marker was written. If the counter is later found
+    # to be lower than this copy, the metadata has been rolled back.
     progress: int = 0
+    # The number of periodic checks in a row that found no other session's marker here. Counting stops at
+    # HEARTBEATS_MIN, which is enough to treat the server as the location's only user.
     beats: int = 0
-    metadata: str = ""
-    seen: str = ""
-    home: str = ""
-    is_volatile: bool = False
-    is_disputed: bool = False
-    is_unsettled: bool = False
+    metadata: str = ""  # for operators: where the installation keeps its metadata
+    seen: str = ""  # for operators: when the marker was written
+    home: str = ""  # identifies the server's lock file (see `ServerRun`)
+    is_volatile: bool = False  # the metadata is kept in memory
+    is_disputed: bool = False  # two servers have found each other's markers in this location
+    is_unsettled: bool = False  # deletes are suspended until the operator resumes them
+    # Reveals rollbacks on engines that lack `MetadataStore.progress` (see core/clock/ticks.py). It cannot share the
+    # field `progress`, because earlier releases would mistake it for a copy of the engine's counter.
     ticks: int = 0
 
 
 class ServerRun(NamedTuple):
     """The record of the most recent server start: a unique id for this run (`session`), and its start time.
 
-    The field `home` identifies the server's lock file, and remains valid until the machine reboots. Only one server at
-    a time can lock that file. If a new server has the same `home` as an earlier server, the earlier server has
-    therefore stopped.
+    `home` identifies the lock file that the server holds while it runs. Only one server can hold that lock at a time,
+    so a new server that has the same `home` knows that the recorded server has stopped.
     """
 
     session: str
-    home: str
+    home: str  # "<boot id>:<device>:<inode>", so it changes when the machine reboots; "" if unknown
     since_ms: int
 
 

@@ -38,19 +38,17 @@ class MarkerStore:
 
       * The ownership marker is stored in the location, and names the owner.
       * The ownership record is stored in the metadata, and identifies the location that a backend uses.
-      * `ServerRun` is stored in the metadata, and identifies the most recent run of a server.
-
-    The callback `home` is called when a run begins. It returns a string that identifies the server's lock file.
-
-    `seen_as` describes where this installation keeps its metadata. It is written into each marker, so that the operator
-    of another server can identify the owner.
+      * `ServerRun` is stored in the metadata, and identifies the most recent server start.
     """
 
     def __init__(
         self, metadata: MetadataStore, home: Callable[[], str], seen_as: str, now_ms: Callable[[], int]
     ) -> None:
         self._metadata = metadata
+        # Returns a string that identifies the server's lock file. `begin()` calls it for each new `ServerRun`.
         self._home = home
+        # Describes where this installation keeps its metadata. It is written into each marker, so that the operator of
+        # another server can identify the owner.
         self._seen_as = seen_as
         self._now_ms = now_ms
 
@@ -123,13 +121,13 @@ class MarkerStore:
     ) -> None:
         """Write the ownership marker, a document next to the blobs that names this installation as their owner.
 
-        The marker includes a copy of the metadata's change counter. If the metadata's own counter is later found to be
-        lower than that copy, the metadata has been rolled back.
+        `beats`, `is_disputed` and `ticks` set the `OwnershipMarker` fields of the same names.
         """
         marker = OwnershipMarker(
             place=record.place,
             store=self.store_id(),
             session=record.session,
+            # If the metadata's change counter is ever lower than the value saved here, the metadata was rolled back.
             progress=self._metadata.progress(),
             beats=min(beats, HEARTBEATS_MIN),
             metadata=self._seen_as,
@@ -146,9 +144,9 @@ class MarkerStore:
 def home_in(data_dir: str | None) -> str:
     """Return a string that identifies the server's lock file in `data_dir`, or "" if the file cannot be identified.
 
-    The string stays the same until the machine reboots. A server stores it in the metadata at start-up, as
-    `ServerRun.home`. If the next server computes the same string, both servers use the same lock file. Only one can
-    hold the lock, so the earlier server must have stopped.
+    The string stays the same until the machine reboots. Each server stores it in the metadata at start-up, as
+    `ServerRun.home`. A server that holds the lock then knows that any earlier server with the same string has stopped,
+    because two servers cannot lock the same file at once.
     """
     if data_dir is None:
         return ""

@@ -14,8 +14,8 @@ heartbeat at startup and then every 20 s (every five minutes on a storage servic
 In both cases the location is still served, but deletes are suspended until the operator resumes them. Log events and
 stored fields call such a location "unsettled".
 
-A server may take over a location from a server that is possibly still running. The new server then deletes nothing
-until HEARTBEATS_MIN heartbeats have found its marker still in the location.
+When a server takes over a location, the previous server may still be running and would then overwrite the marker. The
+new server therefore deletes nothing until its own marker has survived HEARTBEATS_MIN heartbeats.
 
 Metadata in a database server can also be rolled back while BleepStore runs. Every worker checks for that in `tick()`.
 """
@@ -117,11 +117,9 @@ class OwnershipMonitor:
 
         Return the error for each unusable location, by backend name.
 
-        Remote backends are normally left to the periodic background check (`heartbeat()`), which takes ownership once
-        the backend responds. The exception is a remote backend for which the metadata records no location yet. This
-        method contacts that backend, and waits up to FIRST_CONTACT_MAX_S.
+        Local locations are taken over immediately. Remote ones are usually taken over later, by `heartbeat()`.
 
-        Raises: PlaceForeign if running servers share this metadata but use a different local location.
+        Raises: PlaceForeign if another running server uses the same metadata but not this server's blob directories.
         """
         if not self._metadata.is_remote:
             return self._start()
@@ -140,7 +138,7 @@ class OwnershipMonitor:
         A difference is ignored, and the result is False, in two cases:
 
         * The operator has accepted the different storage with `--storage.adopt`.
-        * The storage is missing, but it is not the main backend. The server can start without an additional backend.
+        * The storage is missing and belongs to an additional backend. Only the main backend is required at startup.
         """
         if location.storage.threads is not runtime.DISK or self._adopt == token_of(record.place, record.session):
             return False
@@ -166,6 +164,8 @@ class OwnershipMonitor:
             if location.storage.threads is runtime.DISK:
                 attempt(name)
             elif self._markers.record(name) is None:
+                # Contact a remote backend now only if the metadata has no record of it yet. `heartbeat()` takes over
+                # the other remote backends once they respond.
                 thread = threading.Thread(target=attempt, args=(name,), daemon=True)
                 thread.start()
                 thread.join(FIRST_CONTACT_MAX_S)
@@ -183,7 +183,7 @@ class OwnershipMonitor:
         return errors
 
     def take_over(self, name: str) -> None:
-        """Check that a backend's storage belongs to this store, and record the running server as its current user.
+        """Check that a backend's storage belongs to this store, and record that this server is now using it.
 
         The id of this server run is written to the ownership marker, a small document that is kept with the blobs.
 
@@ -295,7 +295,8 @@ class OwnershipMonitor:
     def since_ms(self) -> int:
         """Return the time of the most recent server start.
 
-        Any process that began to write a blob before that time is no longer running.
+        Callers use it to rule out uploads in progress: if a blob was begun before that time, the process that was
+        writing it is no longer running.
         """
         return self._markers.run().since_ms
 
@@ -355,8 +356,8 @@ class OwnershipMonitor:
     def _begin_again(self) -> None:
         """After a rollback of the metadata, give this server run a new id and recheck the storage locations at once.
 
-        The new id makes a second rollback detectable. No existing database dump contains the id, so it disappears from
-        the metadata if the operator restores one of those dumps.
+        The new id makes a second rollback detectable. If the operator restores an old database dump again, the restored
+        metadata will lack the id, and that reveals the rollback.
         """
         self._markers.begin()
         self._due_s.clear()

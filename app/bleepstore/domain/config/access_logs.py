@@ -79,7 +79,7 @@ class Source(NamedTuple):
 def object_key(source: Source, configuration: Configuration, event_ms: int, delivery_ms: int, unique: str) -> str:
     """Return the object key under which a batch of log records is stored.
 
-    `event_ms` may be the time of any record in the batch, because `event_day()` must be the same for all of them.
+    All records in the batch must have the same `event_day()`. Pass the time of any one of them as `event_ms`.
     """
     key_format = configuration.key_format or KeyFormat.SIMPLE
     if key_format is KeyFormat.SIMPLE:

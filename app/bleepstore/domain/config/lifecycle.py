@@ -107,12 +107,12 @@ class Rule:
 class Configuration:
     """A bucket's lifecycle rules.
 
-    The field `small_objects` restricts moving objects smaller than 128 KiB to another storage class:
+    Transitions have a minimum object size of 128 KiB. The field `small_objects` says where that minimum applies:
 
-     * ALL_CLASSES: small objects are never moved.
-     * BY_CLASS: small objects can be moved only to an archive storage class.
+     * ALL_CLASSES: to all storage classes, so smaller objects are never moved.
+     * BY_CLASS: to all but the archive classes, so smaller objects can still be archived.
 
-    The restriction does not apply to a rule that has a size filter.
+    The minimum does not apply to a rule that has a size filter.
     """
 
     rules: tuple[Rule, ...]
@@ -179,10 +179,10 @@ def verdicts(
 
 
 def due_verdict(found: Iterable[Verdict], storage_class: str, now_ms: int) -> Verdict | None:
-    """Choose the lifecycle action to take now, or return None if no action is due.
+    """Choose which of a version's lifecycle actions to take now, or return None if none is due.
 
-    A deletion takes precedence. Otherwise, choose the transition that became due most recently. If the version is
-    already in that transition's target storage class, return None.
+    A deletion takes precedence. Otherwise, choose the transition that became due most recently. Return None if its
+    target is `storage_class`, the class that the version already has.
     """
     due = [each for each in found if each.due_ms <= now_ms]
     deletion = min((each for each in due if each.action is not Action.TRANSITION), default=None)

@@ -107,7 +107,10 @@ class UnexpectedContent(S3Error):
 
 
 class MethodNotAllowed(S3Error):
-    """A 405, which must have an `Allow` header (RFC 9110, section 15.5.6). The header is empty unless one is given."""
+    """A 405 response, which must have an `Allow` header (RFC 9110, section 15.5.6).
+
+    If `headers` does not include `Allow`, it is added with an empty value.
+    """
 
     code, status, default = "MethodNotAllowed", 405, "The specified method is not allowed against this resource."
 

@@ -115,10 +115,10 @@ class Condition:
 
 
 def _is_fixed(key: str, pattern: Pattern) -> bool:
-    """Return whether a condition value is *fixed*, as AWS defines the term when it decides whether a policy is public.
+    """Return whether a condition value is specific enough to keep a policy from being public. AWS calls this *fixed*.
 
-    A statement for all callers is not public if a condition limits it to fixed values. For example, a value that
-    contains a policy variable is not fixed.
+    A statement whose principal is "*" is not public if a condition restricts it to fixed values. In general, a value is
+    fixed if it contains no wildcards and no policy variables.
 
     Source: "Blocking public access to your Amazon S3 storage", AWS S3 user guide.
     """
@@ -225,11 +225,9 @@ def _in_any_spelling(make: MakeTest, wanted: Patterns, values: Values) -> Test:
 
 
 def _spelled_like(text: str, key_id: str) -> str:
-    """Add or remove prefixes such as "arn:aws:kms:", so that `key_id` has the same form as the policy value `text`.
+    """Return the KMS key id `key_id`, rewritten to use the same optional prefixes as the policy value `text`.
 
-    A KMS key can be named with or without these prefixes, so the two strings must be in the same form to be compared.
-    Trying every form instead would make wildcards too broad. For example, "a*" would match every key, because each key
-    can be written as arn:aws:kms:NAME.
+    For example, the id "sales" becomes "arn:aws:kms:sales" if `text` is "arn:aws:kms:s*". The two can then be compared.
     """
     name = key_name(key_id)
     if not name or ":" in name:  # the default key, or an AWS ARN
@@ -238,6 +236,8 @@ def _spelled_like(text: str, key_id: str) -> str:
         name = name.removeprefix(VAULT_MOUNT)
     elif VAULT_MOUNT in text and "/" not in name:
         name = VAULT_MOUNT + name
+    # Add the prefix only if the policy value has one. Otherwise the pattern "a*", which is meant for names that start
+    # with "a", would match the "arn:" at the start of every id.
     return KMS_ARN_PREFIX + name if ":" in text else name
 
 

@@ -1,10 +1,7 @@
 """Matches the wildcards `*` and `?` without backtracking, so that no pattern takes exponential time.
 
-A pattern (glob) is split at each `*` into "runs". A run is a tuple of literal strings, in which an empty string stands
-for `?`. For example, `ab*c?d` becomes `(("ab",), ("c", "", "d"))`.
-
-The value of a policy variable, such as ${aws:username}, stays a separate string in its run. Joining it to the adjacent
-text would copy it. That could be expensive, because a short pattern can refer to a long value a thousand times.
+A pattern (glob) is split at each `*` into "runs". For example, `ab*c?d` has the runs `("ab",)` and `("c", "", "d")`.
+Each run is a tuple of literal strings, with an empty string in place of each `?`.
 """
 
 from __future__ import annotations
@@ -37,6 +34,8 @@ class Glob:
                     if count:
                         runs[-1].append("")
                     if piece:
+                        # Adjacent strings are not joined, because that would copy the value of a policy variable such
+                        # as ${aws:username}. The value may be long, and a pattern may repeat the variable many times.
                         runs[-1].append(piece)
         self.runs: tuple[Run, ...] = tuple(map(tuple, runs))
         self.chars_min = sum(map(_chars, self.runs))
@@ -93,7 +92,11 @@ class AnyOf:
         return False
 
     def matches_below(self, text: str) -> bool:
-        """Return whether one of the globs of the form "prefix*" matches every string that starts with `text`."""
+        """Return whether every string that starts with `text` is certain to match.
+
+        For example, with the glob "logs/*", the result is True for "logs/2024/" and False for "log". Only globs of the
+        form "prefix*" are considered.
+        """
         return text.startswith(self._heads)
 
 
@@ -114,7 +117,10 @@ def _is_at(text: str, at: int, run: Run) -> bool:
 
 
 def _find(text: str, run: Run, start: int, end: int) -> int:
-    """Return the first position in text[start:end] where `run`, a part of a pattern without `*`, matches, or -1."""
+    """Return the position of the first match of `run` within text[start:end], or -1 if there is none.
+
+    A run is a piece of a pattern, and never contains `*`.
+    """
     if len(run) == 1 and 0 < len(run[0]) <= SHORT_PIECE_MAX_CHARS and len(text) <= SEARCHED_MAX_CHARS:
         return text.find(run[0], start, end)
     last = end - _chars(run)

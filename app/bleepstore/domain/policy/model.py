@@ -35,23 +35,22 @@ class Principals:
 
     `roles` holds role names, and "ROLE/SESSION" for a single session of a role. In a trust policy, `roles` also holds
     identity providers.
-
-    `are_federated` is true if a statement in a bucket policy names an identity provider. The flag never makes a caller
-    match. It is needed only because AWS counts a bucket policy that allows access to an identity provider as public.
     """
 
     everybody: bool = False
     ids: frozenset[str] = frozenset()
     names: frozenset[str] = frozenset()
     root: bool = False
+    # True if a bucket policy's statement names an identity provider. `cover` ignores this flag, because a caller is
+    # never an identity provider. It exists only for `Statement.is_public`: AWS treats a grant to a provider as public.
     are_federated: bool = False
     roles: frozenset[str] = frozenset()
 
     def cover(self, principal: Principal, *, with_account: bool = False) -> bool:
         """Return whether these principals include the caller.
 
-        A statement can name a whole account as its principal. If `with_account` is true, the account stands for all its
-        users. Otherwise it stands only for the root user, and the other users need permission from their own policies.
+        If the principals name an account, that includes its root user. It includes the account's other users only if
+        `with_account` is true. Otherwise those users need permission from their own policies.
         """
         if self.everybody:
             return True
@@ -101,10 +100,10 @@ class PatternSet:
         return any(pattern.asks(names) for pattern in self._variable_patterns)
 
     def asked_by(self, values: Values) -> Callable[[str], bool]:
-        """Return a function that tests whether this set contains a given string, for one request.
+        """Return a function that tests whether this set contains a given string.
 
-        Unlike `holds`, the returned function also matches patterns that contain policy variables, such as
-        ${aws:username}. It gets the request's value for each variable from `values`.
+        Unlike `holds`, the function also matches patterns that contain policy variables, such as ${aws:username}. It
+        looks the variables up in `values`, so it is valid for one request only.
         """
         if not self._variable_patterns:
             return self.holds
@@ -138,7 +137,7 @@ class Statement:
     conditions: tuple[Condition, ...]
 
     def is_about(self, principal: Principal, action: str) -> bool:
-        """Return whether the statement applies to this caller and this action, which must be in lower case."""
+        """Return whether the statement applies to this caller and this action. Pass `action` in lower case."""
         covers = self.principals.cover(principal, with_account=self.denies and not self.others)
         return covers != self.others and self.actions.holds(action)
 
@@ -161,18 +160,21 @@ class Statement:
 class PolicyEvaluator:
     """Evaluates a policy for one caller and one action, on any number of resources.
 
-    Most conditions are evaluated only once, for the first resource that matches their statement. The exceptions are
-    conditions on "late" condition keys, whose values depend on the resource or are not known yet. Those conditions are
-    evaluated for each resource.
+    A condition on a key such as aws:SourceIp has the same result for every resource, so it is evaluated at most once
+    and the result is reused.
+
+    A condition key is "late" if its value is not known when the evaluator is created. In DeleteObjects, for example,
+    s3:versionid is late because it differs from object to object. Conditions on late keys are evaluated again for each
+    resource, with the values that are passed to `verdict`.
     """
 
     __slots__ = ("_statements",)
 
     def __init__(self, statements: Sequence[Statement], values: Values, late: tuple[str, ...] = ()) -> None:
-        """Prepare the statements for evaluation with the condition values of one request.
+        """Prepare the statements for one request.
 
-        Some condition keys have values that depend on the resource or are not known yet. The parameter `late` lists the
-        prefixes of those keys. The callback `values` returns the request's value for any other condition key.
+        The callback `values` returns the request's value for a condition key. A condition key whose name starts with
+        one of the strings in `late` is not looked up there: its value is passed to `verdict` later.
         """
         self._statements = [
             _LateBoundStatement(statement, values, late)
@@ -184,9 +186,8 @@ class PolicyEvaluator:
     def verdict(self, resource: str, late_values: Values | None = None) -> Verdict:
         """Return whether the policy allows, denies or does not cover `resource`, which is "bucket" or "bucket/key".
 
-        A condition key is "late" if its value was not known when the evaluator was created. To supply those values,
-        pass the callback `late_values`, which must be able to look up every condition key, not only the late ones.
-        Without the callback, the late keys are assumed to have the values that are most favourable to the caller.
+        `late_values` returns the value of any condition key for this resource. If it is omitted, the "late" keys (those
+        that were unknown when the evaluator was created) are assumed to have the values that most favour the caller.
         """
         verdict = Verdict.SILENT
         for statement in self._statements:
@@ -223,10 +224,9 @@ class _BoundStatement:
 
 
 class _LateBoundStatement(_BoundStatement):
-    """A policy statement, prepared for one request, that uses "late" condition keys.
+    """A `_BoundStatement` that uses "late" condition keys, whose values are supplied separately for each resource.
 
-    The value of a late key depends on the resource or is not known yet. The parts of the statement that use such keys
-    are therefore evaluated again for each resource.
+    The conditions and resource patterns that use those keys are evaluated again for each resource.
     """
 
     __slots__ = ("_late_conditions", "_late_resources")
@@ -241,6 +241,7 @@ class _LateBoundStatement(_BoundStatement):
     def is_about(self, resource: str, late_values: Values | None) -> bool:
         if late_values is None:
             return not self.denies and super().is_about(resource, None)
+        # A condition or pattern may use ordinary keys as well as late ones, so `late_values` must cover both kinds.
         if self._late_resources is not None and not self._late_resources.asked_by(late_values)(resource):
             return False
         return super().is_about(resource, None) and all(each.holds(late_values) for each in self._late_conditions)
@@ -251,18 +252,14 @@ _ANYWHERE = PatternSet([Pattern("*")])
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """A compiled policy.
-
-    `asks_request` is true if the policy has conditions or variables, so that its verdict depends on more than the
-    caller, the action and the resource. `is_public` is true if the policy allows something to everybody, with no
-    condition that restricts the callers. `size_chars` is the length of the policy's text without white space, and
-    serves as a measure of the cost of evaluating it.
-    """
+    """A compiled policy."""
 
     statements: tuple[Statement, ...]
+    # True if the policy has conditions or variables. Its verdict then depends on details of the request other than the
+    # caller, the action and the resource.
     asks_request: bool
-    is_public: bool
-    size_chars: int = 0
+    is_public: bool  # the policy allows something to everybody, with no condition that restricts the callers
+    size_chars: int = 0  # the length of the text without white space, as a measure of the cost of evaluating the policy
 
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> PolicyEvaluator:
         """Return a `PolicyEvaluator` that checks, resource by resource, whether the caller may perform `action`."""

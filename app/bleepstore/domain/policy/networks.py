@@ -24,7 +24,7 @@ class Network(NamedTuple):
 
     @property
     def is_public(self) -> bool:
-        """Whether a policy that grants access to this network counts as public, because the network is very large."""
+        """Whether this network is so large that a policy granting access to it counts as public."""
         return _BITS[self.version] - self.host_bits < _FIXED_BITS_MIN[self.version]
 
 

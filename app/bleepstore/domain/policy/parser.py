@@ -81,10 +81,12 @@ load = PolicyCache(lambda: Reader(None)).get
 
 
 def parse(text: bytes, bucket: str, is_user: Callable[[str], bool], pause: Callable[[], object] = lambda: None) -> str:
-    """Validate a new bucket policy and return the text to store. Raises: Malformed.
+    """Validate a new bucket policy and return the text to store.
 
-    `is_user` returns whether a principal exists, given a user's name or id, or "role/NAME". `pause` is called between
-    steps, so that validating a large policy does not block other requests.
+    `is_user` takes a user name, a user id or "role/NAME", and returns whether that principal exists. `pause` is called
+    between steps, so that validating a large policy does not block other requests.
+
+    Raises: Malformed if the policy is invalid.
     """
     if len(text) > POLICY_MAX_BYTES:
         raise Malformed(f"Policy exceeds the maximum allowed document size of {POLICY_MAX_BYTES} bytes")

@@ -55,8 +55,8 @@ class Pattern:
 
         Wildcard characters in a value are matched literally, so a user named `*` gains no extra access.
 
-        A variable needs exactly one value from the request, and otherwise falls back to its default. If it has no
-        default, return None, which means that the pattern matches nothing.
+        If the request has no value for a variable, or has several, the variable's default is used. If there is no
+        default either, return None: the pattern matches nothing.
         """
         if not self.has_variables:
             return Glob(((self.text, True),))

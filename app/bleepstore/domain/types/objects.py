@@ -46,8 +46,8 @@ class Checksum(NamedTuple):
 class Restored(NamedTuple):
     """The state of a RestoreObject request for an object.
 
-    A restore transfers the object's bytes from the backend of its storage class to the bucket's own backend, where they
-    stay until `until_ms`. `is_done` is false while the transfer is in progress.
+    An object whose storage class has a separate backend is restored by transferring its bytes to the bucket's backend.
+    They stay there until `until_ms`. `is_done` is false while the transfer is in progress.
     """
 
     until_ms: int
@@ -174,9 +174,9 @@ class Lookup:
 
     `version` is None if the object key or version id does not exist.
 
-    The field `described` caches the serialised response headers for requests that read this version or its tags. Its
-    key is the kind of request, such as GET or HEAD (see `Routed.form` in `s3/routing/routed.py`). The cache lasts as
-    long as this `Lookup`.
+    The field `described` caches the serialised response headers for requests that read this version or its tags. It has
+    one entry for each kind of request, such as GET or HEAD (see `Routed.form` in `s3/routing/routed.py`). The cache
+    lasts as long as this `Lookup`.
     """
 
     bucket: Bucket
@@ -185,12 +185,10 @@ class Lookup:
 
 
 class Described(NamedTuple):
-    """The serialised headers of a response that returns a whole object version or its tags, cached for reuse.
+    """Cached, serialised response headers for reading an object version (without a range) or its tags.
 
-    The request id differs in every response, so the headers are stored in two pieces around it:
-
-     * `before`: the bytes that precede the request id.
-     * `behind`: the bytes that follow the request id, including the empty line that ends the headers.
+    The request id differs in every response, so the headers are stored in two pieces. The full headers are
+    `before + request_id + behind`, including the empty line that ends them.
 
     For a response that returns tags, `document` holds the XML body.
     """
@@ -212,38 +210,25 @@ class Published(NamedTuple):
 class Premise(NamedTuple):
     """The facts on which a lifecycle rule based its decision to remove a version.
 
-    These facts can change before the removal commits. The metadata engine therefore removes the version only if all of
-    the following is still true:
-
-     * The bucket's generation counter equals `generation`, so its lifecycle rules have not changed.
-     * The version's sequence number and tags equal `sequence` and `tags`. The sequence number is used because a
-       version id is not unique: the id "null" is reused.
-     * If `newer_min` is 0, the version is the newest of its key.
-     * If `newer_min` is not 0, the key has at least that many newer versions. One of them must be the version that
-       was the newest at the time of the decision (`Removal.newest`). This proves that the version to be removed has
-       not become current in the meantime.
-     * If `is_alone` is true, the key has no older version.
+    These facts can change before the removal commits. The metadata engine therefore checks them again in the commit,
+    and removes the version only if they are all still true.
     """
 
-    generation: int
-    sequence: int
-    tags: Tags = ()
+    generation: int  # the bucket's generation counter; if it still matches, the lifecycle rules have not changed
+    sequence: int  # identifies the version, which a version id cannot do because the id "null" is reused
+    tags: Tags = ()  # the version must still have exactly these tags
+    # The minimum number of newer versions that the key must have. 0 is special: the key must have no newer version.
+    # With any other value, the version `Removal.newest` must also still exist, which proves that the version to be
+    # removed has not become current in the meantime.
     newer_min: int = 0
-    is_alone: bool = False
+    is_alone: bool = False  # if true, the key must have no older version
 
 
 class Removal(NamedTuple):
     """The arguments of DeleteObject, which deletes the version `version_id` or, if that is None, the current object.
 
-    The optional field `newest` guards against concurrent changes. It is the sequence number of the newest version or
-    delete marker that the caller saw when it read the key. If it is set, the metadata engine makes one of these checks:
-
-     * To delete the current object, version `newest` must still be the newest.
-     * To delete a specific version, version `newest` or a later one must exist. Without this check, the caller could
-       choose a noncurrent version and delete it after it has become current.
-
-    The optional field `premise` holds further preconditions, which lifecycle rules set. If any check fails, the removal
-    raises PreconditionFailed.
+    The optional fields `newest` and `premise` are preconditions that guard against concurrent changes to the key. If
+    either is not met, the removal raises PreconditionFailed.
     """
 
     bucket: str
@@ -252,14 +237,18 @@ class Removal(NamedTuple):
     marker_id: str  # the id of the delete marker, if one is added
     owner_id: str  # the owner of the delete marker
     created_ms: int
+    # The key's highest sequence number (of a version or delete marker) when the caller read the key. Suppose it was 7:
+    #  * Deleting the current object requires that the highest number is still 7.
+    #  * Deleting a specific version, say 5, requires that it is 7 or more. If it is lower, newer versions have been
+    #    deleted, so 5 may have become current since the caller chose it.
     newest: int | None = None
     bypasses_governance: bool = False
     date_ms: int | None = None  # the time for object lock checks (`Store.date_ms`); defaults to `created_ms`
-    premise: Premise | None = None
+    premise: Premise | None = None  # set by lifecycle rules
 
     @property
     def locks_at_ms(self) -> int:
-        """The time that counts as "now" when the engine checks whether Object Lock still protects the version."""
+        """The time at which Object Lock is evaluated. The removal fails if the version is protected at that time."""
         return self.created_ms if self.date_ms is None else self.date_ms
 
 

@@ -1,7 +1,7 @@
 """The metadata engine for Azure Cosmos DB (API for NoSQL). Each key-value pair is a document with these fields:
 
     s       the partition key, which identifies the group of keys (scope) that one commit can change atomically
-    id      a digest of the key, because ids are too short for long keys
+    id      a digest of the key, because a key can exceed the maximum length of an id
     k       the key, encoded as a string that sorts like its bytes (invariant I6 in DESIGN.md)
     v       the value
     t       a token that identifies this version of the value: a new random string for each write
@@ -15,8 +15,8 @@ with its existing value.
 Source: "Stored procedures, triggers, and UDFs" and "Transactions and optimistic concurrency control", Azure Cosmos DB
 documentation.
 
-After a conflict, the store reads again and retries. A throttled request is retried after the delay that the service
-specifies. Source: "Designing resilient applications with Azure Cosmos DB SDKs".
+After a conflict, the engine reads the keys again and retries the commit. A throttled request is retried after the delay
+that the service specifies. Source: "Designing resilient applications with Azure Cosmos DB SDKs".
 """
 
 from __future__ import annotations
@@ -219,11 +219,10 @@ class CosmosKeyspace(Keyspace):
         Cosmos DB detects conflicts only between writes. Without the no-op write, a concurrent change to the key would
         go unnoticed.
 
-        The stored procedure could add these writes itself, but it would have to be updated. A server that authenticates
-        with an Azure identity is not permitted to install stored procedures.
-
         Raises: Conflict if one of these keys has already changed.
         """
+        # Generating these writes in cosmos.js would require installing a new version of that stored procedure. A server
+        # that authenticates with an Azure identity is not permitted to do that, so they are generated here.
         for key, token in batch.checks.items():
             if token is None and batch.writes.get(key) is None:
                 yield {"id": _id(key), "s": scope.hex()}
@@ -244,9 +243,10 @@ class CosmosKeyspace(Keyspace):
         return outcome
 
     def _outcome(self, scope: bytes, commit_token: str, error: Exception | None) -> str:
-        """Find out whether a commit whose response was lost has been applied. Return "done" if it has.
+        """Determine the outcome of a commit whose response was lost.
 
-        If it has not, the commit is also cancelled, so that a delayed request cannot apply it later.
+        If the commit has been applied, return "done". Otherwise cancel it, so that a delayed request cannot apply it
+        later, and return "never".
 
         Raises: OutcomeUnknown if the service gives no result within UNKNOWN_MAX_S seconds.
         """

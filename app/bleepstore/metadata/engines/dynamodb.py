@@ -1,13 +1,13 @@
 """The metadata engine for Amazon DynamoDB. Each key-value entry is an item with these attributes:
 
-    partition key  s    the scope: the group of entries, such as one bucket's, that a commit can change together
-    sort key       k    the entry's key, as binary, which DynamoDB orders by unsigned bytes (I6 in app/DESIGN.md)
-                   v    the value
-                   t    the token: a random string that changes with each write, so that conflicts can be detected
+    s    the scope (partition key): a group of entries, such as one bucket's, that a commit can change together
+    k    the entry's key (sort key), as binary, which DynamoDB orders by unsigned bytes (I6 in app/DESIGN.md)
+    v    the value
+    t    the version stamp (`token` in the code): a random string that changes with each write, to detect conflicts
 
-All reads are strongly consistent, and scans are queries by sort key. A commit is one TransactWriteItems call, whose
-ClientRequestToken makes it safe to resend. dynamodb_guards.py stops concurrent commits in a bucket from cancelling each
-other.
+All reads are strongly consistent, and scans are queries by sort key. A commit is one TransactWriteItems call, which is
+safe to resend because DynamoDB recognises its ClientRequestToken. dynamodb_guards.py stops concurrent commits in a
+bucket from cancelling each other.
 
 Source: "TransactWriteItems" and "Query", Amazon DynamoDB API reference.
 """
@@ -221,17 +221,18 @@ class DynamoKeyspace(Keyspace):
             raise _unavailable(error) from error
 
     def _rewrite_bucket(self, scope: bytes, seen: int | str | None, token: str) -> None:
-        """Turn a bucket's guard items on or off, by rewriting the bucket's record with a new `token`.
+        """Enable or pause the use of a bucket's guard items, unless the bucket's record has changed.
 
-        Guard items are stand-ins for the bucket's record. Concurrent commits check them instead of all contending for
-        the record (see dynamodb_guards.py). The format of the token shows whether they are on.
+        A guard item is a stand-in for the bucket's record. Concurrent commits check the guards so that they do not all
+        contend for the record (see dynamodb_guards.py). Errors are ignored, because guards only improve throughput.
 
-        Nothing is written if the record's current token differs from `seen`. Errors are ignored, because guard items
-        only improve throughput.
+        `seen` is the record's expected version stamp, and `token` is its new one. Pass `guards.guarded_token()` to
+        enable the guards, or `guards.paused_token()` to pause them.
         """
         with suppress(Conflict, S3Error):
             record = self.get(scope, BUCKET)
             if record is not None and record.token == seen:
+                # Only the stamp changes. Its format tells other commits whether to use the guards.
                 batch = Batch({BUCKET: seen}, {BUCKET: record.value})
                 self._transact(scope, guards.with_guards(batch) if guards.is_guarded(token) else batch, token)
 
@@ -306,13 +307,10 @@ def _resend(send: Callable[[], object], expected: Sequence[int | str | None], lo
     Resending is safe, because DynamoDB applies a transaction with the same ClientRequestToken at most once.
 
     The list `expected` has the commit's condition for each item: the version stamp that the item must have, or None if
-    the item must not exist. A resend can fail a condition while the first attempt is still in flight.
+    the item must not exist.
 
-    Raises:
-    * Conflict if an item has a different version stamp. Stamps are never reused, so the first attempt must fail too.
-    * OutcomeUnknown if an item exists that must not. It could be deleted again, so the first attempt could still
-      succeed.
-    * OutcomeUnknown if there is still no definite result after UNKNOWN_MAX_S seconds.
+    Raises: Conflict if the commit was not applied and never will be; OutcomeUnknown if the outcome cannot be
+    determined within UNKNOWN_MAX_S seconds.
     """
     until_s = time.monotonic() + UNKNOWN_MAX_S
     while time.monotonic() < until_s:
@@ -320,11 +318,14 @@ def _resend(send: Callable[[], object], expected: Sequence[int | str | None], lo
             send()
             return
         except ClientError as error:
+            # The first attempt may still be in flight, even though this resend has failed a condition.
             reasons = zip(expected, error.response.get("CancellationReasons", ()), strict=False)
             failed = [token for token, reason in reasons if reason.get("Code") == "ConditionalCheckFailed"]
             if any(token is not None for token in failed):
+                # The expected stamp is gone, and stamps are never reused. The first attempt will fail the same check.
                 raise Conflict from None
             if failed:
+                # An item was expected to be absent, but exists. If someone deletes it, the first attempt can succeed.
                 break
         except BotoCoreError:
             pass

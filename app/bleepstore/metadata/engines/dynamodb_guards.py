@@ -13,13 +13,13 @@ The format of the record's token shows whether the guards may be used:
 
     <hex>+          The guards are enabled.
     <hex>-<time>    The guards are paused, so commits check the record itself.
-    <hex>           An earlier release wrote the record without guards. The first commit that conflicts with another
-                    commit over the record adds the guards.
+    <hex>           An earlier release wrote the record without guards. They are added the first time that two
+                    commits compete for the record.
 
-Pausing makes it possible to change the record of a busy bucket. The change must write all the guards, but in a busy
-bucket some other commit is always using one of them. The writer therefore pauses the guards first, and then competes
-with other commits only for the record. A successful change ends the pause. If the writer gives up, any commit can end
-the pause after <time>.
+To change the record, a writer must also write all the guards. In a busy bucket that would keep failing, because some
+other commit is always using one of them. The writer therefore pauses the guards first, and then competes with other
+commits only for the record. The pause ends when the writer succeeds. If the writer gives up, any commit can end the
+pause after <time>.
 
 A server of an earlier release may change the record without updating the guards. Checking a guard does not detect that
 change. A commit that checked a guard therefore reads the record afterwards, and is not acknowledged if an earlier

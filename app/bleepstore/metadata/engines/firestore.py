@@ -2,18 +2,13 @@
 
 The engine stores two kinds of Firestore document:
 
-    <collection>/<scope>/k/<key>         a key-value entry. v: the value; t: a random string
-    <collection>-marks/<commit token>    outcome: "done" or "never"; expires: a timestamp for a TTL policy
-
-A scope is a group of keys that one commit can change atomically. A commit token is a commit's random id. If the
-response to a commit is lost, the token's document shows whether the commit was applied.
+* `<collection>/<scope>/k/<key>` is a key-value entry, with the value in the field `v`. A scope is a group of keys that
+  one commit can change atomically.
+* `<collection>-marks/<commit token>` records whether a commit was applied, in case the response to the commit is lost.
+  The token is the commit's random id. The field `outcome` is "done" or "never", and the field `expires` is a timestamp
+  for a TTL policy.
 
 To detect conflicts, a commit checks that a document's update time has not changed since the document was read.
-Firestore does not advance that time when a write changes nothing, so every write also sets the field `t` to a new
-random string.
-
-For a key that the commit writes, the check is a precondition on the write. A key that the commit does not write is
-checked by reading it again in a Firestore transaction. Many commits can read the same key concurrently.
 
 Source: "Method: projects.databases.documents.commit", Firestore REST reference.
 """
@@ -134,6 +129,8 @@ class FirestoreKeyspace(Keyspace):
     def commit(self, scope: bytes, batch: Batch) -> None:
         if any(len(key) > KEY_MAX_BYTES for key in batch.writes):
             raise KeyTooLongError("With the metadata engine firestore, keys are limited to 1,040 bytes.")
+        # A key that is written is checked by a precondition on its write. Any other key is checked by reading it again
+        # in a Firestore transaction. Commits that only read the same key do not block each other.
         only_checked = {self._name(scope, key): token for key, token in batch.checks.items() if key not in batch.writes}
         body: dict[str, Any] = {}
         if only_checked:
@@ -183,6 +180,8 @@ class FirestoreKeyspace(Keyspace):
         name, value = self._name(scope, key), batch.writes[key]
         write: dict[str, Any] = {"delete": name}
         if value is not None:
+            # Firestore does not advance the update time if a write changes nothing. The random field `t` makes every
+            # write a change, so that conflict checks notice it.
             fields = {"v": {"bytesValue": base64.b64encode(value).decode()}, "t": {"stringValue": secrets.token_hex(8)}}
             write = {"update": {"name": name, "fields": fields}}
         if key in batch.checks:

@@ -1,15 +1,20 @@
 """The files of the `local` metadata engine. They use JSON Lines, which is human-readable and needs no extra library.
 
-    <root>/commits-<number>.jsonl       commits in order; their serial numbers are at least <number>
+    <root>/commits-<N>.jsonl            commits in order, with serial numbers of N or higher
     <root>/lock                         locked by the process that uses the directory
 
 Each line holds a group of commits that were written together:
 
-    [<CRC-32 of the rest>, [<number>, "<scope>", {"<key>": "<value>" | null, …}], …]
+    [<CRC-32 of the rest>, [<serial number>, "<scope>", {"<key>": "<value>" | null, …}], …]
 
-A scope is a partition of the key-value store, such as one bucket. Scopes, keys and values are bytes. They are written
-as "=" followed by the text if they are valid UTF-8, and otherwise as ":" followed by base64. A value of null deletes
-the key. A compacted file starts with the line `"compacted"`, and supersedes all older files.
+A scope is a partition of the key-value store, such as one bucket. A value of null deletes the key.
+
+Scopes, keys and values are bytes, so each is encoded as a string whose first character marks the encoding:
+
+    "=photos"       valid UTF-8, written as text
+    ":/w=="         any other bytes, written as base64
+
+A compacted file starts with the line `"compacted"`, and supersedes all older files.
 
 Each line is appended and synced before its commits are acknowledged. After a crash, only the last line can be
 incomplete. Its commits were never acknowledged, so the line is removed.
@@ -134,8 +139,10 @@ class CommitFiles:
     def append(self, commits: Sequence[Commit]) -> None:
         """Append commits to the current file, and sync it.
 
-        If the write fails and is undone, raises SlowDown for a full disk and MetadataUnavailable for any other cause.
-        If it is unknown whether the commits were stored, for example because the sync failed, raises OSError.
+        Raises:
+        * SlowDown if the disk is full. Nothing was stored.
+        * MetadataUnavailable if the write failed for another reason. Nothing was stored.
+        * OSError if it is unknown whether the commits were stored, for example because the sync failed.
         """
         data = dump(commits)
         try:
@@ -155,12 +162,13 @@ class CommitFiles:
         self.newest = commits[-1].number
 
     def replace(self, number: int, groups: Iterable[Sequence[Commit]]) -> None:
-        """Compact the log: replace all older commit files with one file that contains `groups`. Raises: OSError.
+        """Compact the log: replace all files before the current one with a single file that contains `groups`.
 
-        Files are read in the order of the numbers in their names. Pass the number of the file that currently receives
-        new commits, which is kept. The compacted file gets `number - 1`, so that it is read first.
+        The current file is the one that receives new commits, and `number` is the number in its name.
+
+        Raises: OSError.
         """
-        name = _name(number - 1)
+        name = _name(number - 1)  # files are read in numerical order, and this one must precede the current file
         path = self._path(name)
         try:
             descriptor = file_modes.open_file(path + _UNFINISHED, os.O_WRONLY | os.O_TRUNC)

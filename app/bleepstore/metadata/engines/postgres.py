@@ -1,9 +1,12 @@
-"""The metadata engine for PostgreSQL 14 and newer. It uses the table `rows` as an ordered key-value store.
+"""The metadata engine for PostgreSQL 14 and newer. It uses PostgreSQL as an ordered key-value store.
 
-    rows      scope                     the group that the key belongs to; a commit changes only one group
-              key, value                keys sort by their bytes (invariant I6 in DESIGN.md)
-              token                     taken from a sequence, so it is different for each write of a key
-    writers   id, number                one row per connection, with the number of commits that it has made
+The table named `rows` holds the data, in these columns:
+
+    scope         the group that the key belongs to; a commit changes only one group
+    key, value    keys sort by their bytes (invariant I6 in DESIGN.md)
+    token         taken from a sequence, so it is different for each write of a key
+
+The table named `writers` records each connection's `id` and the `number` of commits that it has made.
 
 A commit is one call of the SQL function `change`. The function takes an exclusive lock on each key that it writes, and
 a shared lock on each key that it only checks. All commits lock in the same order, so they cannot deadlock. Commits that

@@ -170,8 +170,7 @@ class Pool:
     def find_stalled(self, connection: Connection) -> bool:
         """Return whether any commit is still waiting for a synchronous standby after its client gave up.
 
-        If this pool lost a connection during a commit, that commit still counts against the pool's size limit. This
-        method also stops counting each such commit that is no longer waiting.
+        As a side effect, free the pool slots of abandoned server processes (see `_abandon`) that are no longer waiting.
         """
         with self._lock:
             asked = set(self._abandoned)

@@ -3,17 +3,14 @@
 The metadata is divided into *scopes*, which are groups of keys that one commit can change atomically. A commit is one
 Lua script. Each scope uses these Redis keys:
 
-    <prefix>{<scope>}k                  a sorted set of the scope's keys; all scores are equal, so they sort by bytes
-    <prefix>{<scope>}v                  a hash: key -> the number of the commit that wrote it ("token"), and the value
-    <prefix>{<scope>}n                  the counter that numbers the scope's commits
-    <prefix>{<scope>}m<commit token>    one commit's outcome, kept for COMMIT_TOKEN_TTL_S: "begun", "done" or "never"
+    <prefix>{<scope>}k        a sorted set of the scope's keys; all scores are equal, so they sort by bytes
+    <prefix>{<scope>}v        a hash that maps each key to its version number and its value
+    <prefix>{<scope>}n        the counter that numbers the scope's commits
+    <prefix>{<scope>}m<id>    a *commit token*, which records one commit's outcome: "begun", "done" or "never"
 
-The commit token is a random id, with which the engine looks up a commit's outcome if the reply is lost. The braces put
-a whole scope into one hash slot, so the layout also suits Redis Cluster.
+A key's version number (`Entry.token`) is the number of the commit that last wrote it.
 
-After a failover, the old primary becomes a replica but keeps its connections open, so it may return stale data. To
-detect this, each read is followed by a no-op write in the same round trip. A replica rejects that write, and the engine
-then reconnects.
+If the reply to a commit is lost, the engine reads the commit token to find out whether the commit was applied.
 """
 
 from __future__ import annotations
@@ -60,10 +57,10 @@ _REJECTIONS: Final = (
 T = TypeVar("T")
 
 # KEYS: key set, value hash, commit counter, commit token. ARGV: the commit token's lifetime, the number of checks,
-# (key, token)…, (key, value)…
+# (key, version number)…, (key, value)…
 #
-# An empty token means that the key must not exist. An empty value deletes the key; real values are sent with a "="
-# prefix. Redis does not roll back a failed script, so the commit token is set before the first write.
+# An empty version number means that the key must not exist. An empty value deletes the key; real values are sent with a
+# "=" prefix. Redis does not roll back a failed script, so the commit token is set before the first write.
 _COMMIT: Final = """
 if redis.call('EXISTS', KEYS[4]) == 1 then return redis.call('GET', KEYS[4]) end
 local at = 3
@@ -162,6 +159,7 @@ class RedisKeyspace(Keyspace):
         writes: list[bytes] = []
         for key, value in batch.writes.items():
             writes += [key, b"" if value is None else b"=" + value]
+        # The commit token has a random id. The script records the outcome in it, and keeps it for COMMIT_TOKEN_TTL_S.
         commit_token = self._name(scope, b"m" + secrets.token_bytes(12))
         names = [self._name(scope, b"k"), self._name(scope, b"v"), self._name(scope, b"n"), commit_token]
         arguments = [COMMIT_TOKEN_TTL_S, len(batch.checks), *checks, *writes]
@@ -231,6 +229,7 @@ class RedisKeyspace(Keyspace):
         raise OutcomeUnknown from error
 
     def _name(self, scope: bytes, suffix: bytes) -> bytes:
+        # The braces put a whole scope into one hash slot, so the layout also suits Redis Cluster.
         # The scope is hex-encoded, because a brace in it would end the hash tag early.
         return b"%b{%b}%b" % (self._prefix, scope.hex().encode(), suffix)
 
@@ -238,6 +237,9 @@ class RedisKeyspace(Keyspace):
         """Run a read command on the primary, and return its reply. Raises: MetadataUnavailable."""
 
         def send() -> Any:
+            # After a failover, the old primary becomes a replica but keeps its connections open, so it may return stale
+            # data. To detect this, follow the read with a no-op write in the same round trip. A replica rejects the
+            # write, and `_retried` then reconnects.
             both: Any = self._client.pipeline(transaction=False)
             return both.execute_command(*command).hdel(self._absent, "").execute(raise_on_error=False)
 

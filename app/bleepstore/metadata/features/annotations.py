@@ -60,7 +60,7 @@ class Annotations:
         raise S3NotImplemented("This server's metadata engine has no annotations.")
 
     def stage_annotations(self, version: Version, given: Iterable[tuple[Annotation, bytes]], now_ms: int) -> Version:
-        """Store annotations in advance for a copy of `version` that has not been committed yet.
+        """Store the annotations for a copy of `version`, before the copy itself is committed.
 
         `given` yields each annotation with its payload. Return a placeholder version that holds these annotations. To
         attach them to the copy, pass the placeholder to `publish_annotated` as `source` within STAGED_MS milliseconds.

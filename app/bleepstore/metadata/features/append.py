@@ -12,16 +12,16 @@ if TYPE_CHECKING:
 
 
 class Appending:
-    """The optional `append()` method of a metadata engine. An engine that implements it sets `appends = True`."""
+    """The optional engine interface for appending. An engine that implements `append()` sets `appends = True`."""
 
     appends = False
 
     def append(self, append: Append, op_id: str) -> Published:
         """Append data to an object, and return the resulting version.
 
-        An appended object is stored as the parts of a multipart upload. This method adds one part to that upload, and
-        commits a new version that consists of the upload's parts. The upload must either be open, or have been
-        completed by an earlier append.
+        Appending is built on multipart uploads. Each call adds the data to an upload as one more part, and commits a
+        new version that consists of all the parts so far. The upload must be open, unless it was an earlier append that
+        completed it.
 
         The new version takes the place of the current one, as with any other write (see `publish()`). It inherits the
         attributes, tags, ACL, lock and annotations that the current version has at commit time.
@@ -30,7 +30,7 @@ class Appending:
         ConditionalRequestConflict in these cases:
 
          * The object has changed since the caller read it: its sequence number is not `append.seen`.
-         * The upload is neither open nor completed by an append.
+         * The upload is no longer open, for a reason other than an earlier append.
          * The new part's number is not higher than all existing part numbers.
         """
         raise S3NotImplemented("This server's metadata engine cannot append to objects.")

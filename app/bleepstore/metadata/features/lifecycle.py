@@ -42,11 +42,11 @@ class Aging:
 
      * `update_version()`;
      * `rename()`, for the new key;
-     * `remove()` with a version id, if it makes another version current or leaves a delete marker current.
+     * `remove()` with a version id, if the current version changes or is a delete marker afterwards.
 
     An engine also sets the attribute `checks_premises` to true if its `remove()` method does both of the following:
 
-     * It verifies, in the commit, that the facts on which a rule based the deletion (`Removal.premise`) are still true.
+     * It checks, as part of the commit, that the reasons for the deletion (`Removal.premise`) still hold.
      * It evaluates Object Lock as of the time `Removal.locks_at_ms`.
     """
 
@@ -74,9 +74,9 @@ class Aging:
         may return no versions even though more exist. The caller has reached the end when `up_to` equals `sequence`. A
         deleted bucket has no versions.
 
-        A new version normally gets a number above every `up_to` returned so far, so the caller cannot miss it. However,
-        an engine that several processes can use (`shared`) may commit numbers out of order. A new version's number may
-        then be as low as the numbers that were assigned up to a minute earlier.
+        A new version normally appears after the caller's position, so the caller cannot miss it. The exception is an
+        engine that several processes can use (`shared`), where writes may commit out of order. There, a new version can
+        appear behind the caller's position, among the sequence numbers that were assigned in the last minute.
         """
         return Written((), sequence)
 

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class Renaming:
-    """The optional engine method for RenameObject.
+    """The part of the metadata engine interface that RenameObject uses. Implementing it is optional.
 
     `renames_max` is the number of objects that one commit can rename, or 0 if the engine cannot rename.
     """

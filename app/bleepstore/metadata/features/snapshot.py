@@ -13,10 +13,10 @@ from bleepstore.domain.types import BlobRef
 class CopiedBlob(NamedTuple):
     """A blob (stored object data) that a row of the snapshot refers to, with its size in storage.
 
-    The field `digest` depends on whether the blob is encrypted:
+    A backup uses `digest` to verify the stored bytes:
 
-     * For an unencrypted blob, it is the ETag. If the ETag looks like an MD5, it is the MD5 of the stored bytes.
-     * For an encrypted blob, it is `CRC64NVME:` followed by the CRC64NVME checksum of the stored bytes.
+    * An unencrypted blob's digest is its ETag. An ETag that looks like an MD5 is the MD5 of the stored bytes.
+    * An encrypted blob's digest is `CRC64NVME:` followed by the CRC64NVME checksum of the stored bytes.
     """
 
     ref: BlobRef
@@ -25,7 +25,10 @@ class CopiedBlob(NamedTuple):
 
 
 class MetadataCopy(ABC):
-    """A metadata snapshot, readable as bytes. `MetadataStore.restore` accepts it in this release and in later ones."""
+    """A metadata snapshot, readable as bytes.
+
+    This release and all later releases can load those bytes with `MetadataStore.restore`.
+    """
 
     size_bytes: int
 

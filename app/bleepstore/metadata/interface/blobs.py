@@ -15,7 +15,7 @@ GARBAGE_SLICE_MAX = 100  # rows that one batch of the sweep may touch
 
 
 class GarbageMethods(ABC):
-    """The methods of `MetadataStore` that the garbage collector and fsck use to find and release unreferenced blobs."""
+    """The methods of `MetadataStore` with which the garbage collector and fsck find and clean up unreferenced blobs."""
 
     @abstractmethod
     def garbage(self, before_ms: int, limit: int) -> Sequence[Garbage]:
@@ -26,13 +26,13 @@ class GarbageMethods(ABC):
         """
 
     def spare(self, piece: Garbage) -> bool:
-        """Double-check that the blobs which `piece` queues for deletion are unused. Return True if one is still needed.
+        """Return True if the garbage queue entry `piece` would delete a blob that is still in use.
 
-        The garbage collector calls this before `condemn()`, which releases the blobs for deletion. The check does a
-        bounded amount of work, and normally returns False.
+        The garbage collector calls this as a safety check before `condemn()`. The check does a bounded amount of work,
+        and normally returns False.
 
-        A blob that is still needed indicates an error in the engine's bookkeeping. The engine must then correct the
-        bookkeeping, so that `condemn()` keeps the blob.
+        True means that the engine's bookkeeping was wrong. The engine must correct it in this call, so that `condemn()`
+        keeps the blob.
         """
         return False
 
@@ -44,15 +44,15 @@ class GarbageMethods(ABC):
         An empty result means that the entry has no blobs left. Repeated calls return the same blobs until `forget()` is
         called.
 
-        Once a blob is condemned, no new version may refer to it. A blob that a version or part already uses again is
-        not condemned, but is dropped from the entry.
+        Once a blob is condemned, no new version may refer to it. If a version or part still uses a queued blob, that
+        blob is dropped from the entry instead of being condemned.
         """
 
     @abstractmethod
     def forget(self, garbage_id: int, blobs: Sequence[BlobRef]) -> None:
         """Remove `blobs` from the entry `garbage_id` in the garbage collector's queue.
 
-        Call this after deleting the blobs that `condemn()` returned from storage.
+        The caller first gets the blobs from `condemn()`, then deletes them from storage, and then calls this method.
         """
 
     @abstractmethod
@@ -95,18 +95,16 @@ class MoveMethods(ABC):
         `version` is the row as the caller read it. If the row has since been deleted, or refers to neither the old blob
         nor the copy, nothing changes and the result is False.
 
-        Until this call commits, the copy is unreferenced, so the garbage collector may delete it. The row must never
-        refer to a deleted copy, which the engine ensures as follows:
+        `sure_until_s` is the deadline for using a new copy, as a `time.monotonic()` value. After the deadline, the copy
+        is accepted only if another row already refers to it. An engine may look for that row in the same bucket only.
 
-         * The garbage collector writes a tombstone before it deletes a blob. The commit fails if the copy has a
-           tombstone.
-         * Tombstones expire. `sure_until_s` is a time, on this machine's monotonic clock, before which a tombstone for
-           the copy cannot have expired.
-         * After that time, a missing tombstone proves nothing. The commit then accepts the copy only if another row
-           already refers to it. An engine may limit its search for that row to the same bucket.
-
-        Raises: BlobCondemned.
+        Raises: BlobCondemned if the garbage collector has marked the copy for deletion, or if the deadline has passed
+        and no other row refers to the copy.
         """
+        # Why there is a deadline: the copy is unreferenced until this call commits, so the garbage collector may delete
+        # it. The collector writes a tombstone first, and the tombstone makes the commit fail. But tombstones expire, so
+        # a very late commit could leave the row referring to a deleted copy. The caller therefore chooses a deadline
+        # that comes before any such tombstone could expire.
 
     @abstractmethod
     def move_part(self, upload_id: str, part: Part, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
@@ -125,4 +123,7 @@ class MoveMethods(ABC):
 
     @abstractmethod
     def backends(self) -> Sequence[str]:
-        """Return the sorted names of all backends that this store has ever had, except the main one."""
+        """Return the sorted names of all additional backends (`storage.backends`) that this store has ever had.
+
+        The main backend, which the setting `storage.backend` selects, is not included.
+        """

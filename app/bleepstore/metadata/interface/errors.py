@@ -24,8 +24,8 @@ class OutcomeUnknown(ServiceUnavailable):
 def after_commit() -> Iterator[None]:
     """Wrap code that runs after a commit, and convert any S3 error that the code raises into OutcomeUnknown.
 
-    After any other S3 error, callers assume that the write was rejected, and delete the blob that they wrote. Once the
-    commit has succeeded, that would destroy the new object's content.
+    Callers take an ordinary S3 error to mean that the write was rejected, and delete the blob that they wrote. After a
+    commit, however, that blob holds the new object's content. OutcomeUnknown tells them to keep it.
     """
     try:
         yield

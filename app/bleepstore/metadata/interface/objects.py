@@ -105,10 +105,10 @@ class ObjectMethods(ABC):
         `condition` is checked against the named version or, without a version id, against the current object. If the
         named version is a delete marker, it has no ETag, size or time to compare, so any such comparison fails.
 
-        An engine makes a further check for each of these feature flags that it sets:
+        Depending on its feature flags, an engine also checks the following:
 
-         * `ages` (lifecycle rules): the key has not changed in a conflicting way since the caller read it (see
-           `Removal.newest`).
+         * `ages` (support for lifecycle rules): the newest version that the caller saw, `removal.newest`, is still the
+           key's newest. When a specific version is deleted, a later one is accepted too (see `Removal`).
          * `checks_premises`: the facts on which a lifecycle rule based the deletion are still true (see `Premise`).
          * `locks` (Object Lock): the version is not protected at the time `removal.locks_at_ms`. Likewise,
            `publish()` does not replace a version that is protected at the time `new.created_ms`.

@@ -154,10 +154,8 @@ class KeyValueBase:
     def _change_in(self, name: str, ahead: Sequence[bytes] = ()) -> tuple[Transaction, BucketRow]:
         """Begin a transaction on the rows of the bucket `name`. Return the transaction and the bucket's record.
 
-        The commit fails if another writer changes the bucket's record first. The row keys in `ahead` are prefetched.
-
-        DeleteBucket sets `is_fenced` in the record while it checks that the bucket is empty. The new transaction clears
-        that flag, which forces a concurrent DeleteBucket to check again.
+        The commit fails if another writer changes the bucket's record first. If the commit succeeds, a concurrent
+        DeleteBucket has to check again that the bucket is empty. The row keys in `ahead` are prefetched.
 
         Raises: NoSuchBucket.
         """
@@ -169,6 +167,8 @@ class KeyValueBase:
             if row is None or row.is_deleted or row.bucket.name != name:
                 continue
             if row.is_fenced:
+                # DeleteBucket sets this flag while it checks that the bucket is empty. Clearing the flag changes the
+                # record, so DeleteBucket's commit conflicts and it starts again.
                 row = dataclasses.replace(row, is_fenced=False)
                 tx.put(layout.BUCKET, dump_bucket(row))
             return tx, row
@@ -185,13 +185,13 @@ class KeyValueBase:
     # -- sequences -----------------------------------------------------------------------------------------------
 
     def _sequence(self, bucket: Bucket, above: int = 0) -> int:
-        """Return a new sequence number greater than `above`. Entries in the garbage queue also use these as their ids.
+        """Return a new sequence number greater than `above`.
 
-        Each process reserves numbers in blocks. If several processes share the database, one process may therefore
-        issue a smaller number after another has issued a greater one.
+        Processes that share the database can issue numbers out of order, because each reserves its own block of them.
+        For example, one process may issue 2 after another has issued 257.
 
-        A block expires after SEQUENCES_S seconds, so a number is never late by more than SEQUENCES_S plus the duration
-        of the commits. Lifecycle rules rely on this bound (lifecycle.py).
+        Blocks expire, so this happens only between writes that are close in time: at most SEQUENCES_S seconds apart,
+        plus the time taken by database commits. Lifecycle rules rely on this limit (see lifecycle.py).
 
         Raises: SlowDown.
         """
@@ -218,8 +218,7 @@ class KeyValueBase:
     def _reserve(self, bucket: Bucket, above: int) -> int:
         """Reserve a new block of sequence numbers for this process, and return the block's first number.
 
-        The first number is always usable, however long the reservation took. The rest of the block expires after
-        SEQUENCES_S seconds. Raises: Conflict.
+        The remaining numbers are kept for `_take`, and expire after SEQUENCES_S seconds. Raises: Conflict.
         """
         tx = self._in(layout.bucket_scope(bucket.id))
         value = tx.get(layout.NEXT_SEQUENCE)
@@ -230,17 +229,17 @@ class KeyValueBase:
         block = _Block(first + 1, first + SEQUENCE_BLOCK, until_s, (bucket.name, bucket.created_ms))
         with self._blocks_lock:  # if two threads have each reserved a block, keep the higher one
             self._blocks[bucket.id] = max(block, self._blocks.get(bucket.id, block))
-        return first
+        return first  # not checked for expiry, so the caller gets a number however long the reservation took
 
     # -- reference counts and garbage ----------------------------------------------------------------------------
 
     def _register(self, content: bytes, bucket_id: int, *, home: int | None = None) -> None:
-        """Record that a bucket may refer to `content`, which identifies a blob or the set of an upload's parts.
+        """Record that a bucket may refer to `content`, which identifies a blob or a multipart upload.
 
         Call this before committing a row that refers to the content. It adds the bucket to `ContentRow.holders`, the
         list of buckets that the garbage collector checks before it deletes the content.
 
-        Pass `home` only for a new upload. It is the id of the bucket that stores the upload's parts.
+        When registering a new upload, pass the id of the bucket that stores its parts as `home`. Otherwise omit `home`.
 
         Raises: BlobCondemned if the garbage collector has already marked the content for deletion.
         """
@@ -262,15 +261,13 @@ class KeyValueBase:
     def _count(self, tx: Transaction, bucket: Bucket, deltas: Mapping[bytes, int], released_ms: int) -> None:
         """Apply `deltas` to the bucket's reference counts. Queue data whose count drops to zero for garbage collection.
 
-        Each key of `deltas` identifies a blob or the set of an upload's parts, and its value is the change in the
-        count.
+        `deltas` maps each blob or multipart upload to the change in its count.
 
-        Before the garbage collector deletes data, it blocks new references by setting `is_fenced` on the count.
-
-        Raises: BlobCondemned on an attempt to add a blocked reference; Conflict.
+        Raises: BlobCondemned on an attempt to refer to data that the garbage collector is about to delete; Conflict.
         """
         for content, delta in deltas.items():
             ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
+            # The garbage collector sets `is_fenced` before it deletes the data, to prevent new references.
             if ref_count.is_fenced and delta >= 0:
                 raise BlobCondemned
             count = ref_count.count + delta
@@ -293,7 +290,7 @@ class KeyValueBase:
             tx.put(layout.REF_COUNT + content, dump_ref_count(ref_count))
 
     def _add_garbage(self, tx: Transaction, bucket: Bucket, kind: str, ref: str, created_ms: int) -> Age:
-        id_ = self._sequence(bucket)
+        id_ = self._sequence(bucket)  # entries in the garbage queue use sequence numbers as their ids
         tx.put(layout.GARBAGE + layout.number(id_), dump([kind, ref, created_ms]))
         tx.put(layout.GARBAGE_BY_AGE + layout.number(created_ms) + layout.number(id_), b"")
         return created_ms, id_

@@ -76,7 +76,8 @@ class Feed(KeyValueBase):
     def _update_feed_flags(self) -> None:
         """Update the `feeds` flag in every bucket's record: true if the change feed has consumers, and otherwise false.
 
-        Changing the flag makes any running transaction in that bucket conflict, so it retries with the new value.
+        If a bucket's flag changes, transactions that are running in that bucket fail with a conflict. They then retry
+        with the new value.
         """
 
         def attempt(bucket_id: int) -> None:

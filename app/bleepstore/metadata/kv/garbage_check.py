@@ -2,7 +2,7 @@
 
 The garbage collector trusts the reference counts, so a count that is too low would lose data. No index leads from a
 blob to the rows that refer to it, so this check has to scan for them. It reads a *sample* of a bucket: up to
-SAMPLE_ROWS_MAX versions and as many parts. The sample is reused for all checks during the next SAMPLE_S seconds.
+SAMPLE_ROWS_MAX versions and SAMPLE_ROWS_MAX parts. All checks in the next SAMPLE_S seconds reuse that sample.
 
 A sample covers the whole of a small bucket. In a larger bucket, each sample continues where the previous one ended. A
 sample can be out of date, so the rows found in it are read again before a reference count is corrected.
@@ -53,8 +53,8 @@ class GarbageCheck(SharedBlobs):
         Return whether any count was too low and has been increased. `content` identifies the data: a blob, or the parts
         of an upload. For an upload, the reference count of each part's blob is checked too.
 
-        The search for references covers only a sample of each bucket's rows. It includes the bucket that released the
-        data (`bucket_id`), and every other bucket that may refer to the data.
+        `bucket_id` is the bucket that queued the data as garbage. References are looked for in that bucket and in every
+        other bucket that may use the data, but only in a sample of each bucket's rows.
         """
         samples = {holder: self._sample(holder) for holder in {bucket_id, *self._content(content).holders}}
         suspects = [(holder, content) for holder, rows in samples.items() if content in rows]
@@ -99,15 +99,14 @@ class GarbageCheck(SharedBlobs):
         return True
 
     def _uses_unlisted(self, upload_id: str, home: int, listed: frozenset[int]) -> bool:
-        """Return whether a version is found that uses a part of this upload whose number is not in `listed`.
+        """Return whether some version still uses a part of the upload that is missing from `listed`.
 
-        The search is not exhaustive. It covers:
+        `listed` holds part numbers. For example, if it is {1, 2} and a version uses parts 1 to 3, the result is true.
 
-         * The versions in the cached samples of rows (see `_sample()`).
-         * The newest versions of the upload's object key. Each append to the object creates a version that uses more of
-           the upload's parts.
+        Only some versions are inspected, so the search can miss such a version.
         """
         scope, content = layout.bucket_scope(home), layout.upload_content(upload_id)
+        # Inspect the versions in the cached samples of rows.
         values = [
             self._value(layout.bucket_scope(holder), key)
             for holder in self._content(content).holders
@@ -115,6 +114,8 @@ class GarbageCheck(SharedBlobs):
         ]
         upload = self._value(scope, layout.UPLOAD + upload_id.encode())
         if upload is not None:
+            # Also inspect the newest versions of the upload's object key. Each append to the object creates a version
+            # that uses more of the upload's parts.
             start = layout.VERSION + layout.ended(load_upload(upload, "").upload.key)
             values += [
                 entry.value for _, entry in self._keyspace.scan(scope, start, layout.prefix_end(start), MANIFESTS_MAX)

@@ -20,11 +20,8 @@ NEWER_CHECKED_MAX = 50  # the most rows that `has_newer` makes the commit check,
 def heads(key: str) -> tuple[bytes, bytes, bytes]:
     """Return the database keys of the three rows that most operations on the object `key` read first.
 
-    In order, the rows are:
-
-     1. The current version, if it is an object.
-     2. The current version, if it is a delete marker.
-     3. The index entry for the version id "null".
+    The current version is stored in the first row if it is an object, and in the second if it is a delete marker. The
+    third row is the index entry for the version id "null".
     """
     end = layout.ended(key)
     return layout.CURRENT + end, layout.MARKER + end, layout.BY_ID + end + NULL_VERSION.encode()
@@ -89,13 +86,11 @@ class History:
         return self.tx.get(self._by_sequence(sequence)) is not None
 
     def has_newer(self, sequence: int, count: int) -> bool:
-        """Return whether the object key has at least `count` versions newer than the one numbered `sequence`.
-
-        When the transaction commits, it verifies that up to NEWER_CHECKED_MAX of these newer versions still exist. A
-        concurrent delete of one of the others goes unnoticed. That is safe, because the outcome is the same as if the
-        delete had happened just after the commit.
-        """
+        """Return whether the object key has at least `count` versions newer than the one numbered `sequence`."""
         rows = self.tx.scan(layout.VERSION + self._end, self._by_sequence(sequence), count)
+        # Reading a row with `get` makes the commit fail if another transaction deletes that row. Only the first
+        # NEWER_CHECKED_MAX rows get this check. Missing the delete of a later row is safe: the outcome is the same as
+        # if the delete had happened just after the commit.
         return len(rows) == count and all(self.tx.get(row_key) is not None for row_key, _ in rows[:NEWER_CHECKED_MAX])
 
     def has_older(self, sequence: int) -> bool:
@@ -121,9 +116,9 @@ class History:
     def take_over(self, other: History, version: Version) -> None:
         """Move `version` from another object key to this one. `other` is the history of that other key.
 
-        The version must be the other key's only version. The object's data is not copied, even if it is stored in the
-        database itself (inline). Inline data is stored under the version's sequence number, which does not change.
+        The version must be the other key's only version. The object's data is not copied.
         """
+        # Data in the database itself (inline) can stay too, because its row is keyed by the unchanged sequence number.
         other.drop(version, keeps_bytes=True)
         self.add(version._replace(key=self.key), None)
 
@@ -142,9 +137,9 @@ class History:
     def _next(self, sequence: int) -> Version | None:
         """Return the newest version that is older than the one numbered `sequence`, or None.
 
-        The result stays valid until the transaction commits. The commit fails if the returned version has changed. It
-        also fails if a version has been added, because that changes the row of the key's newest version.
+        If another transaction changes that version or adds a version to the key, this transaction fails to commit.
         """
+        # An added version needs no check here: it changes the row of `head`, which every transaction reads.
         start = self._by_sequence(sequence) + b"\x00"
         rows = self.tx.scan(start, layout.prefix_end(layout.VERSION + self._end), 1)
         if not rows:
@@ -175,7 +170,7 @@ class History:
 
 
 def content_of(content: Content) -> bytes | None:
-    """Return the id under which references to a version's data are counted.
+    """Return the id of a version's data, for use in reference counting.
 
     The id identifies either a single blob or, for a multipart object, the upload. Return None for a delete marker, or
     for an object whose data is stored in the database itself (inline).

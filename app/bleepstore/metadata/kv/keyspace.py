@@ -6,10 +6,11 @@ children of a Firestore document, or a RocksDB key range. layout.py describes wh
 across scopes stay safe.
 
 If the database's reply to a commit can be lost, the engine adds a *commit token* to each batch. The token is an
-expiring record with a random id. When no reply arrives, the engine looks up the token:
+expiring record with a random id, and the batch is applied only if that id is still unused. When no reply arrives, the
+engine looks up the token:
 
 * If the token exists, the batch was applied.
-* If not, the engine writes a record with the token's id, which prevents the batch from being applied later.
+* If not, the engine uses up the id by writing a record under it. The batch then fails if it arrives late.
 * If the engine cannot establish either outcome, it raises OutcomeUnknown.
 
 A commit can be applied even though the database driver raises an error (invariant I9 in app/DESIGN.md). An engine
@@ -171,15 +172,18 @@ class Transaction:
         self._batch.writes[key] = None
 
     def discard_writes(self) -> None:
-        """Discard the pending writes. A later commit still checks every key that was read."""
+        """Discard the pending writes, but remember the reads.
+
+        If the caller then makes new writes, their commit still checks every key that this transaction has read.
+        """
         self._batch.writes.clear()
 
     def scan(self, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
         """Return up to `limit` committed entries with start <= key < end, without this transaction's pending writes.
 
-        A scan is not checked for conflicts: the commit succeeds even if another transaction has changed the range. If
-        the caller relies on the result, it needs a guard row, which every writer to the range also updates. Reading
-        that row with `get` makes the commit fail if the range has changed. layout.py has examples.
+        A scan is not checked for conflicts: the commit succeeds even if another transaction has changed the range. To
+        detect such changes, choose one guard key that every writer to the range also updates, and read that key with
+        `get`. The commit then fails if the range has changed. layout.py has examples.
         """
         return self._keyspace.scan(self.scope, start, end, limit)
 

@@ -1,7 +1,8 @@
 """The row layout of the key-value engines, and the protocols for changes that involve several scopes.
 
-A *scope* is a group of rows that one commit can change atomically (keyspace.py). The table below lists each scope,
-followed by the keys of its rows and what they store.
+A *scope* is a group of rows that one commit can change atomically (keyspace.py). A *content* is a blob, or the set of an
+upload's parts. The table below lists each scope, followed by the keys of its rows and what they store. The protocols
+that use these rows follow the table.
 
 In the table, `key` is an escaped object key. Numbers are 8 bytes, big-endian, and `~n` is 2^64 - 1 - n. Most values are
 JSON (rows.py). Inline bytes, system properties, and the keys and ids in indexes are stored unencoded. Some values are
@@ -32,16 +33,18 @@ empty.
       w <key> <created> <upload id>     open uploads in listing order
       t <created> <upload id>           open uploads by age
       p <upload id> <number>            a part
-      h <content>                       this bucket's reference count for a content, with garbage and fence (RefCount)
+      h <content>                       this bucket's reference count for a content, and its deletion state (RefCount)
       g <garbage id>                    a garbage item
       a <created> <garbage id>          garbage by age
-      x <garbage id> <blob>             for garbage with several blobs: a blob in the slice (group) being deleted
+      x <garbage id> <blob>             a blob in the batch now being deleted, if a garbage item has several blobs
       r <due> <key>                     a scheduled recheck for lifecycle rules
-      j <sequence>                      a version's annotation count, and when the version was found to be gone
+      j <sequence>                      a version's annotation count; if the annotations have outlived the version,
+                                        also the time at which this was noticed
       n <sequence> <name>               an annotation, with the number of its payload
       y <payload number> <chunk>        an annotation's payload, in chunks that each fit into a value
       k <hour> <token>                  a client's idempotency token for a rename, with the result
-      U <user id> <shard>               a user's bytes, objects and versions here; with an empty id, the bucket's
+      U <user id> <shard>               a user's usage counters for this bucket: bytes, objects and versions
+                                        (an empty user id stands for the whole bucket)
       C <user id>                       a quota claim: the most that this user may store here (quotas.py)
       L                                 the number and time of the last change in the outbox
       o <number>                        one change in the outbox
@@ -58,9 +61,8 @@ empty.
       b <blob> | u <upload id>          the buckets that may refer to a content, and whether it is condemned
       z <condemned> <content>           condemned contents by age
 
-A *content* is a blob, or the set of an upload's parts. Copied objects share a content, even across buckets. Rows in
-many scopes may therefore refer to one content, and no single commit can see them all. This protocol makes deletion
-safe:
+Copied objects share a content, even across buckets. Rows in many scopes may therefore refer to one content, and no
+single commit can see them all. This protocol makes deletion safe:
 
 * Before a bucket refers to a content, it **registers** by adding its id to the content's record. A second commit, in
   the bucket's scope, then adds the reference and increments the bucket's reference count. If that commit never happens,
@@ -130,7 +132,7 @@ _END = b"\x00\x01"
 
 
 def text(value: str) -> bytes:
-    """Encode a string for use in a row key, by escaping it, but do not append the terminator.
+    """Escape a string for use in a row key. The terminator is not appended.
 
     Without the terminator, the result is a key prefix that matches every string that begins with `value`.
     """
@@ -170,9 +172,9 @@ def bucket_scope(bucket_id: int) -> bytes:
 
 
 def bucket_of(sequence: int) -> int:
-    """Return the id of the bucket to which a version's sequence number, or a garbage collection entry's id, belongs.
+    """Extract the bucket id from the high bits of a version's sequence number.
 
-    Both kinds of number contain the bucket id in their high bits.
+    This also works for the id of a garbage collection entry.
     """
     return sequence >> SEQUENCE_BITS
 

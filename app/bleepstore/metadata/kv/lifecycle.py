@@ -2,10 +2,12 @@
 
 This module lists versions by age. It also stores the object keys for which the rules must be evaluated again later.
 
-To list versions by age, it reads them in the order of their sequence numbers. When several processes share the
-database, that order can differ from the order of the writes by up to SEQUENCES_S (base.py) plus the duration of two
-commits. This is harmless, because lifecycle rules consider only versions that are far older: at least one day old, or
-one second in tests that shorten the day.
+Versions are listed by sequence number. When several processes share the database, a newer version can therefore come
+before an older one, but only if they were written close together: at most SEQUENCES_S seconds apart (see base.py), plus
+the duration of two commits.
+
+This is harmless, because lifecycle rules consider only versions that are at least one day old. The margin is enough
+even for tests, which shorten a day to one second.
 """
 
 from __future__ import annotations

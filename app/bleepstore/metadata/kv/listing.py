@@ -85,19 +85,17 @@ class Listings(KeyValueBase):
         return PageReader(self._keyspace, scope, layout.VERSION, query).page(start, load_row)
 
     def _resume_sequence(self, scope: bytes, key: str, version_id: str) -> int | None:
-        """Return the sequence number after which a version listing continues among the versions of one object key.
+        """Return the sequence number of the version of `key` after which the next page starts.
 
-        Versions are listed from newest to oldest, and `version_id` is the last version on the previous page. The result
-        is:
+        Versions are listed from newest to oldest. The page normally starts after `version_id`, the last version on the
+        previous page. If that version has been deleted, it starts after the next newer one.
 
-          * that version's sequence number, if the version still exists
-          * otherwise, the sequence number of the next newer version, found by the timestamps in the version ids
-          * None if there is no newer version either, or if `version_id` contains no timestamp
-
-        With None, the listing restarts at the key's newest version, so it may repeat versions but omits none.
+        Return None if neither can be found. The listing then restarts at the key's newest version, so it may repeat
+        versions but omits none.
         """
         ids = layout.BY_ID + layout.ended(key)
         value = self._value(scope, ids + version_id.encode())
+        # The next newer version is found by the timestamps in the version ids, so `version_id` must contain one.
         if value is None and has_version_time(version_id):
             for id_, entry in self._walk(scope, ids + version_id.encode(), ids + b":"):  # ":" follows "9"
                 if has_version_time(id_[len(ids) :].decode()):

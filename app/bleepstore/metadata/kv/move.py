@@ -104,10 +104,10 @@ class BlobMoves(KeyValueBase):
     def _has_parts(self, tx: Transaction, upload_id: str, *, is_deleted: bool) -> bool:
         """Return whether a multipart upload's parts are still needed.
 
-        They are needed if the upload has been completed, or if it is still open and its bucket has not been deleted
-        (`is_deleted`). The upload's row is read in the transaction `tx`, so that transaction fails with a conflict if
-        the upload is aborted concurrently.
+        A completed upload needs its parts. An open upload needs them only while its bucket exists. `is_deleted` says
+        whether the bucket has been deleted.
         """
+        # Reading the row in `tx` makes that transaction fail with a conflict if the upload is aborted concurrently.
         value = tx.get(layout.UPLOAD + upload_id.encode())
         upload = load_upload(value, "") if value else None
         if upload is None or upload.is_aborted:
@@ -119,7 +119,8 @@ class BlobMoves(KeyValueBase):
     ) -> Counter[bytes]:
         """Prepare to replace the blob `old` with its copy `new`, and return the changes to their reference counts.
 
-        This also adds the bucket to the list of buckets that garbage collection checks before it deletes `new`.
+        This also registers the bucket as a user of `new`, so that garbage collection keeps `new` while the bucket
+        refers to it.
 
         Raises: BlobCondemned if garbage collection may already have marked `new` for deletion.
         """

@@ -110,7 +110,7 @@ class Objects(KeyedQuotas):
         )  # fmt: skip
 
     def _refer(self, content: Content, bucket_id: int, counts: Counter[bytes]) -> None:
-        """Register the bucket as a user of a version's blob or multipart upload, and count the new reference.
+        """Record that the bucket refers to a version's blob or multipart upload, and count the new reference.
 
         Each blob or upload has a record that lists the buckets that may refer to it (see layout.py). This method adds
         the bucket to that list. It also increments the entry for the blob or upload in `counts`, which the caller then
@@ -162,8 +162,8 @@ class Objects(KeyedQuotas):
     def _has_unlisted(self, tx: Transaction, new: NewVersion) -> bool:
         """Return whether a multipart upload may have extra parts, which the client omitted when completing it.
 
-        A part that is uploaded after this check cannot be missed. Uploading it changes the upload's row, which makes
-        the transaction `tx` fail with a conflict.
+        If another part is uploaded between this check and the commit, the upload's row changes, and the transaction
+        `tx` fails with a conflict. An outdated answer is therefore never committed.
         """
         manifest = new.content.manifest
         if manifest is None:
@@ -254,9 +254,9 @@ class Objects(KeyedQuotas):
     def _check_newest(self, removal: Removal, history: History) -> None:
         """Raise PreconditionFailed if a concurrent change to the object has made the removal unsafe.
 
-        The field `removal.newest` is the sequence number of the newest version that the caller saw, or None to skip the
-        check. To delete the current object, that version must still be the newest. To delete a specific version, the
-        newest version may also be a later one.
+        `removal.newest` is the sequence number of the newest version that the caller saw, or None to skip the check.
+        Suppose that it is 7. Deleting the current object is then allowed only if version 7 is still the newest.
+        Deleting a specific version is allowed as long as version 7 or a later one exists.
         """
         if removal.newest is None:
             return

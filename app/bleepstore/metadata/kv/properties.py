@@ -1,7 +1,8 @@
-"""Stores system properties in a key-value store.
+"""Two small features of the key-value metadata engine: system properties and blob sampling.
 
-A system property is a named string that the server keeps for its own use, such as the store's id (see
-`MetadataStore.note`). This module also implements `some_blobs`, which returns a sample of the blobs that are in use.
+* A system property is a named string that the server keeps for its own use, such as the installation's unique id (see
+  `MetadataStore.note`).
+* `some_blobs` returns a sample of the blobs that are in use.
 """
 
 from __future__ import annotations

@@ -3,20 +3,13 @@
 A write that is subject to a limit reads all the usage counters that the limit applies to (usage.py). Its commit fails
 if the counters in its own bucket have changed since. That makes bucket quotas exact.
 
-User quotas are harder, because a user can write to several buckets but a commit covers only one. A user with a limit
-therefore has a *claim* in each bucket: a reservation up to which their usage there may grow. A write takes these steps:
+User quotas are harder, because a user can write to several buckets but a commit covers only one. Before it commits, a
+write therefore reserves part of the user's quota for its bucket. This reservation is called a *claim*, and the user's
+usage in the bucket may grow up to it. If two writes run concurrently, at least one of them sees the other, either as a
+claim or in the counters. The comments in `_admits_for_user` explain the steps.
 
- 1. It ensures that the claim in its own bucket is large enough. Its commit will fail if that claim changes.
- 2. In each of the user's other buckets, it reads first the claim and then the counters.
- 3. It commits if the user would stay within the limit even if the other buckets' claims were fully used.
- 4. Otherwise it revokes the other buckets' claims, so that writes in progress there cannot commit. It then checks the
-    limit against the counters alone.
-
-If two writes run concurrently, at least one of them sees the other, either as a claim or in the counters. Claims are
-slightly larger than needed, so most writes that are far from the limit neither create nor revoke one.
-
-At the limit, writers could revoke each other's claims forever. To prevent this, the oldest claim that no write has used
-yet is not revoked. Choosing that claim is the only part of the protocol that depends on clocks.
+Claims are slightly larger than needed, so most writes that are far from the limit can reuse an existing claim. Near the
+limit, a write may have to revoke the user's claims in other buckets.
 
 Claims are stored under the key prefix `C`, and users' limits under the prefix `l` (see layout.py).
 """
@@ -117,13 +110,14 @@ class KeyedQuotas(Counters):
     def _admits_for_user(self, tx: Transaction, bucket_id: int, user_id: str, limits: Limits, change: Used) -> bool:
         """Return whether a user's quota, which spans all their buckets, allows a change in usage.
 
-        The module docstring describes the protocol. Raises: Conflict.
+        Raises: Conflict if the write must be retried.
         """
         here = read_counters(tx, user_id)
 
         def fits(elsewhere: Iterable[Used]) -> bool:
             return quotas.admits(limits, total(here, *elsewhere).limited, change.limited)
 
+        # Ensure that the claim in this bucket is large enough. The commit will fail if that claim changes.
         claim, needed = _claim_in(tx, user_id), total(here, change)
         if not claim.covers(needed):
             if not fits(each.used for each in self._other_buckets(user_id, bucket_id)):
@@ -135,6 +129,9 @@ class KeyedQuotas(Counters):
                 # Withdraw the claim, so that other writers do not wait for this rejected write.
                 self._replace_claim(tx, user_id, Claim())
             return False
+        # The write can commit at once if it would fit even with the other buckets filled up to their claims. Otherwise,
+        # revoke those claims so that writes in progress there cannot commit, and check the limit against the counters
+        # alone.
         if not fits(each.at_most for each in others):
             self._revoke(user_id, others, (claim.waiting_since_ms, bucket_id))
             if not fits(self._used(each.bucket_id, user_id) for each in others):
@@ -169,12 +166,13 @@ class KeyedQuotas(Counters):
     def _revoke(self, user_id: str, others: Sequence[OtherBucket], rank: tuple[int, int]) -> None:
         """Revoke a user's quota claims (reservations) in other buckets.
 
-        Concurrent writers could revoke each other's claims forever. To prevent this, the oldest claim that no write has
-        used yet takes priority. `rank` is the priority of the caller's own claim, as (`waiting_since_ms`, bucket id).
-        The lowest rank wins.
+        Concurrent writers could revoke each other's claims forever, so the writer that has waited longest has priority.
+        `rank` is (`waiting_since_ms`, bucket id) for the caller's own claim, and the lowest rank wins.
 
         Raises: Conflict if another claim has priority, or has changed since it was read.
         """
+        # A claim is waiting from its creation until the first write commits under it. Choosing the oldest waiting claim
+        # is the only part of quota enforcement that depends on clocks.
         for bucket_id, _, claim, _ in others:
             is_alive = abs(self._clock_ms() - claim.waiting_since_ms) < CLAIM_TIMEOUT_MS
             if is_alive and (claim.waiting_since_ms, bucket_id) < rank:

@@ -81,10 +81,9 @@ def load_bucket(value: bytes) -> BucketRow:
 
 
 def dump_version(row: Version) -> bytes:
-    """Encode a version as JSON, omitting three values that are stored elsewhere.
+    """Encode a version as JSON, without its bucket name, its `is_current` flag or any inline object data.
 
-    They are the object data (if it is kept in the metadata store), the bucket name and the `is_current` flag. For
-    example, the key under which the row is stored shows whether the version is current.
+    The bucket name and the data are stored elsewhere, and the row's key shows whether the version is current.
     """
     content = row.content
     fields: Fields = {
@@ -224,10 +223,12 @@ def load_ref_count(value: bytes | None) -> RefCount:
 
 @dataclass(frozen=True, slots=True)
 class ContentRow:
-    """The record, shared by all buckets, that tracks the use of one blob or of one multipart upload's parts.
+    """Tracks the use of one piece of stored data across all buckets.
+
+    The data is either a blob or the parts of a multipart upload.
 
     * `holders`: the ids of the buckets that may refer to the data.
-    * `home`: for an upload, the id of the bucket that stores the parts.
+    * `home`: the id of the bucket that stores the parts, if the data is a multipart upload.
     * `condemned_ms`: when the garbage collector marked the data for deletion, or None if it has not.
     * `epoch`: incremented each time the garbage collector abandons an attempt to delete the data and allows new
       references again.

@@ -30,11 +30,11 @@ class SharedBlobs(Feed):
     def _condemn_content(self, content: bytes, age: Age | None, now_ms: int) -> Verdict:
         """Mark a blob or an upload's parts for deletion by the garbage collector, and forbid new references to them.
 
-        The result is IN_USE instead if the data is still needed, or if it gains a reference during this call. The call
-        is safe to repeat after an interruption.
+        Return CONDEMNED on success. Return IN_USE if the data is still needed, or if it gains a reference during this
+        call. The call is safe to repeat after an interruption.
 
-        The parameter `age` is the creation time and id of the garbage queue entry that is being processed. It is None
-        for an orphan, which was found by scanning the storage and has no such entry.
+        `age` identifies the garbage queue entry that is being processed, as a (creation time, id) pair. It is None for
+        an orphan, which was found by scanning the storage and has no such entry.
         """
         return self._retried(lambda: self._try_condemn(content, age, now_ms))
 
@@ -71,11 +71,11 @@ class SharedBlobs(Feed):
             tx.commit()
 
     def _lift_fences(self, content: bytes, row: ContentRow) -> None:
-        """Allow new references to a blob or an upload's parts again, by clearing `is_fenced` in every bucket.
+        """Let every bucket accept new references to a blob or an upload's parts again.
 
-        When the garbage collector prepares to delete data, it sets `is_fenced` in each bucket's reference count, so
-        that the bucket rejects new references. The flags are left behind if the collector is interrupted, or finds that
-        the data is in use after all.
+        Before the garbage collector deletes data, it blocks new references by setting the flag `is_fenced` in each
+        bucket's `RefCount` record. This method clears those flags when the data turns out to be in use after all. That
+        includes any flags that an earlier, interrupted collection had set.
         """
         fenced = [holder for holder in row.holders if self._ref_count(holder, content).is_fenced]
         if not fenced:
@@ -103,14 +103,13 @@ class SharedBlobs(Feed):
 def _is_used(ref_count: RefCount, age: Age | None) -> bool:
     """Return whether one bucket still needs a shared blob or upload, so that the garbage collector must keep it.
 
-    The bucket needs the data in either of these cases:
+    The data is kept if metadata rows in the bucket refer to it. It is also kept if the bucket has a newer garbage queue
+    entry for it than the one being processed, because the deletion is then left to the newer entry.
 
-     * Metadata rows in the bucket still refer to the data.
-     * The bucket has queued the data for deletion more recently than `age`.
-
-    The parameter `age` is the creation time and id of the garbage queue entry that the collector is processing. If the
-    collector found the data by scanning the storage instead, `age` is None, and any queue entry counts as more recent.
+    `age` identifies the entry being processed, as a (creation time, id) pair. It is None if the collector found the
+    data by scanning the storage.
     """
     if ref_count.count or ref_count.garbage is None:
         return bool(ref_count.count)
+    # Data that was found by a scan has no entry of its own, so any entry counts as newer.
     return age is None or ref_count.garbage > age

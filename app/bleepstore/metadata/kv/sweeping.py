@@ -36,7 +36,7 @@ PARTS_SLICE = min(25, GARBAGE_SLICE_MAX)
 
 @dataclass(frozen=True, slots=True)
 class GarbageItem:
-    """An entry in the garbage collector's queue, such as a blob or the parts of an upload that may be unused.
+    """An entry in the garbage queue. It names data that may be unused, such as a blob or an upload's parts.
 
     For the parts of an upload, the field `home` is the id of the bucket that stores those parts.
     """
@@ -246,12 +246,12 @@ class Sweeping(GarbageCheck):
         self._retried(lambda: self._retire(bucket_id))
 
     def _clear_garbage(self, tx: Transaction, content: bytes, age: Age) -> None:
-        """Clear the `garbage` field in the reference count row of `content`, which is a blob or an upload's parts.
+        """Remove the link from `content` (a blob or an upload's parts) to an item in the garbage queue.
 
-        When the count drops to zero, an item is added to the garbage queue, and this field points to that item. The
-        field is cleared only if it still points to the item identified by `age`, a (creation time, id) pair.
+        `age` identifies the item by its creation time and id. A link to any other item is left unchanged.
         """
         ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
+        # The link is the `garbage` field. It was set when the count dropped to zero and the content was queued.
         if ref_count.garbage == age:
             self._put_ref_count(tx, content, dataclasses.replace(ref_count, garbage=None))
 

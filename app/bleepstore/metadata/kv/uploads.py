@@ -56,7 +56,7 @@ class Uploads(KeyValueBase):
         return found.upload
 
     def _is_referenced(self, content: bytes) -> bool:
-        """Return whether any bucket still refers to `content`, which identifies a blob or an upload's parts."""
+        """Return whether any bucket still refers to a blob or to an upload's parts. `content` is their row key."""
         value = self._value(layout.content_scope(content), content)
         holders = load_content(value).holders if value else ()
         return any(

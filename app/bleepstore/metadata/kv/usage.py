@@ -1,8 +1,8 @@
 """The usage counters of a key-value store: bytes, objects and versions, per bucket and per user.
 
-A commit that adds or removes a version updates two counters: the bucket's total, and the usage in that bucket of the
-user who wrote the version. The root user has no counter. Both counters are stored with the bucket's other rows, so that
-one commit can change them all atomically.
+Each bucket has a counter for its total, and one for each user who writes to it, except the root user. Adding or
+removing a version updates the total and the counter of the version's writer. The counters are stored with the bucket's
+other rows, so that one commit can change the version and its counters atomically.
 
 Each counter is split into SHARDS rows, and the object key selects the row, so that writers of different keys seldom
 conflict. These rows have the key prefix "U" (see layout.py).
@@ -38,7 +38,7 @@ class Counters(KeyValueBase, MetadataStore):
         self._writers: set[tuple[str, int]] = set()
 
     def usage(self, largest: int) -> Usage:
-        """Return the store's total usage, and the usage of its biggest buckets, up to `largest` of them.
+        """Return the store's total usage, and the usage of its biggest buckets. `largest` is how many to list at most.
 
         Buckets are read one at a time, so the totals are not a consistent snapshot.
         """

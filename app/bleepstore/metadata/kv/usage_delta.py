@@ -24,7 +24,7 @@ class Used(NamedTuple):
 
     @property
     def limited(self) -> tuple[int, int]:
-        """The two values that quotas limit: (size in bytes, number of objects). `Limits` uses the same order."""
+        """The values that are subject to quotas: (size in bytes, number of objects). `Limits` uses the same order."""
         return self.size_bytes, self.objects
 
 

@@ -1,4 +1,7 @@
-"""SQL for the log of committed metadata writes, for that log's consumers, and for leases (locks that expire)."""
+"""SQL for the change log and its consumers, and for leases (locks that expire).
+
+The change log records committed metadata writes.
+"""
 
 from __future__ import annotations
 

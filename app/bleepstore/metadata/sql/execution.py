@@ -20,8 +20,8 @@ class SimpleWrites(Protocol):
 
     The embedded SQLite engine implements this interface (`SimpleWriter`).
 
-    Each method returns the write's result or its S3 error. It returns None if the write is not simple. The write must
-    then run the general SQL statements of its `Mutation`.
+    Each method returns the write's result or its S3 error. If the write is not simple, the method returns None, and the
+    engine must fall back to the general SQL statements in the request's `Mutation`.
     """
 
     def publish(self, new: NewVersion, columns: tuple[Any, ...], op_id: str) -> Published | Exception | None: ...
@@ -53,8 +53,8 @@ class Request:
     def execute_simple(self, writer: SimpleWrites) -> object | None:
         """Try to execute the request with `writer`, which handles only unconditional, unversioned puts and deletes.
 
-        Return the write's result or its S3 error, or None if `writer` cannot handle the request. If this method raises
-        an exception instead of returning it, the caller must not commit the transaction.
+        Return the write's result, or None if `writer` cannot handle the request. An S3 error is returned, not raised.
+        If this method does raise, the caller must not commit the transaction.
         """
         return None
 
@@ -72,17 +72,17 @@ class Request:
 class Batch(Request):
     """Several write requests, the batch's *members*, that are applied atomically. Batches may be nested.
 
-    The result is a single `Outcome`. Its field `rows` has one `PlanRow` per member, which describes that member's
-    change.
+    A batch produces a single `Outcome`. On success, its `rows` describe the changes, with one `PlanRow` per member.
 
-    The whole batch is rolled back if any member has nothing to do, or is a retry of a request that has already
-    committed. The `Outcome` then reports which of the two happened. Its rows come from the first member's `recall`
-    query, even if a later member caused the rollback.
+    If any member would change nothing, or repeats a request that has already committed, the whole batch is rolled back
+    and the `Outcome` gives the reason.
     """
 
     __slots__ = ("members",)
 
     def __init__(self, members: Sequence[Request]) -> None:
+        # The batch takes its mutation and parameters from the first member. After a rollback, the outcome's rows
+        # therefore come from that member's `recall` query, even if a later member caused the rollback.
         first = members[0]
         super().__init__(first.mutation, None, first.op_id, sum(member.size_bytes for member in members))
         self.members = [each for member in members for each in member.members or (member,)]
@@ -97,8 +97,8 @@ class Batch(Request):
 class PublishRequest(Request):
     """A request to commit a new version of an object.
 
-    An engine may execute an unconditional, unversioned put through its faster `SimpleWrites` interface. The result is
-    then a `Published`. In all other cases, it is an `Outcome`.
+    Executing the request normally produces an `Outcome`. It produces a `Published` instead if the engine uses its
+    faster `SimpleWrites` interface, which handles unconditional, unversioned puts.
     """
 
     __slots__ = ("_columns", "_condition", "_new")
@@ -126,8 +126,8 @@ class PublishRequest(Request):
 class RemoveRequest(Request):
     """A request to remove an object or a version.
 
-    An engine may execute an unconditional, unversioned delete through its faster `SimpleWrites` interface. The result
-    is then a `Removed`. In all other cases, it is an `Outcome`.
+    Executing the request normally produces an `Outcome`. It produces a `Removed` instead if the engine uses its faster
+    `SimpleWrites` interface, which handles unconditional, unversioned deletes.
     """
 
     __slots__ = ("_condition", "_removal")
@@ -209,8 +209,8 @@ def _log(connection: apsw.Connection, request: Request, now_ms: int) -> None:
 def _rejected(connection: apsw.Connection, request: Request, name: str) -> Outcome | Exception:
     """Return the S3 error or the `Outcome` for a request that violated the CHECK constraint called `name`.
 
-    The write statements abort a request by violating a constraint whose name gives the reason. Most names map to an S3
-    error. Two names are not errors, and produce an `Outcome`:
+    To abort a request, the SQL deliberately violates a constraint that is named after the reason. Most names map to an
+    S3 error. These two produce an `Outcome` instead:
 
     * REPEATED: an earlier attempt has already committed the request.
     * NOTHING_TO_DO: the request would change nothing.
@@ -233,8 +233,8 @@ def _undo(connection: apsw.Connection) -> None:
 def _error_for_submitter(error: Exception, connection: apsw.Connection) -> Exception:
     """Return the exception to report to the code that submitted a failed write request.
 
-    An SQLite error that affects only this request is converted to ServiceUnavailable. All other errors are returned
-    unchanged: a full disk, an error that ended the whole transaction, and any error that is not from SQLite.
+    An SQLite error becomes ServiceUnavailable, unless the disk is full or the error ended the whole transaction. In
+    those two cases, and for errors from outside SQLite, the original exception is returned.
     """
     if isinstance(error, apsw.FullError) or not isinstance(error, apsw.Error) or not connection.in_transaction:
         return error

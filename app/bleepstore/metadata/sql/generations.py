@@ -1,10 +1,10 @@
 """Generation counters in shared memory, which let every process check whether a cached read is still valid.
 
-    <database>.slots    SLOTS native 64-bit counters, indexed by the hash of a key or bucket; then OTHER_SLOTS more
+The counters are native 64-bit integers in the file `<database>.slots`. Every process that uses the database maps it.
 
-Every process that uses the database maps this file. Before COMMIT, the writer makes the counters of all changed keys
-and buckets odd. After COMMIT, it advances them to the next even number. A cached read is valid only while its counters
-are even and have the values that they had *before* the read.
+Before COMMIT, the writer makes the counters of all changed keys and buckets odd. After COMMIT, it advances them to the
+next even number. A cached read is valid only while its counters are even and have the values that they had *before* the
+read.
 
 So while a commit is in progress, all processes read the affected keys from the database, and by the time it is
 acknowledged, all outdated cache entries are invalid. If a writer dies before it has made its counters even again, the
@@ -22,8 +22,8 @@ from zlib import crc32
 from bleepstore.metadata.sql.mutation import Mutation, Params
 from bleepstore.util import file_modes
 
-SLOTS: Final = 65_536
-OTHER_SLOTS: Final = 512  # one memory page of counters
+SLOTS: Final = 65_536  # the counters at the start of the file, indexed by the hash of a key or bucket
+OTHER_SLOTS: Final = 512  # one further memory page of counters, for data other than keys and buckets
 IDENTITIES_SLOT: Final = SLOTS  # a single counter covers all identity records
 _MASK: Final = SLOTS - 1
 _BYTES: Final = 8  # size of one counter
@@ -45,9 +45,9 @@ class Slots:
         self.values = memoryview(self._map).cast("q")
 
     def begin(self, slots: Iterable[int]) -> None:
-        """Make the given generation counters odd, so that no process uses the cached reads that they cover.
+        """Mark a write as in progress, so that no process uses cached reads of the keys and buckets that it changes.
 
-        Call this before COMMIT, while holding the write lock.
+        This makes each counter in `slots` odd. Call it before COMMIT, while holding the write lock.
         """
         values = self.values
         for slot in slots:

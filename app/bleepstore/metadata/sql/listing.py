@@ -276,10 +276,10 @@ def _is_common_prefix(query: ListQuery | VersionQuery | UploadQuery) -> bool:
 
 
 def _is_inside(query: VersionQuery | UploadQuery) -> bool:
-    """Return whether the new page should first list any remaining versions or uploads of the key `query.after`.
+    """Return whether `query.after` is an object key under the query's prefix, rather than a common prefix.
 
-    The previous page ended at that key, possibly before all of the key's entries were listed. The result is True if the
-    key begins with the query's prefix and is not itself a common prefix.
+    If so, the previous page may have ended partway through that key's versions or uploads, and the new page must begin
+    with any that remain.
     """
     return query.after.startswith(query.prefix) and not _is_common_prefix(query)
 

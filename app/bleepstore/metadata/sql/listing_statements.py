@@ -4,10 +4,13 @@ Without a delimiter, a page is a range of an index (the `flat_*` statements). Wi
 from entry to entry and skips all keys of a common prefix at once (the `walk_*` statements). Either way, the cost
 depends on the size of the page and not on the size of the bucket.
 
-Each statement returns the whole page as a single row, with one JSON array per column:
+Each statement returns the whole page as a single row of JSON arrays. The first two arrays depend on the statement,
+and are followed by one array for each requested column:
 
-    current objects        the common prefixes (NULL if flat), the entries' keys, the requested columns
-    versions and uploads   whether an item is a common prefix (NULL if flat), its key or prefix, the requested columns
+    Statement                     First array                             Second array
+    flat_*                        none (NULL)                             keys
+    walk_current                  common prefixes                         object keys
+    walk_versions, walk_uploads   whether each entry is a common prefix   keys and common prefixes
 
 A single row is faster because of the GIL. The query runs in a background thread, which must reacquire the GIL for each
 row that SQLite returns. With one row per entry, that thread would wait at every entry for the busy event loop (the
@@ -70,17 +73,18 @@ def flat_current(columns: Sequence[str]) -> str:
 def walk_current(columns: Sequence[str]) -> str:
     """Return the SQL statement that lists one page of current objects when the request has a delimiter.
 
-    There are two ways to read the keys. A *walk* seeks from each key to the next, so it can skip all keys under a
-    common prefix. A *range scan* of the index takes less than half the time, but cannot skip keys.
+    The statement returns objects and common prefixes in separate arrays.
 
-    The statement combines the two, because most folders contain mainly objects or mainly subfolders, and many contain
-    only objects. If the page begins with an object, the statement uses a range scan (the subquery `run`) up to the
-    first common prefix (the subquery `stop`). It walks the rest of the page.
-
-    Objects and common prefixes are returned as separate arrays. An outer join could return them as one sorted list, but
-    it would read each object's table row.
+    It reads the objects at the start of the page with a range scan of the index. From the first common prefix onwards,
+    it seeks from entry to entry, so that it can skip all keys under a prefix. The scan is more than twice as fast as
+    seeking, and covers the whole page in the many folders that have no subfolders.
     """
     shown = ("version.key", *columns)
+    # `run` is the range scan, and `stop` is its first key under a common prefix. `walk` holds the rest of the page.
+    # Most folders hold mainly one kind of entry, so the scan is skipped if the page begins with a common prefix.
+    #
+    # An outer join of `walk` and `versions` could return objects and common prefixes as one sorted list, but SQLite
+    # would then read each object's table row.
     return f"""
     WITH RECURSIVE run (cut, {_names(shown)}) AS MATERIALIZED (
         SELECT {_cut("version.key")}, {", ".join(shown)} FROM versions AS version WHERE {_RANGE} AND {LISTED} ORDER BY key
@@ -156,10 +160,10 @@ def _page(is_common: str | None, shown: str, columns: Sequence[str], source: str
 
 
 def _named(columns: Sequence[str]) -> str:
-    """Return a SELECT clause that names the given columns c0, c1 and so on.
+    """Return a SELECT clause with numbered aliases, such as "SELECT key AS c0, etag AS c1".
 
     The clause begins the subquery that selects a page's rows. An outer query aggregates those rows into JSON arrays.
-    The subquery contains the page's ORDER BY and LIMIT, so SQLite does not flatten it into the outer query.
+    The rows reach it in order, because SQLite does not flatten a subquery that has the page's ORDER BY and LIMIT.
     """
     return "SELECT " + ", ".join(f"{column} AS c{number}" for number, column in enumerate(columns))
 

@@ -16,6 +16,9 @@ from bleepstore.metadata.sql.params import Named
 
 # If the row no longer refers to the expected blob, there is nothing to do. The move is rejected only if the sweep has
 # condemned the copy or may already have deleted it.
+#
+# Before the sweep deletes a blob, it inserts a row into `condemned`. Those rows expire, so the absence of a row can be
+# trusted only before the deadline `sure_until_s`. `:is_sure` is true if that deadline has not passed.
 _DECIDE: Final = """CASE
     WHEN found.blob = :new THEN 'repeated'
     WHEN found.blob IS DISTINCT FROM :old THEN 'nothing_to_do'
@@ -63,13 +66,8 @@ READ_BACKENDS: Final = "SELECT name FROM backends ORDER BY name"
 class Move(Request):
     """A database write that makes a version or a part refer to a copy of its blob.
 
-    Until this write commits, nothing refers to the copy, so the garbage collector may delete it. The collector first
-    lists the copy in the table `condemned`, and the write fails if it finds the copy there. Entries in that table
-    expire, so a missing entry proves that the copy is intact only until the deadline `sure_until_s` (see
-    `MetadataStore.move_blob`).
-
-    The deadline is checked under the write lock, so no other process can collect garbage between the check and the
-    commit.
+    Until this write commits, nothing refers to the copy, so the garbage collector may delete it. The write is rejected
+    if that may have happened. See `MetadataStore.move_blob` for the rules and for the deadline `sure_until_s`.
     """
 
     __slots__ = ("_base_params", "_sure_until_s")
@@ -80,6 +78,7 @@ class Move(Request):
         self._sure_until_s = sure_until_s
 
     def _named(self) -> Named:
+        # The deadline is checked under the write lock, so no other process can collect garbage before the commit.
         return {**self._base_params, "is_sure": int(time.monotonic() < self._sure_until_s)}
 
 

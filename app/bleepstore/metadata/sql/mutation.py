@@ -73,8 +73,8 @@ class Mutation:
     recall   A query that produces the result instead of `answer` if an earlier attempt has already committed the
              mutation, or if the mutation has nothing to do.
     grows    True if the mutation needs disk space. It is then rejected while the disk is almost full.
-    frees    True if the commit must be on disk before it is acknowledged, regardless of the `synchronous` setting.
-             Set it if the caller goes on to delete blobs, or to mark a storage location as owned by this store.
+    frees    True if the caller goes on to delete blobs, or to mark a storage location as owned by this store. The
+             commit must then be on disk before it is acknowledged, regardless of the `synchronous` setting.
     """
 
     kind: str
@@ -89,8 +89,11 @@ class Mutation:
 class Outcome(NamedTuple):
     """The result of a mutation.
 
-    The field `rejection` is None if the mutation was applied. It is "repeated" if an earlier attempt had already
-    applied it, and "nothing_to_do" if the mutation made no change for another reason.
+    The field `rejection` has one of these values:
+
+    None              The mutation was applied.
+    "repeated"        An earlier attempt had already applied the mutation.
+    "nothing_to_do"   The mutation made no change for another reason.
     """
 
     found: PlanRow | None

@@ -43,8 +43,8 @@ def _named(version_id: str) -> str:
 def protected(sequence: str, unless: str = "0", at_ms: str = ":now_ms") -> str:
     """Return an SQL condition that is true if Object Lock protects an object version (see domain/object_lock.py).
 
-    All arguments are SQL expressions. `sequence` identifies the version's row. If `unless` is true, retention in
-    governance mode is ignored.
+    All arguments are SQL expressions. `sequence` identifies the version's row. Retention in governance mode is
+    ignored if the expression `unless` evaluates to true.
     """
     return f"""
     EXISTS (SELECT 1 FROM versions WHERE sequence = {sequence} AND lock IS NOT NULL AND (lock ->> 2
@@ -73,8 +73,10 @@ def earlier_attempt(version_id: str) -> str:
 def precondition_checks(etag: str, size_bytes: str, modified_ms: str, of: str = "") -> str:
     """Return the SQL WHEN clauses that check a request's preconditions, such as If-Match, against one object.
 
-    `etag`, `size_bytes` and `modified_ms` are SQL expressions for the object's values. The parameter `of` is a prefix
-    for the names of the SQL parameters that hold the preconditions, such as "source_".
+    `etag`, `size_bytes` and `modified_ms` are SQL expressions for the object's values.
+
+    The clauses read the preconditions from SQL parameters such as `:if_match`. To add a prefix to those names, pass
+    it as `of`. For example, `of="source_"` gives `:source_if_match`.
     """
     return f"""
     WHEN :{of}if_match IS NOT NULL AND {etag} NOT IN (SELECT value FROM json_each(:{of}if_match)) THEN 'precondition_failed'
@@ -235,7 +237,7 @@ def publish_of(new: NewVersion) -> Mutation:
       * in the database itself (inline)
       * in a single blob
       * in the parts of a multipart upload that this write completes
-      * in the parts of a multipart upload that was completed earlier
+      * in parts that this version reuses from an already completed multipart upload
     """
     content = new.content
     if new.completes is not None:
@@ -332,7 +334,8 @@ REMOVE_NAMED_IF_WITH_PREMISE: Final = Mutation(
 
 
 def remove_of(removal: Removal, condition: Condition | None) -> Mutation:
-    """Return the SQL statements that delete an object or version, in the cheapest variant that checks all conditions."""
+    """Return the SQL statements that delete an object or version if the request's conditions hold."""
+    # Each additional check has a cost, so choose the cheapest statements that cover this request's conditions.
     is_named = condition is not None and removal.version_id is not None
     if removal.premise is not None:
         return REMOVE_NAMED_IF_WITH_PREMISE if is_named else REMOVE_WITH_PREMISE

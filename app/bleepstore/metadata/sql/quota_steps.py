@@ -3,9 +3,9 @@
 They are steps of a *mutation*, the list of SQL statements that performs one write atomically (mutation.py). They run
 before the steps that change rows.
 
-Most writes come from the root user and go to buckets without a quota, so they do not need these steps. A mutation's
-first statement decides whether the steps are needed, and records the decision in the column `plan.is_counted`. If the
-column is NULL, the steps can be skipped.
+Most writes do not need these steps. The typical case is the root user, who has no quota, writing to a bucket that has
+none either. A mutation's first statement sets the column `plan.is_counted` to 1 if the steps are needed, and to NULL if
+they can be skipped.
 
 SQLite's fast path for unconditional, unversioned writes (metadata/sqlite/simple_writes.py) calls domain/quotas.py
 instead of using these steps.
@@ -120,11 +120,12 @@ _HAS_QUOTA: Final = "EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = fo
 
 
 def is_new_version_counted(user_id: str = _WRITER) -> str:
-    """Return an SQL expression that decides whether writing a new version needs quota checks and usage updates.
+    """Return an SQL expression that is 1 if writing a new version needs quota checks and usage updates, or else NULL.
 
-    The expression is 1 if so and NULL if not, and is stored in `plan.is_counted`. It allows for existing versions that
-    the write replaces. The parameter `user_id` is an SQL expression for the user who writes the new version.
+    Its value is stored in `plan.is_counted`. `user_id` is an SQL expression for the user who writes the new version.
     """
+    # The write may replace existing versions that count towards a user's quota. `newest_writer` and `null_row` cover
+    # those cases.
     return (
         f"CASE WHEN {user_id} IS NOT NULL OR newest_writer IS NOT NULL OR null_row <> newest OR {_HAS_QUOTA} THEN 1 END"
     )

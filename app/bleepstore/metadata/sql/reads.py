@@ -18,16 +18,17 @@ class Reads(Protocol):
         """Return the bucket with this name. Raises: NoSuchBucket."""
 
     def look_up(self, bucket: str, key: str, version_id: str | None, inline: bool) -> Lookup:
-        """Return the bucket and, if it exists, one version of the object. Raises: NoSuchBucket.
+        """Return the bucket and one version of the object. Raises: NoSuchBucket.
 
-        The version is the one with the id `version_id`, or the current version if `version_id` is None.
+        Pass None as `version_id` to get the current version. If there is no such object or version, the result's
+        `version` is None.
         """
 
     def rows(self, sql: str, params: Params) -> list[Any]:
         """Return all rows of a quick statement that reads only a few rows."""
 
     def scan_rows(self, sql: str, params: Params) -> Sequence[Any]:
-        """Return all rows of a statement that may read many rows."""
+        """Run a statement that may be slow because it reads many rows, and return its whole result."""
 
     def listed_rows(self, sql: str, params: Params) -> Sequence[Any]:
         """Return all rows of a statement that lists a bucket's contents.

@@ -3,10 +3,10 @@
 A rename runs two mutations (lists of SQL statements) in one savepoint: one for the destination key and one for the
 source key.
 
-In a bucket that never had versioning, the object's row is updated with the new key. The row keeps its sequence number.
-A small object's content is stored in the database under that number, and therefore need not move.
+In a bucket that never had versioning, the object's row is updated with the new key. Content stored in the database (for
+small objects) stays where it is, because it is keyed by the row's sequence number, which does not change.
 
-In other buckets, the destination gets a new version, and the source is deleted like any other object (REMOVE).
+In other buckets, the destination gets a new version, and the source is deleted with the ordinary `REMOVE` mutation.
 """
 
 from __future__ import annotations
@@ -204,7 +204,7 @@ def as_version(rename: Rename, op_id: str) -> Batch:
 
 
 def renamed_before(rename: Rename, outcome: Outcome) -> Published:
-    """Return the result of the original rename, when the request `rename` is a retry that has already been applied.
+    """Return the result of the earlier, successful rename that the request `rename` repeats.
 
     Raises: IdempotencyParameterMismatch if the idempotency token was first used for a different request.
     """

@@ -57,11 +57,9 @@ Row = Sequence[Any]
 
 
 def newest_of(bucket_id: str, key: str) -> str:
-    """Return an SQL expression for the sequence number of an object key's newest version or delete marker.
-
-    The expression picks the key's current object, if there is one. Otherwise it picks the newest of the key's delete
-    markers and noncurrent versions (`schema.HIDDEN`).
-    """
+    """Return an SQL expression for the sequence number of an object key's newest version or delete marker."""
+    # If the key has a current object (LISTED), that is its newest version. Otherwise the newest is among its delete
+    # markers and noncurrent versions (HIDDEN).
     return f"""
     COALESCE(
         (SELECT sequence FROM versions WHERE bucket_id = {bucket_id} AND key = {key} AND {LISTED}),

@@ -1,6 +1,6 @@
 """The database schema, as numbered migrations. `PRAGMA user_version` is the number of migrations applied.
 
-    plan                  one row: the last sequence number assigned, and whether the current write may proceed
+    plan                  one row: the last sequence number assigned, and any reason to reject the current write
     buckets               one row per bucket
     bucket_documents      bucket configuration documents
     versions              one row per object version or delete marker
@@ -12,7 +12,7 @@
     changes               the change log, which is empty while no consumer is registered
     consumers             readers of the change log, and their positions
     leases                named leases, with their holders and expiry times
-    backends              backend names that blob references may begin with
+    backends              the names of storage backends, which appear as prefixes in blob references
     bucket_usage          each bucket's number of objects, versions and bytes
     notes                 system properties, as named strings
     annotations           the annotations of versions

@@ -21,15 +21,15 @@ MANIFESTS_MAX = 100  # versions that `spare` checks for references to an upload'
 def spare(read: Read, write: Write, entry: Garbage) -> bool:
     """Cancel a queued deletion (`entry`) that would destroy parts of a live object. Return whether it was cancelled.
 
-    This safety check applies only to *unlisted* parts, which a client uploaded but left out of CompleteMultipartUpload.
-    Garbage collection finds those parts from the upload's part list alone, without checking whether an object version
-    uses them. For a single blob or a whole upload, it does make that check.
-
-    After appends, several versions can use the parts of one upload. Only the newest few are checked. An append only
-    adds parts, so these versions use every part that the older ones use.
+    Only deletions of *unlisted* parts need this safeguard. Those are parts that a client uploaded but left out of
+    CompleteMultipartUpload. Garbage collection selects them from the upload's part list alone, without looking at
+    object versions.
     """
+    # For a single blob or a whole upload, garbage collection itself checks that no version uses the data.
     if entry.kind is not GarbageKind.UNLISTED:
         return False
+    # After appends, several versions can share one upload. An append only adds parts, so it is enough to read the
+    # newest few versions: they use every part that the older ones use.
     used = _numbers_in(read(garbage.VERSION_RUNS, {"upload_id": entry.ref, "limit": MANIFESTS_MAX}))
     if used <= _numbers_in(read(garbage.UPLOAD_RUNS, {"upload_id": entry.ref})):
         return False
@@ -42,9 +42,6 @@ def condemn(read: Read, write: Write, garbage_id: int, now_ms: int) -> list[Blob
 
     `garbage_id` identifies an entry in the garbage collection queue, which may cover many blobs. An empty result means
     that the entry has no blobs left and has been removed from the queue.
-
-    Candidates for the batch are read before the transaction begins, but the transaction itself decides which of them
-    may be deleted.
     """
     blobs: list[BlobRef] = []
     while not blobs:
@@ -52,6 +49,7 @@ def condemn(read: Read, write: Write, garbage_id: int, now_ms: int) -> list[Blob
         if not entry:
             break
         kind, ref = entry[0]
+        # The candidates are read outside the write transaction, which then decides which of them may be deleted.
         mutation, params = _next_batch(read, GarbageKind(kind), ref)
         rows = write(mutation, {**params, "id": garbage_id, "now_ms": now_ms})
         blobs = [BlobRef(row[0]) for row in rows]
@@ -81,9 +79,10 @@ def _numbers(read: Read, upload_id: str) -> str:
 
 
 def _unlisted(read: Read, upload_id: str) -> str:
-    """Return, as a JSON array, a batch of the numbers of parts that were uploaded but left out of the completed object.
+    """Find a batch of parts that were uploaded but left out of the completed object.
 
-    A completed upload's parts and part list never change, so the result cannot become outdated.
+    Return their part numbers as a JSON array. A completed upload's parts and part list never change, so the result
+    cannot become outdated.
     """
     listed = _numbers_in(read(garbage.UPLOAD_RUNS, {"upload_id": upload_id}))
     rows = read(garbage.PART_NUMBERS, {"upload_id": upload_id, "limit": PART_NUMBER_MAX})
@@ -93,8 +92,8 @@ def _unlisted(read: Read, upload_id: str) -> str:
 def _numbers_in(rows: Sequence[Any]) -> set[int]:
     """Return the set of part numbers that these database rows list.
 
-    Each row has one column, a JSON array of ranges of consecutive parts. Each range is an array that begins with the
-    first part number and the number of parts.
+    Each row has one column, a JSON array of ranges of consecutive parts. A range has the form [first, count, ...], so
+    [5, 3, ...] stands for parts 5, 6 and 7.
     """
     numbers: set[int] = set()
     for runs in {row[0] for row in rows}:

@@ -24,20 +24,21 @@ _OF_BUCKET: Final = "WHERE bucket_id = (SELECT bucket_id FROM plan)"
 
 
 def _if(which: str) -> str:
-    """Return a WHERE clause that selects the bucket's usage row, unless the column `plan.<which>` is NULL.
+    """Return a WHERE clause that matches the bucket's usage row only if `plan.<which>` is not NULL.
 
-    `plan` is a one-row table in which a write's first statement records the rows that the write affects. A NULL means
-    that there is no such row, so the usage must not change. Embedded SQLite then skips the whole UPDATE, but remote
-    engines run every statement, so the SQL itself must contain the condition.
+    For example, with `_if("doomed")` an UPDATE has no effect unless the write deletes a version. See `_row` for `plan`.
     """
+    # Embedded SQLite skips steps that do not apply. Remote engines run every step, so the SQL needs the condition too.
     return f"{_OF_BUCKET} AND (SELECT {which} FROM plan) IS NOT NULL"  # noqa: S608 - called with constants
 
 
 def _row(which: str, what: str) -> str:
-    """Return a subquery that evaluates the SQL expression `what` on a `versions` row that the current write affects.
+    """Return a subquery that reads the SQL expression `what` from a version that the current write affects.
 
-    A write's first statement records the sequence numbers of the affected rows in a one-row table named `plan`. `which`
-    is the column of that table to use. For example, "doomed" selects the row that is about to be deleted.
+    For example, `_row("doomed", "size_bytes")` gives the size of the version that is about to be deleted.
+
+    `which` names a column of the one-row table `plan`, which the write's first statement fills in. That column holds
+    the version's sequence number, or NULL if there is no such version.
     """
     return f"(SELECT {what} FROM versions WHERE sequence = (SELECT {which} FROM plan))"  # noqa: S608 - called with constants
 

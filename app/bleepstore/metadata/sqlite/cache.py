@@ -67,7 +67,7 @@ class PointCache:
         return lookup
 
     def stamp(self, bucket: str, key: str) -> Stamp:
-        """Return the current values of the counters that every write to this key or its bucket advances.
+        """Return the current change counters of a key and its bucket. Every write advances the corresponding counter.
 
         Call this before reading the database, and pass the result to `keep()`. The cache uses the values to detect that
         the entry has become stale.

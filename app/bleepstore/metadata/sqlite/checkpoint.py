@@ -6,11 +6,11 @@ A checkpoint has two steps:
     (checkpoint_thread.py). Writes continue meanwhile, so this step cannot reach the end of the WAL.
  2. The writer takes the write lock and copies the remaining frames. The WAL can then restart from its beginning.
 
-If the WAL grows by another half of wal_checkpoint_bytes during step 1, the writer waits for that step to finish.
+A checkpoint starts whenever the WAL has grown by wal_checkpoint_bytes since the previous one.
 
 The SQLite checkpoint mode depends on the size of the WAL:
 
-    over wal_checkpoint_bytes   PASSIVE in both steps, each time the WAL has grown by that amount
+    over wal_checkpoint_bytes   PASSIVE in both steps
     over wal_restart_bytes      RESTART in step 2, at most once a second, waiting at most 50 ms for readers
     over wal_limit_bytes        interrupt long reads, try TRUNCATE, and reject writes until it succeeds
 
@@ -47,8 +47,8 @@ class WalKeeper:
     * `interrupt(seconds)` aborts any read in this process that has been running for longer than `seconds`.
     * `background` is the thread that does most of a checkpoint's work without the write lock. If it is None, the whole
       checkpoint runs under the write lock.
-    * `record_content(connection)` saves the values that identify the database file's current content. It is called
-      under the write lock, once the whole WAL has been copied into that file.
+    * `record_content(connection)` saves a fingerprint of the database file, so that a replaced file can be detected
+      later (wal_check.py). It is called under the write lock, once the whole WAL has been copied into that file.
     """
 
     def __init__(
@@ -90,6 +90,8 @@ class WalKeeper:
         if self._background is not None and self._background.is_begun:
             if self._background.is_done():
                 return True
+            # Step 1 is still running. Once the WAL has grown by 1.5 times wal_checkpoint_bytes since the previous
+            # checkpoint, the writer stops and waits for step 1 to finish.
             due_bytes += due_bytes // 2
         return self.is_over_limit or self._used_bytes - self._checkpointed_bytes >= due_bytes
 

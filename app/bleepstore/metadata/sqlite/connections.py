@@ -40,8 +40,10 @@ class SchemaOutdated(SchemaMismatch):
 def open_writer(path: str, synchronous: str, vfs: str | None = None) -> apsw.Connection:
     """Return a write connection that has no busy timeout and no automatic checkpoints.
 
-    Writers wait for each other in `FairWriteLock` instead. `synchronous` is "full" or "normal". `vfs` selects a VFS
-    other than the default. Raises: SchemaMismatch, apsw.Error.
+    It needs no busy timeout because writers wait for each other in `FairWriteLock`. `synchronous` is "full" or
+    "normal". `vfs` selects a VFS other than the default.
+
+    Raises: SchemaMismatch, apsw.Error.
     """
     connection = _open(path, OTHER_CACHE_KIB, vfs)
     connection.execute("PRAGMA wal_autocheckpoint = 0")
@@ -160,7 +162,7 @@ class Readers:
             self.give_back(connection)
 
     def interrupt(self, older_than_s: float) -> int:
-        """Abort the long reads that began more than `older_than_s` ago, and return their number. Thread-safe."""
+        """Abort the long reads that began more than `older_than_s` ago, and return how many there were. Thread-safe."""
         now, count = time.monotonic(), 0
         for connection, began in list(self._long.items()):
             if now - began > older_than_s:

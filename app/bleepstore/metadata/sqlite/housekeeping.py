@@ -1,7 +1,7 @@
-"""Disk space housekeeping for the SQLite database, which runs under the write lock.
+"""Manages the SQLite database's disk space.
 
-It returns free database pages to the file system. It also restores the ballast file, which reserves space so that
-deletes still work on a full disk.
+Returns free database pages to the file system, and restores the ballast file, which reserves space so that deletes
+still work on a full disk. Both tasks run under the write lock.
 """
 
 from __future__ import annotations

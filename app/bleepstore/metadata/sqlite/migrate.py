@@ -83,8 +83,9 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile) -
 def _begin_epoch(connection: apsw.Connection, state: StateFile) -> None:
     """Give the database a new random id (its epoch), so that wal_check.py can detect if the file is later replaced.
 
-    The id, the schema version and the sequence number are recorded for comparison in `<database>.state`. If the disk is
-    full or another program is reading the database, nothing is recorded, and the server runs without this protection.
+    The id is saved in `<database>.state`, along with the schema version and the number of the database's latest change.
+    If the disk is full or another program is reading the database, nothing is saved, and the server runs without this
+    protection.
     """
     with suppress(apsw.FullError, apsw.BusyError):
         wal_check.begin_epoch(connection)

@@ -2,8 +2,7 @@
 
 The writer thread runs the check before each transaction, and again before it reports the writes as committed.
 `FileWatch` (util/sqlite_files.py) detects deleted and replaced files by their inodes. An overwritten database file
-keeps its inode, so its content is also checked whenever its modification time or size changes. Such changes are rare,
-because normally only checkpoints write to the file.
+keeps its inode, so wal_check.py detects it by the identifying numbers that are stored inside it.
 
 All processes that use a database hold a shared lock on the state file, `<database>.state`. The first process records
 there which files it has opened. A later process can then notice that it has opened different files, for example because
@@ -108,6 +107,8 @@ class OpenFiles:
         except OSError as error:
             _raise_if_changed(self._watch.check_all())
             raise FilesReplaced(f"{error.filename} cannot be checked: {error.strerror}") from None
+        # Look inside the file only if its modification time or size has changed. That is rare, because normally only
+        # checkpoints write to it.
         if (database.st_mtime_ns, database.st_size) != self._content:
             # While a checkpoint is changing the file, this costs each transaction 0.2 ms. Checking less often could
             # lose acknowledged writes.
@@ -117,19 +118,19 @@ class OpenFiles:
             self._content = (database.st_mtime_ns, database.st_size)
 
     def can_save_deleted_log(self) -> bool:
-        """Return whether the commits in a deleted write-ahead log can still be copied into the database file.
+        """Return whether the write-ahead log has been deleted, but its commits can still be saved.
 
-        This process still has the deleted log open, so it can still read the commits. They can be saved as long as
-        SQLite's log files are the only files that were deleted.
+        A process can still read a deleted log that it has open, and can copy the commits into the database file. That
+        is safe only if nothing but SQLite's log files was deleted, and no file was replaced.
         """
         return self._watch.is_log_deleted() and self._watch.can_save_log()
 
     def leave(self) -> None:
         """Release this process's lock on the state file. Call this before closing the database.
 
-        The state file lists the database's files, and a starting process trusts that list as long as another process
-        holds the lock. Closing the last connection makes SQLite delete the write-ahead log, so the list becomes wrong.
-        Releasing the lock first ensures that a process that starts at that moment writes a new list.
+        The order matters because SQLite deletes the write-ahead log when the last connection closes. If the lock were
+        still held then, a starting process would trust the list of files in the state file, and expect the deleted log.
+        If nobody holds the lock, it writes a new list instead.
         """
         fcntl.flock(self.state.fd, fcntl.LOCK_UN)
 

@@ -41,8 +41,8 @@ def renew_if_written_elsewhere(path: str, state: StateFile) -> None:
 def renew_checksums_on_request(path: str) -> None:
     """Recompute the database's page checksums if any of them is wrong.
 
-    Writes by another program can leave wrong checksums. This function is used when the operator confirms that such a
-    program wrote the file.
+    This implements `bleepstore fsck --renew-checksums`. An operator runs that command after another program has written
+    to the file and left wrong checksums.
     """
     state = StateFile(path)
     try:
@@ -78,10 +78,11 @@ def renew(path: str, state: StateFile) -> None:
 def _was_written_elsewhere(path: str, state: StateFile) -> bool:
     """Return whether another program seems to have written or replaced the database file.
 
-    The server records the database's id, schema version and sequence number in a separate file (`state`). If there is
-    no write-ahead log, the database should have those same values. A mismatch means that another program has
-    checkpointed the log into the database file, or that the database file was replaced by a copy.
+    This detects two cases: another program has checkpointed the write-ahead log into the file, or the file was replaced
+    by a copy.
     """
+    # The server records the database's id, schema version and sequence number in a separate file (`state`). If there is
+    # no write-ahead log, the database must still have those values, unless something else has changed it.
     recorded = state.read(StateRecord.CONTENT)
     if not os.path.exists(path) or not recorded or sqlite_files.has_log(path):
         return False

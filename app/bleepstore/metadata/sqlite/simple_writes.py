@@ -86,7 +86,7 @@ class SimpleWriter:
     def settle(self) -> None:
         """Write the latest sequence number and the usage counters, which this class updates in memory, to the database.
 
-        Call this before COMMIT, and before any write that does not use this class runs in the same transaction.
+        Call this before COMMIT, and before running the general-purpose SQL in the same transaction.
         """
         if self._sequence != self._settled:
             self._execute(_SAVE_SEQUENCE, (self._sequence,))
@@ -100,10 +100,10 @@ class SimpleWriter:
             self._clear_accounts()
 
     def resume(self, sequence: int | None, *, is_logging: bool) -> None:
-        """Refresh this writer's state after a write that did not use this class has run in the same transaction.
+        """Prepare for more simple writes after the general-purpose SQL has run in the same transaction.
 
-        The other write may have changed a bucket, so the cached buckets and users are discarded. `sequence` is the
-        sequence number that the other write used, or None if it used none.
+        That SQL may have changed a bucket, so the cached buckets and users are discarded. `sequence` is the sequence
+        number that it used, or None if it used none.
         """
         if sequence is not None:
             self._sequence = self._settled = sequence

@@ -30,8 +30,9 @@ class Bounds:
 
     * `reserve_bytes`: if less space than this is free, requests that add data are rejected.
     * `ballast_bytes`: the size of a preallocated file that is deleted to make room when the disk is full.
-    * `wal_*_bytes`: the sizes of the write-ahead log (WAL) at which it is checkpointed, is restarted, and blocks
-      writes.
+    * `wal_checkpoint_bytes`: the write-ahead log (WAL) is checkpointed when it reaches this size.
+    * `wal_restart_bytes`: the WAL is restarted at this size.
+    * `wal_limit_bytes`: writes are blocked when the WAL reaches this size.
 
     With the default reserve, the WAL is limited to half of the reserve or less, except on disks smaller than 64 MiB.
     """

@@ -1,13 +1,10 @@
 """The state file, `<database>.state`, which records the expected state of the database's files.
 
-It holds three JSON records:
+The server uses the state file to detect that one of those files has been replaced, and to remember whether an
+integrity check is due. `StateRecord` describes its three JSON records.
 
-    offset 0     {"epoch": …, "schema": …, "sequence": …}   identifies the database file and its last full checkpoint
-    offset 512   {"-wal": "device:inode", …}                the files that all processes using the database have open
-    offset 1024  {"check": "due"}                           verify the database before searching for unreferenced blobs
-
-Each record is overwritten with a single write. Database commits do not wait for the state file to be synced. If a
-record is missing or damaged, the check that needs it is skipped, and SQLite recovers as it would without this file.
+The state file is only a safeguard, so database commits do not wait for it to be synced. If a record is missing or
+damaged, the server goes without that record's protection, and SQLite recovers as usual.
 """
 
 from __future__ import annotations
@@ -23,8 +20,11 @@ RECORD_BYTES: Final = 512
 
 
 class StateRecord(IntEnum):
+    # At offset 0: {"epoch": …, "schema": …, "sequence": …}. Identifies the database file and its last full checkpoint.
     CONTENT = 0
+    # At offset 512: {"-wal": "device:inode", …}. Every process that uses the database must have these same files open.
     FILES = 1
+    # At offset 1024: {"check": "due"}. Set if the database must be verified before any search for unreferenced blobs.
     CHECK = 2
 
 
@@ -50,6 +50,7 @@ class StateFile:
         text = b"" if content is None else json.dumps(content, separators=(",", ":")).encode()
         assert len(text) < RECORD_BYTES
         try:
+            # A single write replaces the whole record.
             os.pwrite(self.fd, text.ljust(RECORD_BYTES - 1) + b"\n", record * RECORD_BYTES)
         except OSError:
             os.ftruncate(self.fd, 0)  # the disk is full: missing records are safer than outdated ones

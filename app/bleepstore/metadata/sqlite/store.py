@@ -80,7 +80,11 @@ class SqliteStore(SqlStore):
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
-        """Create the engine. Raises: ConfigError if SQLite is too old, or unsafe for the number of workers."""
+        """Create the engine.
+
+        Raises: ConfigError if the installed SQLite version is too old. Running several workers requires a newer version
+        than running one, because older versions can corrupt a database that several processes write to.
+        """
         workers = config.server.workers
         check_library(apsw.sqlite_lib_version(), workers if isinstance(workers, int) else 1)
         sqlite, storage = config.metadata.sqlite, config.storage

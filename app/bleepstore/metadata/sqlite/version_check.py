@@ -1,7 +1,7 @@
-"""Checks that the SQLite library is new enough, and whether several processes can safely write to one database.
+"""Checks that the SQLite library is new enough and, if several processes write to one database, safe for that use.
 
-SQLite 3.7.0 to 3.51.2 can corrupt a database if one process restarts the WAL while another commits. That happens all
-the time in a server with several workers. Source: the release notes of SQLite 3.51.3.
+SQLite 3.7.0 to 3.51.2 can corrupt a database if one process restarts the WAL while another commits. In a server with
+several workers, these two operations overlap all the time. Source: the release notes of SQLite 3.51.3.
 """
 
 from __future__ import annotations

@@ -48,7 +48,7 @@ def content_of(connection: apsw.Connection) -> Content:
 
 
 def record_content(state: StateFile, connection: apsw.Connection) -> None:
-    """Save the numbers that identify the database file in `state`, so that a replaced file can be detected later.
+    """Write the database file's identifying numbers to `state`, so that a replaced file can be detected later.
 
     Call this only after a complete checkpoint, and while no other process is writing. Otherwise `connection` may see
     commits that are only in the write-ahead log, and the saved numbers would not match the database file itself.
@@ -63,11 +63,10 @@ def open_without_log(path: str, vfs: str | None = None) -> apsw.Connection:
 
 
 def difference(path: str, state: StateFile) -> str | None:
-    """Return a message that says why the database file is not the file recorded in `state`, or None if it seems to be.
+    """Check whether the database file at `path` is the one that `state` describes, ignoring its write-ahead log.
 
-    The database file is read without its write-ahead log. A file that cannot be opened, or is not a database, counts as
-    the wrong file. Other read errors prove nothing, so the result is then None. Even the correct file can be unreadable
-    during a checkpoint, or after a crash has interrupted a checkpoint.
+    If it is the wrong file, return the reason, such as "it is not a database" or "it cannot be opened". Return None if
+    the file matches, or if the check is inconclusive.
     """
     recorded = state.read(StateRecord.CONTENT)
     try:
@@ -86,6 +85,8 @@ def difference(path: str, state: StateFile) -> str | None:
     except apsw.NotADBError:
         return "it is not a database"
     except apsw.Error:
+        # Other read errors are inconclusive: even the correct file can be unreadable during a checkpoint, or after a
+        # crash has interrupted one.
         return None
     finally:
         connection.close()

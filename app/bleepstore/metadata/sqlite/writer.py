@@ -10,7 +10,7 @@ rolled back if the request is rejected. Unconditional, unversioned writes take a
 There are three kinds of failure:
 
  * A request fails and SQLite is still in the transaction. Only that request fails.
- * SQLite has left the transaction, or BEGIN failed. Nothing took effect, and the whole group is rejected.
+ * SQLite aborted the transaction, or BEGIN failed. Nothing took effect, and the whole group is rejected.
  * COMMIT failed. If the disk was full, the group is rejected. Otherwise the outcome is unknown.
 """
 
@@ -297,14 +297,13 @@ class Writer:
     ) -> object:
         """Execute one request in the open transaction. Return its result, or the error that rejects it.
 
-        The request first tries `simple_writer`, the fast path for unconditional, unversioned writes. An exception on
-        that path is raised rather than returned.
-
-        Raises: TransactionLost if the disk is full or SQLite has aborted the transaction.
+        If this method raises an exception, the transaction must not be committed. It raises TransactionLost if the disk
+        is full or SQLite has aborted the transaction. Exceptions from `simple_writer` propagate unchanged.
         """
         if self._shortage is not None and request.mutation.grows:
             return SlowDown(self._shortage)
         if simple_writer is not None:
+            # Try the fast path for unconditional, unversioned writes. It returns None for a request it cannot handle.
             outcome = request.execute_simple(simple_writer)
             if outcome is not None:
                 return outcome
@@ -368,12 +367,10 @@ class Writer:
 
         This runs before the commit is acknowledged.
 
-        With `synchronous = NORMAL`, SQLite does not sync commits, so a power failure can undo them. That is unsafe if a
-        caller goes on to delete blobs, because the restored rows would refer to missing data. Such callers' requests
-        have the flag `mutation.frees`, and this method syncs any commit that contains one.
-
         Raises: FilesReplaced, apsw.Error.
         """
+        # With `synchronous = NORMAL`, SQLite does not sync commits, so a power failure can undo them. `mutation.frees`
+        # means that the caller will go on to delete blobs. Undoing that commit would bring back rows without data.
         if self._is_lazy and any(ticket.item.mutation.frees for ticket in done):
             sync_log(connection)
         if self._files is not None:
@@ -415,8 +412,8 @@ class Writer:
     def _run_housekeeping(self) -> None:
         """Run any database maintenance that is due after a group of requests, then release the write lock.
 
-        Maintenance checkpoints the log, restores the file that reserves disk space, and returns free pages to the file
-        system.
+        The tasks are to checkpoint the log, to restore the file that reserves disk space, and to return free pages to
+        the file system.
         """
         connection = self._connection
         try:
@@ -466,20 +463,19 @@ def _fail_as_unknown(done: list[Ticket], rest: list[Ticket], error: Exception) -
 
     The requests in `done` were part of the commit, and fail with OutcomeUnknown. Those in `rest` were never executed,
     and are rejected.
-
-    The affected keys and buckets stay marked as "commit in progress" in shared memory (their generation counters stay
-    odd). All processes therefore read them from the database rather than from a cache.
     """
+    # The affected keys and buckets stay marked as "commit in progress", because `Slots.end()` is not called. Reads of
+    # those keys and buckets therefore bypass the cache in every process (metadata/sql/generations.py).
     fail(done, outcome_unknown(error))
     fail(rest, rejection_for(error))
     return []
 
 
 def _slots_of(tickets: list[Ticket], outcomes: list[object]) -> list[int]:
-    """Return the indexes of the cache invalidation counters for the data that the successful requests have changed.
+    """Return the indexes of the counters to increment when these requests commit, so that caches are invalidated.
 
-    Incrementing one of these counters makes all processes discard their cached reads of the corresponding data
-    (metadata/sql/generations.py).
+    Each successful request names the counter for the data that it changed. Incrementing the counter makes all processes
+    discard their cached reads of that data (metadata/sql/generations.py).
     """
     found = [
         ticket.item.slot()

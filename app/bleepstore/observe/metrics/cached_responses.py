@@ -1,29 +1,13 @@
 """Keeps the request metrics for responses served from the response cache, at the cost of one addition per response.
 
 A cached response takes only about 20 us of CPU time, so even one addition to a counter in mapped memory (0.13 us) is
-noticeable. The request count and the total duration are therefore packed into one floating-point number. Before its
-response is sent, each request adds 1 to the integer part, and its scaled duration to the fractional part.
+noticeable. The request count and the total duration are therefore packed into one floating-point number. For example,
+three requests that took 0.001 seconds in total are stored as `3 + 0.001 * PACKED_PER_S`.
 
-There is one *record* of counters for each combination of metric labels and response size. Bytes therefore need no
-counter: their total is the record's count times its response size.
+There is one *record* of counters for each combination of metric labels and response size. Bytes need no counter,
+because their total is the record's request count times its response size.
 
-The packed number must be reset before its fractional part reaches 1 or loses precision. The method `settle()`, which
-runs a few times a second, unpacks the number into separate totals for the count and the seconds. This is called a
-*settlement*.
-
-A settlement takes several steps. Between any two steps, another process may read the record, or a signal may kill this
-process. To stay consistent at every step, a record has these values:
-
-    0 ended         number of finished settlements; equal to `begun` unless one is in progress
-    1 packed        requests + their seconds x PACKED_PER_S, since the last settlement
-    2 count         settled requests
-    3 seconds       total duration of the settled requests
-    4 new count     the next values of `count` and `seconds`, which include `packed`;
-    5 new seconds   both are written before `begun` is incremented
-    6 begun         number of started settlements
-
-Readers load the values in this order. If `ended` equals `begun`, no settlement overlapped the read, and values 1 to 3
-are valid. Otherwise values 4 and 5 are valid.
+A record stays consistent even if another process reads it during an update, or if the updating process is killed.
 """
 
 from __future__ import annotations
@@ -43,6 +27,14 @@ QUICK_S: Final = DURATION_BUCKETS_S[0]
 PACKED_PER_S: Final = 1 / 256  # scales durations, so that half a million requests of QUICK_S add up to less than 1
 SETTLE_THRESHOLD: Final = 4_096  # a record is settled once `packed` holds this many requests
 
+# The indexes of a record's fields. To *settle* a record is to move the contents of PACKED into COUNT and SECONDS.
+#   ENDED        number of finished settlements
+#   PACKED       requests since the last settlement (integer part) and their scaled duration (fractional part)
+#   COUNT        number of requests up to the last settlement
+#   SECONDS      total duration of those requests
+#   NEW_COUNT    the value that COUNT will have after the settlement in progress
+#   NEW_SECONDS  the value that SECONDS will have after the settlement in progress
+#   BEGUN        number of started settlements
 ENDED, PACKED, COUNT, SECONDS, NEW_COUNT, NEW_SECONDS, BEGUN, WIDTH = range(8)
 
 
@@ -60,11 +52,11 @@ class CachedResponseCounts:
     def offset(self, *key: str | int) -> int | None:
         """Return the offset in mapped memory of the counter for one kind of cached response.
 
-        The parameter `key` consists of the metric labels and the response's size. Return None if the key is new and
-        there are already RECORDS_MAX counter records.
+        `key` identifies the kind by its metric labels and response size. Return None if it is new and RECORDS_MAX kinds
+        are already being counted.
 
-        The counter packs the number of responses and their total duration into one value. To count a response that took
-        at most QUICK_S seconds, add `1 + seconds * PACKED_PER_S` to that value.
+        The counter holds both the number of responses and their total duration. Before sending a response, add
+        `1 + seconds * PACKED_PER_S` to the counter. Do this only for responses that took at most QUICK_S seconds.
         """
         found = self._offsets.get(key)
         if found is None and len(self._offsets) < RECORDS_MAX:
@@ -73,6 +65,7 @@ class CachedResponseCounts:
         return found
 
     def settle(self) -> None:
+        # Runs a few times a second, to reset PACKED before its fractional part reaches 1 or loses precision.
         for offset in self._offsets.values():
             if self._values[offset] >= SETTLE_THRESHOLD:
                 self._settle(offset - PACKED)
@@ -80,16 +73,13 @@ class CachedResponseCounts:
     def _settle(self, base: int) -> None:
         values = self._values
         count, seconds = unpack_record(list(values[base : base + WIDTH]))
+        # Write the new totals first. Once BEGUN is incremented, readers and `_repair()` rely on them.
         values[base + NEW_COUNT], values[base + NEW_SECONDS] = count, seconds
         values[base + BEGUN] += 1.0
         self._finish(base)
 
     def _repair(self, base: int) -> None:
-        """Finish updating the group of counters at offset `base`, if a killed worker left it half updated.
-
-        `_settle()` takes several steps to unpack a combined counter into a request count and a total duration. If a
-        worker is killed between those steps, the next worker to use the counters completes them here.
-        """
+        """Finish settling the record at offset `base`, if a previous worker was killed in the middle of `_settle()`."""
         if self._values[base + ENDED] != self._values[base + BEGUN]:
             self._finish(base)
 
@@ -101,8 +91,12 @@ class CachedResponseCounts:
 
 
 def unpack_record(values: list[float]) -> tuple[float, float]:
-    """Return the number of requests and their total duration in seconds, given one group of raw counter values."""
+    """Return the number of requests and their total duration in seconds, given the values of one record.
+
+    The values must have been read from mapped memory in index order, so that a concurrent update can be detected.
+    """
     if values[ENDED] != values[BEGUN]:
+        # A settlement overlapped the read or was interrupted, so PACKED, COUNT and SECONDS may be inconsistent.
         return values[NEW_COUNT], values[NEW_SECONDS]
     packed = values[PACKED]
     count = floor(packed)

@@ -1,7 +1,8 @@
-"""The metric families that the server records as it runs: their names, help texts, labels and buckets.
+"""Defines the metric families that the server records as it runs: their names, help texts, labels and buckets.
 
-They are defined only here. The counter files (mmap_values.py) refer to families by name, and scrapes take HELP and TYPE
-from this module. Metrics that are read at scrape time are defined by their own collectors.
+The counter files (mmap_values.py) refer to a family by name only, so scrapes take its HELP and TYPE from this module.
+
+Metrics that are read at scrape time, rather than recorded, are defined by their own collectors.
 """
 
 from __future__ import annotations
@@ -31,8 +32,8 @@ class Family(NamedTuple):
 
     `name` omits PREFIX, and a counter's name ends in `_total`. `buckets` holds a histogram's upper bounds.
 
-    The field `always` lists the label values whose series are reported as zero until they are first counted. Prometheus
-    would miss the first increase of a series that did not exist before that increase.
+    `always` lists the series that appear in every scrape, each as a tuple of label values. They start at zero, because
+    Prometheus misses the first increase of a series that starts at 1.
     """
 
     name: str

@@ -60,8 +60,8 @@ def _key(family: Family, labels: tuple[str, ...]) -> Key:
 class Series:
     """A metric with labels. Calling it with label values returns a function that updates that time series.
 
-    Each update function is created on first use and then cached. It is therefore never created before the process
-    forks.
+    A Series can be constructed before the process forks, because it does not touch the process's metrics file until it
+    is first called. Each update function is created on first use and then cached.
     """
 
     def __init__(self, cells: Callable[[], MmapValues], make: Callable[..., Add], family: Family) -> None:
@@ -124,7 +124,7 @@ class BackgroundMetrics:
         self._runs(self._task, "failed")(1)
 
     def did(self, action: str, count: int) -> None:
-        """Record that the background task performed `action` another `count` times.
+        """Add `count` to the number of times that the background task has performed `action`.
 
         `action` becomes a metric label, so it must come from a small, fixed set of names.
         """
@@ -142,11 +142,10 @@ class Vitals:
         sleep: Callable[[float], object],
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        """Create the sampler, which calls two of the given functions for every sample.
+        """Create the sampler. It calls `queue_depth` and `settle` once per sample.
 
         * `queue_depth()` returns the number of writes that are waiting for the metadata engine.
-        * `settle()` moves the counters of response cache hits into the running totals. Each of those counters packs a
-          count and a duration into one float, which would lose precision if it grew too large.
+        * `settle()` does periodic upkeep that keeps the metrics of the response cache accurate.
         """
         self._values = cells.values
         self._lag = cells.offset((families.HUB_LAG.name,), HUB_LAG_WIDTH)
@@ -174,6 +173,8 @@ class Vitals:
         self._values[self._lag] = max(self._worst_s, self._worst_before_s)
         self._values[self._lag + 1] = now_s
         self._set_depth(self._queue_depth())
+        # Cache hits are recorded in floats that each hold both a count and a duration. Move their contents into
+        # separate totals before the floats grow large enough to lose precision.
         self._settle()
         if now_s - self._window_start_s >= LAG_KEPT_S:
             self._worst_before_s, self._worst_s, self._window_start_s = self._worst_s, 0.0, now_s
@@ -182,8 +183,8 @@ class Vitals:
 def lag_at(now_s: float, lag_s: float, written_s: float) -> float:
     """Return a worker's event loop lag at the time `now_s`. The worker last reported `lag_s`, at the time `written_s`.
 
-    A worker whose event loop is blocked cannot report anything. The result is therefore `lag_s` or the time by which
-    the next report is overdue, whichever is greater.
+    A worker whose event loop is blocked cannot report anything, so a late report also counts as lag. For example, if
+    the next report is 3 seconds overdue, the result is 3 or `lag_s`, whichever is greater.
     """
     return max(lag_s, now_s - written_s - VITALS_EVERY_S) if written_s else 0.0
 

@@ -175,7 +175,7 @@ def _with_api(labels: Labels) -> Labels:
 
 
 def _only(label: str, first: str, samples: Iterable[tuple[Labels, float]]) -> list[tuple[Labels, float]]:
-    """Return the samples with every value set to 0, except for samples in the given HTTP status classes.
+    """Keep the values of the samples in the given HTTP status classes, and set all other values to 0.
 
     `label` is the name of the label that holds the status. `first` lists the first digits of the statuses to keep, for
     example "45" for 4xx and 5xx.

@@ -3,7 +3,7 @@
 The file is a sequence of records, each with a key and a list of values. Its layout, by byte offset:
 
     0    8 bytes    MAGIC
-    8    double     offset of the next record, in 8-byte units; written last, so that adding a record is atomic
+    8    double     end of the last record, in 8-byte units; written last, so that adding a record is atomic
     16   records    double: length of the key in bytes; double: number of values
                     key: a JSON list of strings and numbers, padded with spaces to a multiple of 8 bytes
                     values: doubles, initially zero
@@ -65,7 +65,7 @@ class MmapValues:
         self._lost = self.offset((_LOST,), VALUES_MAX)
 
     def offset(self, key: Key, width: int) -> int:
-        """Return the index in `self.values` of the first value of the metric `key`. Thread-safe.
+        """Return the index at which a metric's values start in `self.values`. Thread-safe.
 
         If the metric has no record yet, add a record with `width` values. If the file has no room for that record, no
         error is raised. The index then points to a dummy record that is never exported, so the counts for `key` are

@@ -1,8 +1,8 @@
 """Builds the Prometheus request metrics at scrape time, from the counters that each worker keeps (requests.py).
 
-A worker may have thousands of counter records, one for each combination of S3 bucket, status and size. Each record
-holds a whole histogram, so reporting the records separately would make a scrape expensive. The histograms are therefore
-first summed by operation, method and path, because these labels have few combinations.
+A worker may have thousands of counter records, because it counts requests by operation, method and path, and also by S3
+bucket, status and size. Each record holds a whole histogram, so reporting the records separately would make a scrape
+expensive. The histograms are therefore first summed by operation, method and path alone, which have few combinations.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ _SLOW_DOWN: Final = SlowDown.code
 class Histograms:
     """The duration and size histograms for one combination of operation, method and path.
 
-    Each histogram is stored as a list of counts, one for each range of values, and the sum of all observed values.
+    Each histogram is stored as a list of counts, one for each histogram bucket, and the sum of all observed values.
     """
 
     __slots__ = ("durations", "first", "first_seconds", "received", "received_bytes", "seconds", "sent", "sent_bytes")
@@ -55,8 +55,8 @@ class Histograms:
     def add_cached(self, count: float, seconds: float, size_bytes: int) -> None:
         """Update the histograms with `count` responses that were served from the response cache.
 
-        Each of these responses has the size `size_bytes` and was sent in one chunk. All are counted in the lowest range
-        of the duration histogram.
+        Each of these responses has the size `size_bytes` and was sent in one chunk. All are counted in the duration
+        histogram's first bucket, which is for the fastest responses.
         """
         self.durations[0] += count
         self.first[0] += count
@@ -70,7 +70,7 @@ class Histograms:
         """Update the histograms with `count` responses, each of which was sent in a single chunk.
 
         For these responses, the time to first byte equals the total duration. `received_class` and `sent_class` are the
-        indexes of the histogram ranges for the request size and the response size.
+        indexes of the histogram buckets for the request size and the response size.
         """
         durations = values[:DURATIONS]
         self.durations = list(map(add, self.durations, durations))

@@ -5,12 +5,8 @@ scrape computes the families from the records (request_samples.py). There is one
 operation, method, path, status, S3 error code, bucket, and the size ranges of the request and response bodies.
 Responses served from the response cache are counted separately (cached_responses.py).
 
-There are two kinds of record. A response that is sent in one chunk (*whole*) is recorded in one step. A *streamed*
-response is counted with its first chunk, and its duration and size are recorded after its last chunk. The records hold
-these values:
-
-    whole     [duration buckets …, seconds, bytes in, bytes out]
-    streamed  [time to first byte buckets …, seconds, duration buckets …, seconds, size buckets …, bytes out, bytes in]
+A response that is sent in one chunk is recorded in one step. A streamed response is counted with its first chunk, and
+its duration and size are recorded after its last chunk.
 
 A request is counted *before* the client can have received the complete response. Every response that a client has
 received is therefore counted, even if the worker is killed immediately afterwards (specs/decisions/0038).
@@ -39,12 +35,18 @@ _SCRAPES: Final = ("/metrics", "/_metrics", "/minio/v2/metrics/")  # path prefix
 DURATIONS: Final = len(DURATION_BUCKETS_S) + 1
 SIZES: Final = len(SIZE_BUCKETS_BYTES) + 1
 
+# The layout of a record for responses that are sent in one chunk:
+#   [duration buckets …, total duration, bytes in, bytes out]
 WHOLE: Final = "whole"
 SECONDS: Final = DURATIONS
 RECEIVED: Final = DURATIONS + 1
 SENT: Final = DURATIONS + 2
 WHOLE_WIDTH: Final = DURATIONS + 3
 
+# The layout of a record for streamed responses:
+#   [time to first byte buckets …, total time to first byte,
+#    duration buckets …, total duration,
+#    response size buckets …, bytes out, bytes in]
 STREAMED: Final = "pieces"
 FIRST_SECONDS: Final = DURATIONS
 LAST: Final = DURATIONS + 1
@@ -117,17 +119,15 @@ class RequestCounts:
             self._count_object(request.object_bytes)
 
     def cached_offset(self, request: Request, sent_bytes: int) -> int:
-        """Return the offset in `values` of the counter that counts the cache hits of a 200 response.
+        """Return the offset of the hit counter for a cached 200 response. Store the offset with that response.
 
-        The caller stores the offset with the cached response. On each hit, it counts the request in one of two ways:
-
-         * Normally, it adds directly to `values[offset]`, which is fastest (see cached_responses.py).
-         * It calls `again()` with the offset if the hit took longer than QUICK_S seconds, or if the offset is
-           negative. A negative offset means that no counter could be allocated for the fast method.
+        If the offset is positive and a hit takes at most QUICK_S seconds, count the hit by adding directly to
+        `values[offset]`, which is fastest (see cached_responses.py). Otherwise, pass the offset to `again()`.
         """
         offset = self._offset(request, 0, sent_bytes)
         quick = self._repeats.offset(*self._labels_of(request), sent_bytes)
         if quick is None:
+            # No more hit counters can be allocated. The minus sign makes the caller use `again()` for every hit.
             return -offset
         self._slow[quick] = offset
         return quick
@@ -137,10 +137,10 @@ class RequestCounts:
         self._add(offset, seconds, sent_bytes)
 
     def settle(self) -> None:
-        """Empty the fast counters of response cache hits into the running totals. Called a few times a second.
+        """Keep the counters for cached responses from losing precision. Called a few times a second.
 
-        A fast counter packs a request count and a total duration into one floating-point number. The number would lose
-        precision if it were allowed to grow too large (cached_responses.py).
+        Each counter packs a request count and a total duration into one floating-point number. When that number grows
+        large, this method adds the count and the duration to separate totals, and resets it (cached_responses.py).
         """
         if self._is_open:
             self._repeats.settle()
@@ -171,7 +171,7 @@ class RequestCounts:
         values[offset + OUT_BYTES] += sent_bytes
 
     def _offset(self, request: Request, received_bytes: int, sent_bytes: int) -> int:
-        """Return the offset in `values` of the counters for a request whose response is sent in one chunk."""
+        """Return the offset of this request's counters in `values`. Only for responses that are sent in one chunk."""
         received = bisect_left(SIZE_BUCKETS_BYTES, received_bytes) if received_bytes else 0
         return self._find_record(request, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes), received)
 

@@ -166,10 +166,10 @@ def _is_own_directory(entry: os.DirEntry[str]) -> bool:
 
 @contextlib.contextmanager
 def claim_index(metrics_dir: str) -> Iterator[str]:
-    """Reserve a free worker index until the process exits, and yield the path of that index's counter file.
+    """Claim a free worker index, and give the `with` block the path of that index's counter file.
 
-    The file may still hold the gauges of the previous worker with this index, so reset them inside the `with` block.
-    Scrapes do not see the old values, because this worker is reported as alive only after the block ends.
+    Use the block to reset the gauges that a previous worker may have left in the file. Once the block ends, this worker
+    counts as alive and scrapes start to report its gauges. The index stays claimed until the process exits.
     """
     for number in range(SLOTS_MAX):
         held = os.open(_slot_path(metrics_dir, number), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)

@@ -50,7 +50,7 @@ def with_annotations(
 
 
 def require_movable(request: S3Request, source: Version) -> None:
-    """Check that the caller may carry over the annotations of `source` when renaming it. Raises: AccessDenied."""
+    """For a rename, check that the caller may move the annotations of `source` to the new key. Raises: AccessDenied."""
     if (
         request.enforces_access
         and not _may_copy(request, request.bucket, source, None)

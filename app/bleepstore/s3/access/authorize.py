@@ -132,8 +132,8 @@ def authorise(request: S3Request) -> None:
 def _is_owner(expected: str, bucket: Bucket) -> bool:
     """Return whether `expected`, the value of an expected-bucket-owner header, identifies the bucket's owner.
 
-    The owner's canonical id is accepted. ACCOUNT_ID is also accepted for every bucket, because it is the server's only
-    AWS account id, and STS reports it to every user.
+    The value may be the owner's canonical id or ACCOUNT_ID. The server has only that one AWS account id, which STS
+    reports to all users as their own, so it matches the owner of any bucket.
     """
     return expected in (bucket.owner_id, ACCOUNT_ID)
 
@@ -412,8 +412,10 @@ def may_on_keys(request: S3Request, action: str, late: tuple[str, ...] = ()) -> 
     """Return a function that checks whether the caller may perform `action` on an object key in the request's bucket.
 
     For many objects this is faster than `may()`, because the parts of a policy that do not depend on the object are
-    evaluated only once. In `late`, list the name prefixes of the condition keys whose values differ between objects.
-    Those condition keys are evaluated for each object. See `access.permits_on_keys()`.
+    evaluated only once.
+
+    `late` names the policy condition keys that must be evaluated for each object, such as "s3:versionid". Each name
+    also covers any condition key that starts with it. See `access.permits_on_keys()`.
     """
     if not request.enforces_access:
         return lambda _key, _values: True

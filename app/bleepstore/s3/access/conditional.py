@@ -46,8 +46,9 @@ def require_comparable(request: S3Request, condition: Condition | None) -> None:
 def may_compare_version(request: S3Request, key: str, version_id: str) -> bool:
     """Return whether the caller may use a precondition on the ETag, size or date of a specific version.
 
-    The outcome of a conditional delete reveals these values, so the caller normally needs s3:GetObjectVersion. The
-    bucket owner can already see the values in listings, and is rejected only if the bucket policy denies that action.
+    The result of a conditional delete reveals these values, so the caller normally needs s3:GetObjectVersion. The
+    bucket owner can see the same values in listings, and is therefore allowed unless the bucket policy denies
+    s3:GetObjectVersion.
     """
     principal, bucket = request.principal, request.bucket
     if not request.enforces_access:
@@ -66,9 +67,9 @@ def may_compare_version(request: S3Request, key: str, version_id: str) -> bool:
 def _permit(request: S3Request, condition: Condition | None) -> None:
     """Raise AccessDenied if a precondition would reveal an ETag or date that the caller may not read.
 
-    This checks only If-Unmodified-Since, and If-None-Match with ETags. If-Match and the size and date preconditions of
-    a delete were already checked when the request itself was authorised.
+    Only two headers are checked here: an If-None-Match that lists ETags, and If-Unmodified-Since.
     """
+    # A delete's size and date preconditions, and any If-Match, were checked when the request itself was authorised.
     if condition is None or not (condition.if_none_match or condition.if_unmodified_since_s is not None):
         return
     if not may_compare(request, request.key):

@@ -24,10 +24,9 @@ _DELIVERY: Final = "logging.s3.amazonaws.com"
 def permit(request: S3Request, target: Bucket, example: Version) -> None:
     """Check that the caller may direct access logs to the bucket `target`. Raises: AccessDenied.
 
-    The parameter `example` is a sample of the log objects that would be written. The check passes in either of these
-    cases:
+    `example` is a log object like those that would be written. The check passes in either of these cases:
 
-    * The caller is allowed to write the sample object to the target bucket.
+    * The caller is allowed to write `example` to the target bucket.
     * The target bucket allows AWS's log delivery service to write, and the logging configuration gives the log objects
       no ACL (it has no TargetGrants).
     """
@@ -59,8 +58,8 @@ def permit(request: S3Request, target: Bucket, example: Version) -> None:
 def _allows_log_delivery(write: S3Request, source: Bucket) -> bool:
     """Return whether AWS's log delivery service may perform `write`, which stores an access log of `source`.
 
-    The target bucket's policy or ACL must allow the service to write. Even then, the result is False if a policy
-    explicitly denies the write to the user who is configuring the logging.
+    The target bucket's policy or ACL must allow the service to write. In addition, the user who is configuring the
+    logging must not be explicitly denied s3:PutObject on the log object.
     """
     caller, target, key = write.principal, write.bucket, write.key
     account = Principal(target.owner_id, "account")

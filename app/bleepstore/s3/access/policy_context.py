@@ -240,7 +240,7 @@ def _copy_source(request: S3Request) -> tuple[str, ...] | None:
 def _metadata_directive(request: S3Request) -> tuple[str, ...] | None:
     """Return the x-amz-metadata-directive header in upper case, for use in policy conditions.
 
-    The request handler accepts the value in any case, so a policy must match every spelling too.
+    The request handler treats "copy" and "COPY" alike, so a policy must do the same.
     """
     directive = request.headers.get("x-amz-metadata-directive")
     return None if directive is None else (directive.upper(),)

@@ -3,7 +3,7 @@
 Each user or address is identified by a name and has a slot with two numbers: the hash of the name and a timestamp. Each
 request moves the timestamp forward by one interval, for example by 0.1 s at a limit of 10 requests per second. Requests
 are rejected while the timestamp is too far ahead of the clock. The clock catches up by itself, so slots need no timers,
-and an idle slot is effectively free.
+and a slot whose timestamp is in the past can be reused for another name.
 
 There are no locks. If two workers count the same name in the same microsecond, one count may be lost. If more names are
 active than there are slots, the name that has been idle longest loses its count. In both cases, a few extra requests
@@ -36,7 +36,7 @@ class RateCounter:
         self._ahead_max_s = per_s - self._step_s / 2  # includes half a step of slack for rounding errors
 
     def take(self, name: str, now_s: float, count_max: int = 1) -> int:
-        """Reserve up to `count_max` requests for the user or address `name`, and return how many the rate allowed.
+        """Reserve up to `count_max` requests for the user or address `name`, and return the number reserved.
 
         A result of 0 means that `name` is over its limit. `now_s` is the current time on a monotonic clock.
         """

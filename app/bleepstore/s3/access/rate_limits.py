@@ -44,8 +44,8 @@ class RequestLimits:
     the callback `on_rejection` is called with the limit that was exceeded: "user" or "address".
 
     Requests that are served from the response cache take only a few microseconds, so updating shared memory for each
-    would add noticeable overhead. A worker therefore reserves 1% of the limit at a time for these requests, and counts
-    them locally.
+    would add noticeable overhead. Instead, a worker reserves a batch of requests (1% of the limit) in shared memory,
+    and counts cached responses against that batch locally.
     """
 
     def __init__(self, user_per_s: int, address_per_s: int, on_rejection: Callback) -> None:
@@ -120,8 +120,8 @@ class FailureLimit:
     def __init__(self, per_min: int, on_failure: Callback, on_rejection: Callback) -> None:
         """Create the limit. Do this before the workers are forked. A `per_min` of 0 means unlimited.
 
-        `on_failure` is called with the reason for each failure. `on_rejection` is called with "failures" whenever a
-        failure is turned into SlowDown.
+        Each failed authentication calls `on_failure` with a reason, such as "wrong_signature". If the client gets
+        SlowDown for it, `on_rejection("failures")` is called as well.
         """
         self._failures = RateCounter(per_min, 60.0) if per_min else None
         self._on_failure = on_failure
@@ -150,11 +150,11 @@ class FailureLimit:
 
 
 def _store_reservation(shares: dict[str, int], holder: str, taken: int) -> bool:
-    """Save the unused part of a rate limit reservation, and return whether the current request is allowed.
+    """Use one request from a newly reserved batch, and save the rest in `shares[holder]` for later requests.
 
-    `taken` is the number of requests that this worker has just reserved for `holder`, an access key or address. The
-    current request uses one, and the rest are saved in `shares[holder]`. If `taken` is 0, the limit has been reached,
-    and the result is False.
+    `taken` is the number of requests that this worker has just reserved for `holder`, an access key or address.
+
+    Return whether the current request is allowed. It is not if `taken` is 0, which means that the limit is reached.
     """
     if taken > 1:
         if len(shares) >= SHARES_MAX:

@@ -1,4 +1,4 @@
-"""Authorises writes that take the object's properties from stored data: renames, appends and multipart upload parts.
+"""Authorises renames, appends and part uploads, which reuse the properties of an existing object or upload.
 
 Policies test the headers of a write, for example to enforce encryption, but these writes do not send such headers. This
 module therefore reconstructs the headers that a PutObject request would send to create the same object, and authorises
@@ -41,16 +41,16 @@ _CANNED: Final = (
 def require(
     request: S3Request, stored: Version | Upload, check: Callable[[S3Request], None], *, or_none: bool = False
 ) -> None:
-    """Authorise a write as if it were a PutObject request that creates `stored`, an existing object or upload.
+    """Authorise a write as if it were a PutObject of an object with the same properties as `stored`.
 
-    Several sets of PutObject headers may produce the same object. Each set in turn is placed in `request.described` and
-    tested with `check`, which must raise AccessDenied to reject it. The first set that passes stays in
-    `request.described`.
+    Several sets of PutObject headers may describe those properties. The write is allowed if `check` accepts any one
+    set. `check` finds the headers in `request.described`, and must raise AccessDenied to reject them. On return,
+    `request.described` holds the accepted set.
 
-    If `or_none` is true, an empty set is tried first. Pass it if the caller initiated the upload, because their real
-    headers were already authorised when the upload was created.
+    With `or_none=True`, the write is first checked without any of these headers. Use this option for the user who
+    initiated the upload, whose real headers were authorised when the upload was created.
 
-    Raises: AccessDenied if no set passes.
+    Raises: AccessDenied if `check` rejects every set.
     """
     others = [item for item in request.policy_headers if not item[0].startswith(OBJECT_PROPERTY_PREFIXES)]
     for items in chain([[]] if or_none else [], _descriptions(request, stored)):
@@ -62,7 +62,10 @@ def require(
 
 
 def _descriptions(request: S3Request, stored: Version | Upload) -> Iterator[Items]:
-    """Yield each set of PutObject headers that would reproduce `stored`, an object or upload, shortest set first."""
+    """Yield each set of PutObject headers that would give a new object the same properties as `stored`.
+
+    The shortest set comes first.
+    """
     attributes = stored.attributes
     always: Items = []
     if stored.tags:
@@ -78,7 +81,7 @@ def _descriptions(request: S3Request, stored: Version | Upload) -> Iterator[Item
 
 
 def _acls(request: S3Request, stored: Version | Upload) -> list[Items]:
-    """Return the alternative sets of headers that would give a new object the ACL of `stored`.
+    """Return the sets of PutObject headers that would each give a new object the same ACL as `stored`.
 
     If the bucket has ACLs disabled, the object is treated as private to the bucket owner.
     """

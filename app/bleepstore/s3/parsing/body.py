@@ -65,7 +65,8 @@ class Wire(Protocol):
     def read_into(self, room: memoryview) -> int | None:
         """Copy the bytes that have already arrived into the buffer `room`, and return how many were copied.
 
-        Return None if no bytes are available. Any thread may call this. Raises: the errors of `receive`.
+        Return None if the next bytes have not arrived yet, and also at the end of the body. Any thread may call this.
+        Raises: the errors of `receive`.
         """
 
     def read(self, max_bytes: int) -> bytes:
@@ -150,10 +151,10 @@ class RequestPayload:
 
     @property
     def expected_of_message(self) -> Expected:
-        """The digests that the client declares for the body, ignoring the x-amz-checksum-* headers.
+        """Like `expected`, but ignores the x-amz-checksum-* headers.
 
-        Use this instead of `expected` if those headers describe the whole object and not the request body, as in
-        CompleteMultipartUpload. Raises: InvalidDigest.
+        Use this if those headers describe the whole object and not the request body, as in CompleteMultipartUpload.
+        Raises: InvalidDigest.
         """
         return Expected(_content_md5(self._headers), self._mode.sha256)
 

@@ -27,10 +27,10 @@ def copies_tags(request: S3Request) -> bool:
 def read(headers: Headers) -> CopySource:
     """Return the object and version that the x-amz-copy-source header names. Raises: InvalidArgument.
 
-    The header is split at its last "?versionId=", decoded once, and then split at the first "/". The order matters,
-    because a key can contain any of these characters.
+    For example, "photos/2024/a%20b.jpg?versionId=null" gives bucket "photos", key "2024/a b.jpg" and version "null".
     """
     raw = headers.get(HEADER) or ""
+    # A key can itself contain "?versionId=", so split at the last occurrence, and do so before decoding.
     path, separator, version_id = raw.rpartition("?versionId=")
     if not separator:
         path, version_id = raw, ""
@@ -39,6 +39,7 @@ def read(headers: Headers) -> CopySource:
         name = unquote_to_bytes(path.encode("latin-1")).decode("utf-8")
     except UnicodeError:
         raise _bad_source(raw) from None
+    # The first "/" ends the bucket name, even if it was percent-encoded. Any later "/" is part of the key.
     bucket, slash, key = name.removeprefix("/").partition("/")
     if not (bucket and slash and key):
         raise _bad_source(raw)

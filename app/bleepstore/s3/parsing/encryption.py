@@ -54,10 +54,10 @@ def data_key_for(request: S3Request, source_key: bytes | None = None) -> DataKey
 
 
 def with_bucket_key(request: S3Request, new: NewObject) -> NewObject:
-    """Return `new`, with the S3 Bucket Key header added if the object uses SSE-KMS and Bucket Keys are enabled.
+    """Record in a new SSE-KMS object's stored headers that S3 Bucket Keys are enabled, and return the result.
 
-    The request's Bucket Key header determines whether they are enabled. If that header is absent, the bucket's default
-    encryption configuration applies.
+    Return `new` unchanged if it does not use SSE-KMS or if Bucket Keys are disabled. The Bucket Key setting comes from
+    the request's header or, if that header is absent, from the bucket's default encryption configuration.
     """
     if new.data_key is None or new.data_key.encryption.kind != SSE_KMS:
         return new

@@ -160,7 +160,10 @@ def requests_extraction(headers: Headers) -> bool:
 
 
 def reject_write_offset(headers: Headers) -> None:
-    """Raise S3NotImplemented if the request has x-amz-write-offset-bytes. Only PutObject supports that header."""
+    """Raise S3NotImplemented if the request has x-amz-write-offset-bytes, which asks to append to an object.
+
+    Call this for operations that cannot append. Only an ordinary PutObject can.
+    """
     if WRITE_OFFSET in headers:
         raise S3NotImplemented(
             "A header you provided implies functionality that is not implemented", Header=WRITE_OFFSET
@@ -305,13 +308,13 @@ def _restore_state(restored: Restored) -> str:
 def _in_ascii(value: str) -> str:
     """Return a user metadata value as AWS sends it: RFC 2047-encoded if it is not ASCII.
 
-    `value` has one character for each byte that the client sent. The bytes are decoded as UTF-8, falling back to
-    latin-1.
+    For example, a value that the client sent as "café" is returned as "=?UTF-8?b?Y2Fmw6k=?=".
     """
     if value.isascii():
         return value
     from email.header import Header  # rarely needed
 
+    # `value` has one character for each byte that the client sent. Read the bytes as UTF-8, or failing that as latin-1.
     try:
         text = value.encode("latin-1").decode("utf-8")
     except UnicodeDecodeError:

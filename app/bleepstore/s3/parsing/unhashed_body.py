@@ -1,8 +1,8 @@
 """Receives and hashes the bodies of signed requests that omit x-amz-content-sha256.
 
-The hash is part of the signature, so the body must be received before the request can be authenticated. Anyone who
-knows an access key can send such a request. The size of each body, the time to receive it and the total memory are
-therefore limited.
+The hash is part of the signature, so the body must be received before the request can be authenticated. An attacker
+therefore needs only an access key id, and no secret key, to make the server buffer a body. To bound the cost, there are
+limits on the size of each body, the time to receive it and the total memory.
 """
 
 from __future__ import annotations

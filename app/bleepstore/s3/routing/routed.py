@@ -41,8 +41,8 @@ class Routed(NamedTuple):
     * "GET tagging" for the object's tags
     * None for any other request, including a read with other options
 
-    The field `proof` is the request's parsed signature. It is set only if the parsing of an earlier request could be
-    reused.
+    The field `proof` is the request's parsed signature. It is None unless the server was able to reuse its work on an
+    earlier request.
 
     The field `services` is set only for APIs other than S3. It lists the service names that the signature may use.
     """
@@ -73,8 +73,10 @@ class TemplateRouter:
         """Create a router for requests that resemble an earlier GET or HEAD request.
 
         * `signed` parses the signature of a new request by reusing the work done for the earlier request.
-        * `route` is `Pipeline.route()`, and `read_target` is `parse_target()`. Both have the earlier request's method
-          and headers already bound, so their only argument is the request target (path and query).
+        * `route` calls `Pipeline.route()`.
+        * `read_target` calls `parse_target()`.
+
+        Both callbacks take only a request target (path and query). They use the earlier request's method and headers.
         """
         self._signed = signed
         self._route = route
@@ -112,10 +114,10 @@ class TemplateRouter:
 
 
 def form_of(rule: Rule, query: Query, headers: Headers) -> str | None:
-    """Return the name, such as "GET" or "HEAD", under which the object's cached response to this request is stored.
+    """Return the request's key in the per-object response cache, or None if the request is not cacheable.
 
-    Only reads of a whole object or of its tags, without any options, are cached. Return None for any other request.
-    `Routed` lists all the names.
+    Only reads of a whole object or of its tags, without any options, are cacheable. `Routed` lists the possible cache
+    keys, such as "GET" and "GET tagging".
     """
     is_tag_read = rule.operation == "GetObjectTagging" and tuple(query) == ("tagging",)
     if not (is_tag_read or (rule.operation in _PLAIN_READS and query.is_plain)) or not headers.asks_for_all:
@@ -142,8 +144,8 @@ class OtherApi(Protocol):
 class Api(NamedTuple):
     """An API other than S3 that is served on the S3 port.
 
-    The field `matches` is a function that returns whether a request is meant for this API. The field `wire` is the
-    object that routes those requests and renders their errors. That object is usually a lazily imported module.
+    * `matches`: a function that returns whether a request is meant for this API.
+    * `wire`: the API's wire protocol, which routes requests and renders errors. It is usually a lazily imported module.
     """
 
     matches: Callable[[Incoming], bool]

@@ -1,4 +1,4 @@
-"""Chooses exactly one routing rule for a request from its method, target and query parameters.
+"""Uses a request's method, target and query parameters to choose exactly one routing rule.
 
 A sub-resource is a query parameter that selects an operation, such as `?tagging`. If a request has a known AWS
 sub-resource that no rule matches, the response is MethodNotAllowed. The request never falls back to the base operation,

@@ -56,9 +56,9 @@ def is_service(method: str, path: str, *, is_signed: bool, host: str, domains: S
 def asks_service(environ: dict[str, Any], domains: Sequence[str]) -> bool:
     """Return whether a WSGI request is for a service path, such as /health or /metrics, rather than for S3.
 
-    A bucket can have the same name as a service path. On the S3 port, a signed request for such a path is therefore
-    treated as an S3 request for the bucket. A bearer token does not count as a signature, because S3 does not use
-    bearer tokens.
+    On the S3 port, /metrics could also mean a bucket named "metrics". The signature decides: a signed request is for
+    the bucket, and an unsigned GET or HEAD is for the service. A bearer token does not count as a signature, because S3
+    does not use bearer tokens.
     """
     if environ.get(LISTENER):
         return True
@@ -73,7 +73,10 @@ def asks_service(environ: dict[str, Any], domains: Sequence[str]) -> bool:
 
 
 def is_browser_at_root(environ: dict[str, Any], domains: Sequence[str]) -> bool:
-    """Return whether a browser is opening "/", which S3 would reject as an anonymous ListBuckets."""
+    """Return whether a browser is opening "/".
+
+    The S3 API would treat such a request as an anonymous ListBuckets call, and reject it.
+    """
     return (
         environ["bleepstore.target"] == "/"
         and environ["REQUEST_METHOD"] in ("GET", "HEAD")

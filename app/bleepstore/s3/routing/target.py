@@ -48,8 +48,8 @@ def is_control(raw_target: str, headers: Headers) -> bool:
     """Return whether a request is for the S3 Control API, whose paths start with /v20180820/.
 
     A bucket could also be called v20180820, so the request must also have x-amz-account-id, which only S3 Control
-    clients send. The header must be signed, so an attacker cannot add it to another user's signed request or presigned
-    URL.
+    clients send. An attacker cannot add this header to another user's signed request or presigned URL, because
+    authentication rejects the request if the signature does not cover the header.
     """
     return ACCOUNT_ID in headers.values and raw_target.startswith(CONTROL_PREFIX)
 
@@ -57,9 +57,7 @@ def is_control(raw_target: str, headers: Headers) -> bool:
 def parse_query(raw: str) -> Query:
     """Parse a query string, in which "+" means a space (unlike in a path). Raises: InvalidURI.
 
-    The result may omit a final X-Amz-Signature parameter, so that it can be cached. The rest of the query is identical
-    in all URLs that a client presigns within one second. Authentication is not affected, because it reads the signature
-    from the raw query.
+    Do not rely on finding X-Amz-Signature in the result. Authentication reads the signature from the raw query.
     """
     if not raw:
         return _NO_QUERY
@@ -67,6 +65,8 @@ def parse_query(raw: str) -> Query:
         return _cached_short(raw)  # short queries are usually a sub-resource or a listing
     before, separator, signature = raw.rpartition(_SIGNATURE)
     if separator and len(before) <= _CACHED_MAX_CHARS and len(signature) == 64 and signature.isalnum():
+        # URLs that a client presigns within one second have the same query, apart from the signature at the end.
+        # Dropping the signature lets them share one cache entry.
         return _cached_presigned(before)
     return _read_query(raw)
 

@@ -13,8 +13,13 @@ from bleepstore.s3.request import S3Request
 def requested_acl(request: S3Request, owner_id: str) -> Acl:
     """Return the ACL that a `PUT ?acl` request sets on a bucket or object owned by `owner_id`.
 
-    Raises: UnexpectedContent (both ACL headers and a body), MissingSecurityHeader (neither), MalformedACLError,
-    InvalidRequest (both canned and explicit grants), InvalidArgument, UnresolvableGrantByEmailAddress.
+    The request must give the ACL either in its headers or in its body.
+
+    Raises:
+        UnexpectedContent: the request has both ACL headers and a body.
+        MissingSecurityHeader: the request has no ACL headers and no body.
+        InvalidRequest: the headers give both a canned ACL and explicit grants, or too many grants.
+        MalformedACLError, InvalidArgument, UnresolvableGrantByEmailAddress: the ACL is invalid.
     """
     in_headers = acl_from_headers(request.headers, owner_id, request.bucket.owner_id, request.store.directory)
     body = read_all(request.payload, xml.CONFIGURATION_MAX_BYTES)

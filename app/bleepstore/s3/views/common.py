@@ -22,8 +22,8 @@ _INTEGER_MAX = 2_147_483_647
 def require_object(request: S3Request) -> Version:
     """Return the object version that the request addresses, which is never a delete marker.
 
-    The view's route must be declared to look up the version in advance, because this function only checks
-    `request.version`. Source: specs/versioning.md.
+    This function only checks `request.version` and does no lookup, so the view's route must specify `Needs.VERSION` or
+    `Needs.CONTENT`. Source: specs/versioning.md.
 
     Raises:
     * NoSuchKey if the key has no object. If the current version is a delete marker, the error includes its id.
@@ -72,10 +72,13 @@ def abort_headers(request: S3Request, upload: Upload) -> dict[str, str]:
 
 
 def limit_parameter(query: Query, name: str, maximum: int, *, minimum: int = 0, largest: int = _INTEGER_MAX) -> int:
-    """Return the page size from the query parameter `name`, capped at `maximum`. The default is also `maximum`.
+    """Return the page size that the query parameter `name` requests, or `maximum` if the parameter is absent or empty.
 
-    Raises: InvalidArgument unless the parameter is an integer from `minimum` to `largest`. A value between `maximum`
-    and `largest` is therefore capped rather than rejected.
+    A page size above `maximum` is reduced to it. For example, max-keys=5000 gives 1000 if `maximum` is 1000.
+
+    `minimum` and `largest` are used only for validation: they are the lowest and highest values that a client may send.
+
+    Raises: InvalidArgument if the value is outside that range, or is not an integer.
     """
     text = query.get(name)
     if not text:

@@ -104,9 +104,9 @@ def _is_same_object(request: S3Request, found: Lookup, source: Version) -> bool:
 
 
 def _changes_object(request: S3Request, source: Version) -> bool:
-    """Return whether copying an object onto itself counts as changing its storage class, redirect or encryption.
+    """Return whether copying an object onto itself changes its storage class, website redirect or encryption.
 
-    It counts as a change in any of these cases:
+    Each of these cases counts as a change:
 
     * The request has a storage class, website redirect or encryption header.
     * The bucket has a default encryption configuration, even if the object already matches it (as at AWS).

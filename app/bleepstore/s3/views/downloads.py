@@ -1,6 +1,6 @@
 """Downloads many objects as one tar or ZIP archive, selected by a prefix or by a list of keys.
 
-This is a BleepStore extension. Its sub-resource includes the product name, so it cannot collide with a future S3
+This is a BleepStore extension. It is requested with `?bleepstore-archive`, a name that cannot collide with a future S3
 operation. See specs/archives.md.
 """
 
@@ -122,8 +122,8 @@ def _require(request: S3Request, key: str) -> archives.Found:
 def _exists(request: S3Request, key: str) -> bool:
     """Return whether an object exists at `key`, without checking the caller's permissions.
 
-    `_require()` cannot tell whether an object exists. If the caller lacks list permission, it raises AccessDenied for
-    missing objects as well as for forbidden ones.
+    Use this to tell a missing object from a forbidden one. `_require()` raises AccessDenied for both if the caller
+    lacks list permission.
     """
     version = lookup.version(request.store, request.bucket.name, key, None).version
     return version is not None and not version.is_delete_marker

@@ -191,23 +191,23 @@ def _upload_id(request: S3Request) -> str:
 def _upload(request: S3Request) -> Upload:
     """Return the multipart upload that the request names, after checking that the caller may use it.
 
-    The upload may already be completed. The caller must be its initiator or the bucket owner, or be allowed the
-    request's action by the bucket policy. If the action is s3:PutObject and policies apply, those policies must also
-    allow writing the object.
+    An upload may be used by its initiator, by the bucket owner, and by anyone to whom a policy grants the request's
+    action. The returned upload may already be completed.
 
-    Raises: AccessDenied, NoSuchUpload. If the upload does not exist, only callers who may write to the key or may use
-    any upload get NoSuchUpload. Other callers get AccessDenied.
+    Raises: AccessDenied, NoSuchUpload.
 
     Source: "Multipart upload API and permissions", AWS S3 user guide.
     """
     try:
         upload = uploads.find_upload(request.store, request.bucket.name, request.key, _upload_id(request))
     except NoSuchUpload:
+        # Report a missing upload only to callers who may use other users' uploads or write to the key.
         if may_use_any_upload(request) or may(request, "s3:PutObject", request.key):
             raise
         raise AccessDenied from None
     is_initiator = upload.initiator_id == request.principal.caller_id and not request.principal.is_anonymous
     if request.rule.action == "s3:PutObject" and policies_apply(request):
+        # The bucket and identity policies must also allow a PutObject with the upload's properties, such as its tags.
         stored_headers.require(
             request, upload, partial(_require_write, is_initiator=is_initiator), or_none=is_initiator
         )

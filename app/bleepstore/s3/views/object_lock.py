@@ -1,6 +1,8 @@
-"""The views for Object Lock: they get and set a bucket's lock configuration, and a version's retention and legal hold.
+"""The views for Object Lock.
 
-The operations on the bucket are GetObjectLockConfiguration and PutObjectLockConfiguration.
+* A bucket's lock configuration: GetObjectLockConfiguration, PutObjectLockConfiguration.
+* A version's retention: GetObjectRetention, PutObjectRetention.
+* A version's legal hold: GetObjectLegalHold, PutObjectLegalHold.
 """
 
 from __future__ import annotations

@@ -54,9 +54,9 @@ def lacks(error: type[S3Error]) -> View:
 
 
 def _lists(root: str) -> View:
-    """Return a stub view for unsupported bucket configurations that are identified by `id`, such as inventories.
+    """Return a stub view for an unsupported feature that allows several configurations per bucket, such as inventory.
 
-    The view responds to a list request with an empty list, and to a request for one `id` with NoSuchConfiguration.
+    A request for one configuration (`?id=...`) gets NoSuchConfiguration. A request to list them gets an empty list.
     """
 
     def list_or_get(request: S3Request) -> S3Response:

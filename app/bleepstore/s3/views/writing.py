@@ -72,7 +72,7 @@ def new_object_encryption_headers(request: S3Request, new: NewObject) -> list[tu
 
 
 def version_id_header(published: Published) -> list[tuple[str, str]]:
-    """Return the `x-amz-version-id` header for a new version, or no header unless versioning is enabled."""
+    """Return the new version's `x-amz-version-id` header if versioning is enabled, otherwise an empty list."""
     if published.versioning is not Versioning.ENABLED:
         return []
     return [("x-amz-version-id", published.version_id)]

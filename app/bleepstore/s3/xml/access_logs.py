@@ -65,7 +65,7 @@ def _grant(grant: Element) -> Grant:
 
 
 def bucket_logging_status(configuration: Configuration | None, directory: Directory) -> bytes:
-    """Render BucketLoggingStatus. The document is empty if access logging is disabled."""
+    """Render BucketLoggingStatus. If access logging is disabled, the root element has no children."""
     if configuration is None:
         return document("BucketLoggingStatus")
     grants = "".join(grant_element(grant, directory) for grant in configuration.grants)

@@ -102,7 +102,7 @@ def etag_element(etag: str) -> str:
 
 
 def checksum_elements(checksum: Checksum | None, *, with_type: bool = True) -> str:
-    """Return the element of a checksum, such as ChecksumSHA256, followed by ChecksumType if `with_type` is true."""
+    """Render a checksum as an XML element such as ChecksumSHA256, followed by ChecksumType if `with_type` is true."""
     if checksum is None:
         return ""
     value = element(element_name(checksum.algorithm), checksum.value)

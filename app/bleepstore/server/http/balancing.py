@@ -1,7 +1,7 @@
 """Balances connections across workers, using a connection count per worker in shared memory.
 
 The workers share one listener, so the kernel wakes all of them and the first one accepts everything that is waiting. To
-prevent that, a worker with more connections than another lets the other accept first.
+prevent that, a busy worker lets workers with fewer connections accept first.
 """
 
 from __future__ import annotations

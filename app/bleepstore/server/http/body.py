@@ -114,12 +114,12 @@ class BodyReader:
             return True
 
     def read_into(self, room: memoryview) -> int | None:
-        """Copy body bytes that have already arrived into the buffer `room`.
+        """Copy the available bytes of the body into the buffer `room`, waiting at most BRIEF_WAIT_MS.
 
-        Return the count, or None if there are none.
+        Return the number of bytes copied, or None if there were none. The method waits only if no bytes are available
+        and the client has been sending quickly.
 
-        Safe to call from any thread. If no bytes are available but the client has been sending quickly, wait up to
-        BRIEF_WAIT_MS for more. Raises the same errors as `receive`.
+        Safe to call from any thread. Raises the same errors as `receive`.
         """
         if not self._is_plain:
             piece = self._take_piece(len(room))

@@ -1,8 +1,8 @@
 """Serves one client connection: reads a request's headers, runs the application, sends the response, and repeats.
 
-An idle connection has no greenlet. When bytes arrive, the event loop calls `_on_readable`, which receives them and
-starts the request immediately in a pooled greenlet. Unlike the callback, code in that greenlet may wait for I/O. Most
-requests never wait, and complete before the callback returns. A connection's requests are served in order, one per loop
+An idle connection has no greenlet. When bytes arrive, the event loop calls `_on_readable`. That method must not wait
+for I/O, so it receives the bytes and immediately starts the request in a pooled greenlet, which may wait. Most requests
+never wait, and complete before `_on_readable` returns. A connection's requests are served in order, one per loop
 iteration.
 
 This module knows nothing about S3 operations, but it rejects bad requests with S3 errors (error_responses.py).
@@ -249,8 +249,8 @@ class Connection:
         """Run the application and send its response. Return whether the connection can be reused.
 
         `block` is the raw request line and headers, and `head` is their parsed form. If the request has already been
-        routed, `read` holds the route. `cache_missed` is True if the caller has already checked the response cache and
-        found nothing.
+        routed, the route is taken from the argument `read`. `cache_missed` is True if the caller has already checked
+        the response cache and found nothing.
         """
         response = Response(self._transport, head, wire, self._service.limits)
         body: Any = None
@@ -391,10 +391,10 @@ class Connection:
                 return None
 
     def _await_request(self) -> bool:
-        """Wait for the next request and return whether it arrived.
+        """Wait for a request when the receive buffer is empty. Return whether one arrived.
 
-        The TLS subclass overrides this method. A plain connection never needs to wait here, because it starts serving a
-        request only after the first bytes have arrived. This implementation therefore just returns False.
+        Only the TLS subclass waits. A plain connection starts serving only once a request's first bytes are in the
+        buffer, so an empty buffer means that there is no request to serve, and the result is always False.
         """
         return False
 

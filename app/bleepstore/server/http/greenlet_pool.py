@@ -33,7 +33,7 @@ class GreenletPool:
         self._first: Callable[[], object] = _nothing
 
     def run(self, function: Callable[[], object]) -> None:
-        """Start a function in a pooled greenlet. The hub reports any exception that the function raises.
+        """Start a function in a pooled greenlet. If the function raises an exception, gevent's hub reports it.
 
         Call this only from an event loop callback, because the greenlet switches back to the hub, not to the caller.
         """
@@ -62,4 +62,4 @@ class GreenletPool:
 
 
 def _nothing() -> None:
-    """Do nothing. This is the placeholder in `GreenletPool._first` when no function is waiting for a new greenlet."""
+    """Do nothing. `GreenletPool._first` holds this placeholder except while a new greenlet is being started."""

@@ -130,10 +130,11 @@ class TemplateMatcher:
     def learn(
         self, block: bytes, head: RequestHead, routed: Routed, alike: Callable[[Routed, Headers], TemplateRouter | None]
     ) -> None:
-        """Count a request that needed a full parse, and occasionally make it the template for parsing later ones.
+        """Consider a request as the new template. Call this for a request that had to be parsed in full.
 
-        The template is replaced at the 1st, 2nd, 4th, 8th … request that is counted. The parameter `alike` is the
-        method `FastPath.alike()`, which returns a router for requests that are similar to this one.
+        Only the 1st, 2nd, 4th, 8th … such request replaces the template.
+
+        A template also routes the requests that match it. Pass `FastPath.alike` as `alike` to build its router.
         """
         if head.minor_version == 0 or "authorization" not in head.fields:
             return

@@ -58,6 +58,5 @@ class NextTick:
 def _nothing() -> None:
     """Do nothing. This is the callback that gevent requires for the idle watcher.
 
-    The watcher has no work to do. It is started only because the event loop does not block while an idle watcher is
-    active.
+    The watcher's only purpose is to keep the event loop from blocking while calls are queued.
     """

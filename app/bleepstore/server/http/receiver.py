@@ -160,23 +160,23 @@ class Receiver:
     # -- receiving in threads (not available with TLS) -----------------------------------------------------------
 
     def wait_paced(self, pace: MinTransferRate, least_bytes: int) -> float:
-        """Wait on the gevent hub until `least_bytes` have arrived or the input has ended. Raises: TooSlow.
+        """Wait on the gevent hub until there is input to read or the input has ended. Return the seconds waited.
 
-        The wait can also end with fewer bytes:
+        The method tries to wait for `least_bytes`, but settles for fewer if the client is slow.
 
-         * If the client is slow, a smaller amount is enough, because the kernel cannot buffer `least_bytes` for every
-           connection.
-         * When the timeout given by `pace` expires, a single byte is enough.
+        After reading the input, pass the returned seconds and the number of bytes read to `pace.note()`. The result
+        leaves out any waiting time that this method has already reported to `pace`.
 
-        `pace` enforces the client's minimum transfer rate. Return the seconds of waiting that `pace` has not counted
-        yet. After reading the input, the caller must pass those seconds and the number of bytes read to `pace.note()`.
+        Raises: TooSlow if the client falls below the minimum transfer rate that `pace` enforces.
         """
         while True:
             began = monotonic()
             wait_s = pace.wait_s()
             if (
                 self._wait_readable(least_bytes, min(wait_s, FAST_S))
+                # Wait for less from a slow client. The kernel cannot buffer `least_bytes` for every connection.
                 or (wait_s > FAST_S and self._wait_readable(min(least_bytes, SLOW_LOW_WATER_BYTES), wait_s - FAST_S))
+                # It is time for `pace` to check the rate, so read whatever has arrived, even a single byte.
                 or self.has_arrived()
             ):
                 return monotonic() - began
@@ -254,7 +254,7 @@ class Receiver:
     def has_arrived(self) -> bool:
         """Return whether the socket has unread bytes in the kernel's receive buffer. Safe to call from any greenlet.
 
-        On a TLS connection, this checks for encrypted bytes.
+        On a TLS connection, input that the TLS layer has already read from the kernel does not count.
         """
         try:
             result = fcntl.ioctl(self._sock.fileno(), termios.FIONREAD, b"\0\0\0\0")

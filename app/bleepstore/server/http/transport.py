@@ -140,7 +140,7 @@ class Transport(Receiver):
             return
 
     def _yield_if_due(self, sent: int) -> None:
-        """Let the worker's other connections run each time that another YIELD_AFTER_BYTES bytes have been sent.
+        """Yield to the worker's other connections after every YIELD_AFTER_BYTES bytes sent.
 
         Otherwise a fast client could monopolise the worker.
         """

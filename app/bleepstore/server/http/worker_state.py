@@ -107,7 +107,7 @@ class Service:
         """Begin shutting down. Requests that have already arrived are still served.
 
         Idle connections that have served a request are closed immediately. Connections that have not sent a request yet
-        stay open: the worker gives them `fresh_grace_ms`, and then calls `end_idle` to close them.
+        stay open for a grace period (`fresh_grace_ms`), after which the worker calls `end_idle` to close them.
         """
         self.is_stopping = True
         for connection in list(self._connections):

@@ -205,9 +205,9 @@ class GcpUpstream(Upstream):
         self._require_bucket_in(self.session.send("GET", self._url("", maxResults="1", fields="nextPageToken")))
 
     def _require_bucket_in(self, response: requests.Response) -> None:
-        """Check the response to a request for which a 404 can only mean that the bucket is missing.
+        """Check that a request succeeded. Use this when a 404 can only mean that the bucket is missing.
 
-        Raises: GoogleAPICallError, UpstreamError.
+        Raises: UpstreamError for a 404; GoogleAPICallError for any other failure.
         """
         if response.status_code == errors.MISSING:
             raise UpstreamError(_NO_BUCKET)

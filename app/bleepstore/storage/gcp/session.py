@@ -57,7 +57,8 @@ class GcpSession:
         """Send a request and return the response, whatever its status.
 
         A `url` that begins with a slash is relative to the service's address.
-        Raises: UpstreamError if there are no credentials; the exceptions of requests and google.auth.
+
+        Raises: UpstreamError if there are no credentials; any exception from the `requests` or `google.auth` library.
         """
         client = self._client or self._source.obtain(self._connect)
         # `_http` is private, but Google itself recommends using it to enlarge the connection pool.

@@ -52,8 +52,8 @@ class LocalDirectories:
     def open(self) -> None:
         """Open the directory tree, and create any missing directories. Raises: OSError, ServiceUnavailable.
 
-        Even if this method raises an error, the tree counts as open as long as the `blobs` directory exists. Existing
-        blobs can then still be read.
+        If this fails but the `blobs` directory exists, `is_open` still becomes true, so that existing blobs can be
+        read.
         """
         if self._opened is not None:
             return
@@ -70,7 +70,7 @@ class LocalDirectories:
                 self._had_mark = os.path.exists(self.mark)
 
     def write_mark(self, mark: bytes, temporary_name: str) -> None:
-        """Write the ownership marker, the file in the backend's root directory that identifies the store that uses it.
+        """Write the ownership marker, a file in the root directory that says which store this backend belongs to.
 
         The marker is written even if the root directory has been replaced since `open()` was called, for example by a
         remount. It then goes into the new directory.
@@ -98,13 +98,11 @@ class LocalDirectories:
         return self._opened is not None
 
     def is_current(self) -> bool:
-        """Return whether the storage directory is still the one that `open()` found. Raises: OSError.
-
-        Before `open()` and after `close()`, only the marker file that identifies the directory's owner is checked. The
-        result is then False only if that file was seen earlier and is now missing.
-        """
+        """Return False if the storage directory has disappeared or been replaced, otherwise True. Raises: OSError."""
         try:
             if self._opened is None:
+                # The tree is not open, so there is no inode to compare. The only sign of a change is that the ownership
+                # marker is missing, although an earlier `open` found it or `write_mark` wrote it.
                 return not self._had_mark or files.exists(self.mark)
             return _identity(self.blobs) == self._opened
         except OSError as error:

@@ -97,11 +97,10 @@ def replace(path: str, content: bytes, temporary: str) -> None:
 def set_direct(fd: int, *, is_direct: bool) -> None:
     """Turn direct I/O, which bypasses the page cache, on or off for an open file.
 
-    This is used instead of passing O_DIRECT to `open()`. If the file system rejects that flag, `open()` fails but still
-    creates the file.
-
     Raises: OSError if the file system does not support direct I/O.
     """
+    # Passing O_DIRECT to `open()` would be simpler, but on a file system that rejects the flag, `open()` creates the
+    # file and then fails.
     flags = fcntl.fcntl(fd, fcntl.F_GETFL)
     fcntl.fcntl(fd, fcntl.F_SETFL, flags | O_DIRECT if is_direct else flags & ~O_DIRECT)
 
@@ -115,7 +114,10 @@ def sync_directory(directory: str) -> None:
 
 
 def try_write(path: str, fd: int) -> None:
-    """Test that the storage is writable: write and fsync one byte to a new, open file, then close and delete the file."""
+    """Test that the storage is writable, by writing one byte to `fd` and calling fsync.
+
+    The caller must have created the file `path` and opened it as `fd`. This function closes and deletes it.
+    """
     try:
         try:
             os.write(fd, b".")
@@ -145,7 +147,7 @@ class Space:
         self._least_bytes = 0
 
     def require(self, size_bytes: int) -> None:
-        """Raise SlowDown if writing `size_bytes` would leave less free space than the minimum that must stay free."""
+        """Raise SlowDown if writing `size_bytes` would leave less free space than the required reserve."""
         now_s = self._monotonic()
         if self._queried_at is None or now_s - self._queried_at >= SPACE_EVERY_S:
             self._query()

@@ -32,7 +32,8 @@ _NO_LOCKS = frozenset({errno.ENOLCK, errno.EOPNOTSUPP, errno.ENOSYS})
 class ProcessTempDir:
     """This process's directory for temporary files. Thread-safe.
 
-    The directory is created inside `parent` on first use, which is after the fork. `parent` itself must already exist.
+    The directory is created on first use, by which time the server has forked its workers. It is created inside
+    `parent`, which must already exist.
     """
 
     def __init__(self, parent: str) -> None:

@@ -3,7 +3,10 @@
 The file has this layout:
 
     the magic string (MAGIC)
-    for each blob: reference, time, size, CRC-32 of those fields and the content; then the content
+    for each blob:
+        a header (reference, time, size)
+        one CRC-32 that covers both header and content
+        the content
     at the end: an all-zero reference, and the number of blobs
 
 A new snapshot is written next to the old one, fsynced, and renamed over it. A kill at any moment therefore leaves one
@@ -104,8 +107,8 @@ class Snapshot:
 
         A blob's content is a list of chunks. Each is READ_BYTES long, except that the last may be shorter.
 
-        Raises: ServiceUnavailable if the file is damaged. If the backend started empty instead, its next snapshot would
-        overwrite the blobs that are still intact.
+        Raises: ServiceUnavailable if the file is damaged. Treating a damaged file as empty would lose data, because the
+        next snapshot would overwrite the blobs that are still intact.
         """
         if not self.exists():
             return

@@ -2,7 +2,7 @@
 
 A backend creates these objects in the service:
 
-    <prefix>blobs/4f/4f0c…    a blob; its name ends with the reference, 32 hexadecimal digits
+    <prefix>blobs/4f/4f0c…    a blob, named by its id (a `BlobRef` of 32 hexadecimal digits)
     <prefix>probe/9b1f…       a test object that one process writes periodically, to check that writes succeed
     <prefix>identity.json     records which store owns the location; the only object that is ever replaced
 

@@ -1,8 +1,7 @@
 """Error handling for credentials that a vendor's library obtains from a file, a program or a service.
 
-These libraries do not raise only their own exception classes. They also let other exceptions escape, for example if a
-file is unreadable or a response is unexpected. This module catches them all, so that none stops the server or looks
-like a bug in BleepStore.
+Besides their own exception classes, these libraries let other exceptions escape, for example if a file is unreadable or
+a response is unexpected. This module catches them all, so that none stops the server or looks like a bug in BleepStore.
 """
 
 from __future__ import annotations

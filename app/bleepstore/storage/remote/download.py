@@ -19,9 +19,9 @@ ENDS_EARLY = Trouble(Kind.WRONG, "EndsEarly")
 class RemoteBody:
     """An iterator over exactly the bytes [start, end) of one blob, in chunks of at most CHUNK_MAX_BYTES.
 
-    The constructor starts the download. If the download breaks or ends early, it is resumed at the same position. The
-    number of attempts is limited for each chunk, not for the whole download. Different threads may use the iterator,
-    but only one at a time.
+    The constructor starts the download. If the download breaks or ends early, it is resumed at the same position. Only
+    a limited number of attempts is allowed, but the count starts again with each chunk. Different threads may use the
+    iterator, but only one at a time.
     """
 
     def __init__(

@@ -1,4 +1,6 @@
-"""Memory for upload parts that are waiting to be sent to a storage service, limited per backend and worker.
+"""Memory for upload parts that are waiting to be sent to a storage service.
+
+Each worker has a separate memory limit for each backend.
 
 A writer that is waiting for its client marks itself idle. If another writer needs memory, the writer that has been idle
 longest spills its bytes to an unnamed temporary file. A paused client therefore cannot block other uploads, and no disk

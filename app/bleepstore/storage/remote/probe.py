@@ -39,9 +39,8 @@ class Probe:
     def health(self) -> Health:
         """Return the result of the latest health check. This call takes less than a second.
 
-        If the result is older than FRESH_S, start a new check and wait up to WAIT_MAX_S for it. If the check is still
-        running after that wait, return the previous result. If the check has been running for longer than SLOW_S, or
-        there is no previous result, report a failure.
+        A result older than FRESH_S triggers a new check. If that check does not finish in time, the previous result is
+        returned. A check that appears to hang is reported as a failure.
         """
         with self._lock:
             now_s = self._monotonic()
@@ -53,7 +52,7 @@ class Probe:
         done.wait(WAIT_MAX_S)
         with self._lock:
             running_s = 0.0 if self._began_s is None else self._monotonic() - self._began_s
-            if self._health is None or running_s > SLOW_S:
+            if self._health is None or running_s > SLOW_S:  # there is no result to fall back on, or the check hangs
                 return Health(ok=False, detail=f"no answer for {running_s:.0f} s")
             return self._health
 

@@ -1,8 +1,8 @@
 """Temporary files that hold upload parts when there is not enough memory for them.
 
-Each file is checked against a CRC when it is read back. The storage service's checksum cannot detect corruption on the
-local disk, because that checksum is computed only afterwards, when the part is sent. Without the CRC, corrupted bytes
-would be stored and acknowledged.
+Each file is checked against a CRC when it is read back. Without this check, bytes that the local disk corrupted would
+be stored and acknowledged. The storage service's checksum would not catch them, because it is computed from the bytes
+that were read back.
 """
 
 from __future__ import annotations
@@ -30,7 +30,10 @@ class SpilledParts:
         return len(self._files)
 
     def append(self, content: memoryview) -> None:
-        """Append bytes to the queue. If this raises OSError, some of the bytes may already have been appended."""
+        """Append bytes to the last part, and start a new part whenever that one is full.
+
+        If this raises OSError, some of the bytes may already have been appended.
+        """
         while content:
             if self._last_bytes == PART_BYTES:
                 self._files.append(_unnamed_file())

@@ -110,9 +110,10 @@ class Upstream(ABC):
     def replace(self, name: str, content: memoryview) -> None:
         """Store an object like `put()`, but atomically replace any existing object of the same name.
 
-        This is used only for the ownership marker, a small object that identifies the store that owns this bucket.
-        Blobs are never replaced (invariant I1 in DESIGN.md). An adapter needs this method only if its backend stores
-        such a marker, which the backend declares by setting `keeps_mark`.
+        Blobs are never replaced (invariant I1 in DESIGN.md), so this is used only for the ownership marker. The marker
+        is a small object that identifies the metadata database that the blobs belong to.
+
+        Implement this method only if the backend sets `keeps_mark`, which declares that it stores a marker.
         """
         raise NotImplementedError
 

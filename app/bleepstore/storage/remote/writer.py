@@ -55,8 +55,8 @@ class RemoteWriter(RoomWriter):
     def room(self) -> memoryview:
         """Return a writable buffer for the blob's next bytes. Call `wrote()` after putting bytes into it.
 
-        The result is the unused end of the writer's own buffer. The bytes already in that buffer stay unchanged until
-        it is full, so another thread may keep reading them.
+        The result is the unused end of the writer's own buffer. Earlier bytes are not overwritten until that buffer is
+        full, so the caller can hash them in another thread while it receives more.
 
         Raises: SlowDown, ServiceUnavailable, InternalError, EntityTooLarge.
         """
@@ -274,8 +274,8 @@ class RemoteWriter(RoomWriter):
     def _send_from_files(self, spilled: SpilledParts) -> None:
         """Send the parts that are waiting in temporary files, except the last part, which may still grow.
 
-        Sending a part needs memory and a free upload slot. If either is unavailable, the remaining parts are normally
-        left for a later call. The method waits instead while more than SPILLED_MAX parts are in files.
+        Sending a part needs memory and a free upload slot. If more than SPILLED_MAX parts are in files, wait for both.
+        Otherwise, send only the parts that can go at once, and leave the rest for a later call.
         """
         while len(spilled) > 1:
             must_wait = len(spilled) > SPILLED_MAX

@@ -260,12 +260,13 @@ class SqliteStorage(ObjectStorage):
     def _owner(self) -> str:
         """Return the name that identifies this process in the `owner` column of its unfinished blobs.
 
-        It is the name of a directory that this process keeps locked to show that it is alive. If that directory has
-        been removed, a new one is created, and later blobs get the new name.
+        Each writing process shows that it is alive by locking its own directory in `<database path>.writers`. The
+        result is the name of that directory.
         """
         with suppress(FileExistsError):
             file_modes.make_directory(self._owners)
         path = self._own.path()
+        # If the directory has been removed, create a new one. Later blobs then have the new name as their owner.
         return os.path.basename(path if os.path.isdir(path) else self._own.another(path))
 
     def _abandon(self, blob_id: int) -> bool:

@@ -217,8 +217,8 @@ class Database:
     def writing(self, *, durable: bool) -> Iterator[apsw.Connection]:
         """Yield a connection inside a write transaction, and commit the transaction when the `with` block ends.
 
-        If `durable` is False, the commit is not fsynced, so a power cut can lose it until a later transaction commits
-        with `durable=True`. Commits are never lost out of order: if one is lost, so are all later ones.
+        If `durable` is False, the commit is not fsynced. It becomes safe from a power cut once a later transaction
+        commits with `durable=True`. Commits are never lost out of order: if one is lost, so are all later ones.
         """
         with self._mutex, as_s3_errors():
             writer = self._writer

@@ -1,4 +1,4 @@
-"""Reads and writes the ownership marker, which identifies the metadata that a SQLite file's blobs belong to.
+"""Reads and writes the ownership marker, which records which metadata database owns a SQLite file's blobs.
 
 The marker is stored in a one-row table that older releases ignore.
 """
@@ -11,7 +11,7 @@ _TABLE = "CREATE TABLE IF NOT EXISTS identity (id INTEGER PRIMARY KEY, mark BLOB
 
 
 def read_mark(database: Database) -> bytes | None:
-    """Return the ownership marker, which identifies the metadata that the blobs belong to, or None if there is none.
+    """Return the ownership marker, or None if there is none. It records which metadata database owns the blobs.
 
     Raises: ServiceUnavailable, SlowDown, InternalError.
     """
@@ -23,7 +23,7 @@ def read_mark(database: Database) -> bytes | None:
 
 
 def write_mark(database: Database, mark: bytes) -> None:
-    """Write the ownership marker, which identifies the metadata that the blobs belong to, into the database file.
+    """Write the ownership marker into the SQLite file. It records which metadata database owns the blobs.
 
     If the file has been replaced since `database` was opened, the marker is written to the new file, not to the one
     that is still open. If `database` is not open and the file is missing, the file is created.

@@ -4,13 +4,13 @@ If the file is replaced, for example by an older copy, the log does not belong t
 detect this, the database contains a random id and a count of its complete checkpoints. After each complete checkpoint,
 both values are copied to a separate state file:
 
-    objects.db          table `checkpoints`, one row: a random id of this file's history, and the counter
+    objects.db          table `checkpoints`, one row: the random id and the checkpoint count
     objects.db.state    the same two values, as text
 
-The check reads the database file alone, without its log. If the database file has a lower counter or a different id
+The check reads the database file alone, without its log. If the database file has a lower count or a different id
 than the state file, it has been replaced.
 
-Older releases update neither the table nor the state file.
+Older releases update neither the table nor the state file, so their checkpoints are not counted.
 """
 
 from __future__ import annotations
@@ -60,10 +60,10 @@ class WalGuard:
             raise ServiceUnavailable(message)
 
     def begin(self) -> None:
-        """Check that the write-ahead log belongs to the database file, before the database is opened for writing.
+        """Check that the write-ahead log belongs to the database file. Call this before opening the file for writing.
 
-        The check detects a replaced database file by comparing it with values saved in `<database>.state`. A
-        replacement is harmless if there is no log. In that case, the saved values are updated to match the new file.
+        If there is no log, any database file is accepted, even one that has replaced the original. Later checks then
+        expect that file.
 
         Raises: the same errors as `require()`.
         """
@@ -71,7 +71,8 @@ class WalGuard:
         if not self._has_log():
             found = self._position_without_log()
             if found != self._read_state():
-                self._write_state(found)  # the file was replaced by one that needs no log
+                # The database file was replaced, which is harmless without a log. Save the new file's id and count.
+                self._write_state(found)
 
     def checkpoint(self, writer: apsw.Connection) -> None:
         """Checkpoint as much of the write-ahead log as current readers allow. Raises: apsw.Error, OSError."""

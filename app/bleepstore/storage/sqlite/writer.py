@@ -45,7 +45,7 @@ class SqliteWriter(RoomWriter):
         return self._buffer[self._held :]
 
     def wrote(self, count: int) -> None:
-        """Append the first `count` bytes of the buffer that `room()` returned to the blob.
+        """Append `count` bytes to the blob. The caller has put them at the start of the buffer from `room()`.
 
         Bytes are collected in memory, and written to the database once they fill a chunk.
 
