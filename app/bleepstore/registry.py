@@ -162,7 +162,10 @@ def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> typ
 def _missing(setting: str, name: str, entry: Entry, error: ImportError) -> str:
     if entry.extra is None:
         return f"{setting}: {name} cannot be loaded: {error}"
-    return f"{setting}: {name} needs packages that are not installed ({error.name}): pip install 'bleepstore[{entry.extra}]'"
+    return (
+        f"{setting}: {name} needs packages that are not installed ({error.name}): "
+        f"pip install 'bleepstore[{entry.extra}]'"
+    )
 
 
 def _third_party(group: str) -> dict[str, Entry]:

@@ -64,7 +64,10 @@ def run_service(service: dict[str, Any], server: RunningServer, home: Path, comm
     ("file", "setup"), [("docker-compose", "createbuckets"), ("users", "setup"), ("access-keys", "setup")]
 )
 def test_a_compose_files_script_prepares_the_server(tmp_path: Path, file: str, setup: str) -> None:
-    """The script runs twice, as on a second `docker compose up`. The application then uses the keys that it was given."""
+    """The script runs twice, as on a second `docker compose up`.
+
+    The application then uses the keys that it was given.
+    """
     services = yaml.safe_load((FILES / f"{file}.yaml").read_text())["services"]
     root = variables(services["minio"])
     server = RunningServer(

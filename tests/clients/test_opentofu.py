@@ -91,7 +91,10 @@ def dead_end() -> Iterator[str]:
 
 @pytest.fixture
 def tofu(server: RunningServer, dead_end: str, tmp_path: Path) -> Tofu:
-    """OpenTofu in a directory with the manual's state backend. Requests for hosts other than 127.0.0.1 hit `dead_end`."""
+    """OpenTofu in a directory with the manual's state backend.
+
+    Requests for hosts other than 127.0.0.1 hit `dead_end`.
+    """
     program, mirror = require_opentofu()
     home = tmp_path / "tofu"
     home.mkdir()

@@ -42,7 +42,10 @@ FAR_MS = 1 << 50
 
 
 def meeting_point() -> Callable[[], None]:
-    """Return a function that blocks the first racing thread until a second arrives. It never blocks the test's thread."""
+    """Return a function that blocks the first racing thread until a second arrives.
+
+    It never blocks the test's thread.
+    """
     own, arrivals, met = threading.current_thread(), count(1), threading.Event()
 
     def meet() -> None:

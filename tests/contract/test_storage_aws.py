@@ -52,7 +52,10 @@ def make_storage(endpoint: str, place: Path, **settings: str) -> AwsStorage:
 
 @functools.cache
 def client_of(endpoint: str) -> Any:
-    """Return a client for the service, creating the bucket if needed. It is cached because clients are slow to create."""
+    """Return a client for the service, creating the bucket if needed.
+
+    It is cached because clients are slow to create.
+    """
     client = boto_client(endpoint, ACCESS_KEY, SECRET_KEY)
     if BUCKET not in {each["Name"] for each in client.list_buckets()["Buckets"]}:
         client.create_bucket(Bucket=BUCKET)

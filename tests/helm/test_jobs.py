@@ -97,7 +97,10 @@ def test_helm_test_does_not_ask_an_open_server_for_refusals(
 
 
 def test_the_load_test_runs_as_its_job_has_it(chart: Rendered, server: RunningServer, tmp_path: Path) -> None:
-    """The three containers run in order and share volumes. Locust imports the server's code that the first one copied."""
+    """The three containers run in order and share volumes.
+
+    Locust imports the server's code that the first one copied.
+    """
     require_locust()
     spec = chart.one("Job")["spec"]["template"]["spec"]
     sandbox = Sandbox(chart, spec, tmp_path / "pod", {}).fill()

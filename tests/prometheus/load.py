@@ -110,7 +110,10 @@ class Load:
             sock.recv(1_000)
 
     def _use_the_gateway(self, s3: Any, count: int) -> None:
-        """Use the gateway. Its upstream rejects an occasional request, which is retried, but too rarely for an alert."""
+        """Use the gateway.
+
+        Its upstream rejects an occasional request, which is retried, but too rarely for an alert.
+        """
         if count % 16 == 15:
             self._proxy.add(Fault(answer(503, b"<Error><Code>SlowDown</Code></Error>")))
         s3.put_object(Bucket="through", Key="k", Body=LARGE)

@@ -31,7 +31,10 @@ class Prometheus:
         self._url = f"http://127.0.0.1:{port}"
 
     def query(self, expr: str) -> list[tuple[Labels, float]]:
-        """Return the results of an instant query, without NaN values. Raises: AssertionError if the query is rejected."""
+        """Return the results of an instant query, without NaN values.
+
+        Raises: AssertionError if the query is rejected.
+        """
         answer = self._ask("/api/v1/query", query=expr)
         assert answer["status"] == "success", f"{expr}: {answer.get('error')}"
         found = [(each["metric"], float(each["value"][1])) for each in answer["data"]["result"]]

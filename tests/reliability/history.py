@@ -52,7 +52,10 @@ class History:
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def begin(self, key: str, state: State, now_s: float) -> Attempt:
-        """Record a write. Call this before sending it, because a reader may see its effect before the response arrives."""
+        """Record a write.
+
+        Call this before sending it, because a reader may see its effect before the response arrives.
+        """
         attempt = Attempt(state, now_s)
         with self._lock:
             self._attempts.setdefault(key, [_beginning(ABSENT)]).append(attempt)

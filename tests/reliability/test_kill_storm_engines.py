@@ -58,7 +58,7 @@ def test_services_lose_and_tear_nothing_of_a_killed_server(
 
 @dataclass
 class WithDatabase(RunningServer):
-    """A server whose database is killed just before it and restarted with it, so no commit is pending after a restart."""
+    """A server whose database is killed just before it and restarted with it, so a restart leaves no commit pending."""
 
     database: Database | None = None
 

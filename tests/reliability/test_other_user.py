@@ -27,7 +27,10 @@ BESIDE = (".lock", "metadata.db.slots", "metadata.db.next", "metadata.db.turn", 
 
 @dataclass
 class UsersServer(RunningServer):
-    """A server that runs as `USER`. It may use a different Python interpreter, because other users cannot read /root."""
+    """A server that runs as `USER`.
+
+    It may use a different Python interpreter, because other users cannot read /root.
+    """
 
     def command(self) -> list[str]:
         as_user = [require("setpriv"), "--reuid", str(USER), "--regid", str(USER), "--clear-groups"]

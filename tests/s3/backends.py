@@ -11,7 +11,10 @@ MIB = 1 << 20
 
 
 def flags(root: Path, *, inline_max_bytes: int = 0, **entry: Any) -> list[str]:
-    """Return the flags for a backend named "cold" with the settings in `entry`. By default it is local, in root/cold."""
+    """Return the flags for a backend named "cold" with the settings in `entry`.
+
+    By default it is local, in root/cold.
+    """
     local = {} if "backend" in entry else {"backend": "local", "local": {"root_dir": str(root / "cold")}}
     cold = {**local, **entry}
     return [

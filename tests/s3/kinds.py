@@ -82,7 +82,10 @@ def unfinished(new: Writer) -> None:
 
 
 def appended(new: Writer) -> None:
-    """Append to an object. If it has versions, delete the newest and append again, so that no manifest has all parts."""
+    """Append to an object.
+
+    If it has versions, delete the newest and append again, so that no manifest has all parts.
+    """
     new.put(size_bytes=100)
     newest = new.append(times=2).get("VersionId", "null")
     if newest != "null":
@@ -153,7 +156,10 @@ KINDS: tuple[Callable[[Writer], None], ...] = (
 
 
 def fill(s3: Any) -> None:
-    """Write all kinds of object. The server needs a master key, a backend for the class COLD and short lifecycle days."""
+    """Write all kinds of object.
+
+    The server needs a master key, a backend for the class COLD and short lifecycle days.
+    """
     for bucket, states in BUCKETS.items():
         s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=bucket == "versioned")
         for state in states:

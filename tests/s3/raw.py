@@ -62,7 +62,10 @@ def request(
     keys: tuple[str, str] | None = None,
     is_anonymous: bool = False,
 ) -> Reply:
-    """Send one request on a new connection, signed with `keys` (by default the server's). `target` is sent unchanged."""
+    """Send one request on a new connection, signed with `keys` (by default the server's).
+
+    `target` is sent unchanged.
+    """
     sent = {"x-amz-content-sha256": hashlib.sha256(body).hexdigest(), **(headers or {})}
     if not is_anonymous:
         sent = signed(place, method, target, sent, keys=keys)
@@ -76,7 +79,10 @@ def request(
 
 
 def announce(place: Place, method: str, target: str, size_bytes: int, **options: Any) -> Reply:
-    """Send only the headers of a request whose body is too long. Sending the body would race with the server's close."""
+    """Send only the headers of a request whose body is too long.
+
+    Sending the body would race with the server's close.
+    """
     return request(place, method, target, headers={"Content-Length": str(size_bytes)}, **options)
 
 

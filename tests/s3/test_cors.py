@@ -249,7 +249,7 @@ def test_a_rule_for_get_is_none_for_head(pages: RunningServer) -> None:
 
 
 def test_the_headers_of_a_question_count_with_other_methods_too(pages: RunningServer) -> None:
-    """Access-Control-Request-* headers apply to any method, as at AWS, although browsers send them only with OPTIONS."""
+    """Access-Control-Request-* headers apply to any method, as at AWS, though browsers send them only with OPTIONS."""
     for asked, allowed in (
         ({"Access-Control-Request-Method": "HEAD"}, {}),
         ({"Access-Control-Request-Method": "PUT"}, ALLOWED),

@@ -1,4 +1,4 @@
-"""Tests policy conditions on copies and DeleteObjects, where some condition values do not come from the query string."""
+"""Tests policy conditions on copies and DeleteObjects, where some condition values are not from the query string."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Tests multipart uploads over HTTP: repeated or invalid completions, other users, and input that must not be ignored."""
+"""Tests multipart uploads over HTTP.
+
+Covers repeated or invalid completions, other users, and input that must not be ignored.
+"""
 
 from __future__ import annotations
 

@@ -158,7 +158,10 @@ def outcome(answer: Answer) -> str:
 
 
 class _Place:
-    """alice's bucket, with one object of hers and one of bob's. For each caller, bob has started uploads to both keys."""
+    """alice's bucket, with one object of hers and one of bob's.
+
+    For each caller, bob has started uploads to both keys.
+    """
 
     def __init__(self, world: World, means: Means) -> None:
         alice, bob = world.client(ALICE), world.client(BOB)

@@ -1,4 +1,4 @@
-"""S-03: Sends each hostile XML document to one operation, and detects whether the parser follows external references."""
+"""S-03: Sends each hostile XML document to one operation and detects whether the parser follows external references."""
 
 from __future__ import annotations
 

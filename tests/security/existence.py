@@ -41,7 +41,10 @@ def prepare(client: Any, scene: Scene) -> None:
 
 
 def check_answers_are_alike(scene: Scene, own_bucket: str) -> None:
-    """Check that denials do not depend on the key, for every object operation and for copies to alice's `own_bucket`."""
+    """Check that denials do not depend on the key, for every object operation and for copies to `own_bucket`.
+
+    `own_bucket` belongs to alice.
+    """
     unsigned = next(mode for mode in MODES if mode.name == "unsigned")
     rules = [rule for rule in RULES if rule.level is Level.OBJECT]
     for caller, signed in CALLERS.items():

@@ -63,7 +63,10 @@ def check_internal_metadata(data_dir: Path, scene: Scene) -> None:
 
 
 def _writes(scene: Scene, name: str) -> list[Draft]:
-    """Return one request for each way of writing an object, to the key WAY/NAME. An empty name gives ordinary writes."""
+    """Return one request for each way of writing an object, to the key WAY/NAME.
+
+    An empty name gives ordinary writes.
+    """
     extra = [(name, VALUE)] if name else []
     source = ("x-amz-copy-source", f"/{scene.bucket}/{scene.key}")
     replace = ("x-amz-metadata-directive", "REPLACE")

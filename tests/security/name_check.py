@@ -47,7 +47,7 @@ def check_keys_are_opaque(server: RunningServer, client: Any, keys: Sequence[str
 
 
 def check_no_path_is_made_of_a_key(server: RunningServer, client: Any, work_dir: Path) -> None:
-    """Check that the server accesses only the store's own paths while odd keys are written, read, copied and deleted."""
+    """Check that the server uses only the store's own paths while odd keys are written, read, copied and deleted."""
     bucket = fresh_bucket(client)
     marker = f"marked-{secrets.token_hex(8)}"
     keys = [key for each in KEYS if len(each.encode()) < 900 for key in (each, f"{each}{marker}", f"{marker}{each}")]

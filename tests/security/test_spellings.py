@@ -51,7 +51,10 @@ def store_spelled(server: RunningServer, client: Any) -> str:
 
 
 def check_spellings(scene: Scene, stored: str, by: Sign) -> None:
-    """Send each spelling with the signature of each other one. It must be rejected, or return the key that both mean."""
+    """Send each spelling with the signature of each other one.
+
+    It must be rejected, or return the key that both mean.
+    """
     pairs = list(itertools.product(SPELLINGS, repeat=2))
     requests = []
     for signed_for, sent_as in pairs:

@@ -91,7 +91,10 @@ class _OneAdvisory(BaseHTTPRequestHandler):
 
 
 def _advisories(source: str) -> dict[str, list[str]]:
-    """Return advisory ids by package, from a server with OSV's API. Source: OSV's documentation, POST /v1/querybatch."""
+    """Return advisory ids by package, from a server with OSV's API.
+
+    Source: OSV's documentation, POST /v1/querybatch.
+    """
     packages = sorted({(pin.name, pin.version) for name in locks.NAMES for pin in _installed(name)})
     queries = [{"package": {"ecosystem": "PyPI", "name": name}, "version": version} for name, version in packages]
     headers = {"Content-Type": "application/json"}

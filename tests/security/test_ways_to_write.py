@@ -204,7 +204,10 @@ def test_a_copy_or_a_rename_shows_nothing_that_the_source_hides(scene, action):
 
 
 def test_a_rename_is_judged_by_its_object_without_headers(scene):
-    """SDKs cannot send the encryption headers with a rename. The bucket's default encryption also meets the condition."""
+    """SDKs cannot send the encryption headers with a rename.
+
+    The bucket's default encryption also meets the condition.
+    """
     s3 = scene.server.client()
     default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
     s3.put_bucket_encryption(Bucket=scene.bucket, ServerSideEncryptionConfiguration={"Rules": [default]})

@@ -53,7 +53,10 @@ Attack = Callable[[str, str, str], bytes]
 
 
 def _text(template: str) -> Attack:
-    """Build an attack from a template. `{root}` is the root element, and any access to `{file}` or `{url}` is detected."""
+    """Build an attack from a template.
+
+    `{root}` is the root element, and any access to `{file}` or `{url}` is detected.
+    """
 
     def attack(root: str, file: str, url: str) -> bytes:
         return template.format(root=root, file=file, url=url).encode()

@@ -43,7 +43,10 @@ def nginx(request: pytest.FixtureRequest, server: RunningServer, tmp_path: Path)
 
 
 def test_server_and_proxy_never_disagree_on_where_a_request_ends(server: RunningServer, nginx: Nginx) -> None:
-    """S-21: each forwarded request is served once, nothing else is served, and the next client gets its own response."""
+    """S-21: each forwarded request is served once, and nothing else is served.
+
+    The next client gets its own response.
+    """
     for number, (name, sent) in enumerate(ambiguous()):
         stream_of(nginx.port, sent)
         answer = ask(nginx.port, get(f"/{BUCKET}/marker-{number}"))

@@ -59,7 +59,10 @@ def conf(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def away(tmp_path: Path) -> Path:
-    """Return an unrelated working directory, like "/" for systemd or the home directory for cron. It must stay empty."""
+    """Return an unrelated working directory, like "/" for systemd or the home directory for cron.
+
+    It must stay empty.
+    """
     (tmp_path / "away").mkdir()
     return tmp_path / "away"
 

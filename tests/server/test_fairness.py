@@ -29,7 +29,10 @@ TURNS = 100
 def test_a_client_whose_next_request_is_always_there_already_does_not_keep_others_waiting(
     app_server: AppServer, tmp_path: Path, opened: ExitStack
 ) -> None:
-    """The client is always one request ahead, so it is never idle. Each request blocks the hub until its file exists."""
+    """The client is always one request ahead, so it is never idle.
+
+    Each request blocks the hub until its file exists.
+    """
     patient, hasty = (opened.enter_context(app_server.wire()) for _ in range(2))
     files = [tmp_path / str(number) for number in range(3)]
     for file in files:

@@ -217,7 +217,10 @@ def test_one_empty_line_before_a_request_is_forgiven(app_server: AppServer) -> N
 
 
 def test_headers_reach_the_application_exactly(app_server: AppServer) -> None:
-    """Underscores, repeats, case, order, bytes above 127 and inner spaces survive. The WSGI environ cannot be forged."""
+    """Underscores, repeats, case, order, bytes above 127 and inner spaces survive.
+
+    The WSGI environ cannot be forged.
+    """
     sent = [
         "x-amz-meta-my_key: one", "x-amz-meta-my-key: two", "X-Amz-Meta-Caf\xe9s:  a \t b ".replace("\xe9", "e"),
         "x-amz-meta-bytes: \xff\xfe", "x-repeated: 1", "X-Repeated: 2", "X_Forwarded_For: 6.6.6.6", "empty:",

@@ -115,7 +115,10 @@ def test_the_s3_port_has_no_metrics_then_but_its_buckets(start_server: StartServ
 
 
 def test_a_connection_remembers_nothing_of_the_other_port(shared_server: StartServer, shared_port: int) -> None:
-    """The fast path serves a cached request head without routing it again. That must never happen on the metrics port."""
+    """The fast path serves a cached request head without routing it again.
+
+    That must never happen on the metrics port.
+    """
     server = start(shared_server, shared_port)
     server.client().create_bucket(Bucket="albums")
     server.client().put_object(Bucket="albums", Key="k", Body=b"secret", ACL="public-read")

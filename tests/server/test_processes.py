@@ -180,7 +180,10 @@ def kill_workers(server: AppServer, timed: Timed = UNTIMED) -> None:
 
 
 def test_workers_end_with_their_master_at_once(start_app: StartApp) -> None:
-    """No orphaned worker keeps the port from the next server. Workers notice without waiting for their next heartbeat."""
+    """No orphaned worker keeps the port from the next server.
+
+    Workers notice without waiting for their next heartbeat.
+    """
     server = start_app(workers=2, constants={"worker.HEARTBEAT_S": NEVER_S})
     assert server.get("/x").status == 200
     kill_the_master(server)

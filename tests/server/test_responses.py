@@ -217,7 +217,7 @@ def stop_reading(server: AppServer, request: bytes) -> None:
 
 @pytest.mark.parametrize("size", [0, 1, 8_192, 8_193, 65_536, 300_001])
 def test_answers_that_are_here_as_a_whole_arrive_whole(app_server: AppServer, size: int) -> None:
-    """This includes a socket that fills up mid-response: the client requests more than fits before it reads anything."""
+    """This includes a socket that fills up mid-response: the client requests more than fits before reading anything."""
     count = min(150, 1 + 12_000_000 // (size + 200))
     expected = b"".join(b"%08d" % number for number in range(size // 8 + 1))[:size]
     with Wire(app_server.port, receive_buffer=8_192) as wire, app_server.wire() as other:

@@ -67,7 +67,10 @@ def set_user_quota(name: str) -> dict[str, Any]:
 
 
 def _limits() -> Fields:
-    """Return the quota limits in the request body. Omitting a limit, or setting it to null, removes it from the quota."""
+    """Return the quota limits in the request body.
+
+    Omitting a limit, or setting it to null, removes it from the quota.
+    """
     return call().fields("max_bytes", "max_objects")
 
 

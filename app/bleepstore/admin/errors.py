@@ -10,8 +10,8 @@ class Unauthorized(S3Error):
 
     code, status = "Unauthorized", 401
     default = (
-        "Sign the request with Signature Version 4 as an administrator, or send Authorization: Bearer with the token in "
-        "auth.admin_token."
+        "Sign the request with Signature Version 4 as an administrator, "
+        "or send Authorization: Bearer with the token in auth.admin_token."
     )
 
     def __init__(self, message: str | None = None) -> None:

@@ -87,8 +87,8 @@ class DualVersionAuthenticator(Authenticator):
             return super().authenticate(method, raw_path, raw_query, headers)
         if in_query and authorization is not None:
             raise InvalidArgument(
-                "Only one auth mechanism allowed; only the Signature query string parameter or the Authorization header "
-                "should be specified",
+                "Only one auth mechanism allowed; "
+                "only the Signature query string parameter or the Authorization header should be specified",
                 ArgumentName="Authorization",
             )
         query = _pairs(raw_query)

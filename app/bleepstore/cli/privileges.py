@@ -183,7 +183,8 @@ def _restart_as(wanted: Account, folder: str, arguments: Sequence[str], *, uses_
     owner = _owner(nearest_existing(os.path.join(folder, LOCK_NAME)))
     if owner.uid:
         raise ConfigError(
-            f'the data in {folder} belongs to user {owner.uid}, and this container may not change its user. Start it with --user {owner.uid}:{owner.gid}, or in a Compose file with user: "{owner.uid}:{owner.gid}"'
+            f"the data in {folder} belongs to user {owner.uid}, and this container may not change its user. "
+            f'Start it with --user {owner.uid}:{owner.gid}, or in a Compose file with user: "{owner.uid}:{owner.gid}"'
         )
     _warn("running as root, because this container may not change its user. Use --user to choose another")
 

@@ -229,7 +229,8 @@ def opened(config: Config) -> Iterator[Store]:
     if in_memory:
         # This process sees the objects' rows but not their bytes, so all objects would seem damaged.
         raise ConfigError(
-            f"storage: the bytes of {', '.join(in_memory)} are in the memory of the server process, where no command can read them"
+            f"storage: the bytes of {', '.join(in_memory)} are in the memory of the server process, "
+            "where no command can read them"
         )
     with ExitStack() as opened:
         try:

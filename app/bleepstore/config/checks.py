@@ -78,8 +78,8 @@ def _check_openid(config: Config, given: Mapping[str, Given]) -> None:
     auth = config.auth
     if auth.openid_config_url and not auth.openid_client_id:
         raise ConfigError(
-            f"{_location(given, 'auth.openid_config_url')}: needs auth.openid_client_id as well, the audience of the tokens; "
-            "otherwise tokens issued for other services would be accepted"
+            f"{_location(given, 'auth.openid_config_url')}: needs auth.openid_client_id as well, "
+            "the audience of the tokens; otherwise tokens issued for other services would be accepted"
         )
     for name in ("openid_keys_url", "openid_ca_file", "openid_token_file"):
         if getattr(auth, name) and not auth.openid_config_url:
@@ -87,8 +87,8 @@ def _check_openid(config: Config, given: Mapping[str, Given]) -> None:
     urls = (auth.openid_config_url, auth.openid_keys_url)
     if auth.openid_token_file and any(url and not url.startswith("https://") for url in urls):
         raise ConfigError(
-            f"{_location(given, 'auth.openid_token_file')}: the token is sent over TLS only, so auth.openid_config_url and "
-            "auth.openid_keys_url must begin with https://"
+            f"{_location(given, 'auth.openid_token_file')}: the token is sent over TLS only, "
+            "so auth.openid_config_url and auth.openid_keys_url must begin with https://"
         )
     for name in ("openid_ca_file", "openid_token_file"):
         if path := getattr(auth, name):
@@ -149,7 +149,8 @@ def _check_domains(config: Config, given: Mapping[str, Given]) -> None:
         for name in domains_in(config.server.domain):
             if f".{name}".endswith(f".{website}"):
                 raise ConfigError(
-                    f"{_location(given, 'server.website_domain')}: the S3 domain {name} (server.domain) would be served "
+                    f"{_location(given, 'server.website_domain')}: "
+                    f"the S3 domain {name} (server.domain) would be served "
                     f"as a website under {website}; choose another domain, such as web.{website}"
                 )
 

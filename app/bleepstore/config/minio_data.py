@@ -117,7 +117,10 @@ def _obstacle(entry: os.DirEntry[str], config: Config) -> str | None:
     except OSError as error:
         return f"it cannot be read: {error.strerror}"
     if has_files:
-        return f"it has files, which BleepStore does not serve. Upload them, for example with mc mirror {entry.path} ALIAS/{entry.name}"
+        return (
+            "it has files, which BleepStore does not serve. "
+            f"Upload them, for example with mc mirror {entry.path} ALIAS/{entry.name}"
+        )
     return None
 
 

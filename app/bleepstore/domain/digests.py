@@ -84,7 +84,7 @@ class Digests:
         self._md5.update(chunk)
 
     def update_others(self, chunk: Chunk) -> None:
-        """Add a chunk to every digest except the MD5, which `update_md5` handles, and add its length to `size_bytes`."""
+        """Add a chunk to every digest except the MD5 (left to `update_md5`), and add its length to `size_bytes`."""
         self.size_bytes += len(chunk)
         for update in self._updates:
             update(chunk)

@@ -61,8 +61,8 @@ class SessionEnded(InvalidAccessKeyId):
 
 class SessionMayNotCallIam(AccessDenied):
     default = (
-        "Credentials of GetSessionToken and GetFederationToken cannot read or change identities. Sign with an access key, "
-        "or assume a role."
+        "Credentials of GetSessionToken and GetFederationToken cannot read or change identities. "
+        "Sign with an access key, or assume a role."
     )
 
 

@@ -68,7 +68,10 @@ class Payload(Protocol):
 
     @property
     def is_held_back(self) -> bool:
-        """Whether the client is waiting for "100 Continue". The first call to `receive` or `wait` sends that response."""
+        """Whether the client is waiting for "100 Continue".
+
+        The first call to `receive` or `wait` sends that response.
+        """
 
     @property
     def is_ended(self) -> bool:

@@ -1,4 +1,4 @@
-"""Represents one call of an IAM or STS action, with its parameters and its caller, and checks the caller's permissions."""
+"""Represents one call of an IAM or STS action, with its parameters and caller, and checks the caller's permissions."""
 
 from __future__ import annotations
 

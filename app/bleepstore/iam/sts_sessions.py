@@ -81,8 +81,10 @@ def issue(call: Call, spec: SessionSpec, by: str = "") -> str:
         },
     )
     return (
-        f"<Credentials>{element('AccessKeyId', credentials.access_key)}{element('SecretAccessKey', credentials.secret_key)}"
-        f"{element('SessionToken', credentials.token)}{element('Expiration', iso_date(credentials.until_s * 1000))}</Credentials>"
+        f"<Credentials>{element('AccessKeyId', credentials.access_key)}"
+        f"{element('SecretAccessKey', credentials.secret_key)}"
+        f"{element('SessionToken', credentials.token)}"
+        f"{element('Expiration', iso_date(credentials.until_s * 1000))}</Credentials>"
     )
 
 

@@ -144,5 +144,6 @@ def provider(call: Call, keys: Keys = NO_KEYS) -> Provider:
 
 
 __all__ = [
-    "PARAMETERS", "TAGS_KEY", "find", "keys_of_tags", "need_policy", "new", "own_policy", "policy", "provider", "target",
+    "PARAMETERS", "TAGS_KEY", "find", "keys_of_tags", "need_policy",
+    "new", "own_policy", "policy", "provider", "target",
 ]  # fmt: skip

@@ -138,7 +138,10 @@ class MetadataStore(
         """
 
     def trouble(self) -> str:
-        """Return a log message that explains why writes are failing, or "" if they work. Does no I/O and never blocks."""
+        """Return a log message that explains why writes are failing, or "" if they work.
+
+        Does no I/O and never blocks.
+        """
         return ""
 
     @abstractmethod

@@ -150,7 +150,8 @@ def _request_text(
     """
     status, bytes_in, bytes_out, ms = numbers
     return (
-        f"{timestamp()} {level} request.finished request_id={request_id} operation={operation}{_field('bucket', bucket)}"
+        f"{timestamp()} {level} request.finished request_id={request_id} operation={operation}"
+        f"{_field('bucket', bucket)}"
         f"{f' key={key if _PLAIN_KEY(key) else _quoted(key)}' if key else ''} status={status}{_field('code', code)} "
         f"bytes_in={bytes_in} bytes_out={bytes_out} ms={ms:.3f}{_field('principal', principal)}"
         f"{_field('remote_address', remote)}\n"

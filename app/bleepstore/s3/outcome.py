@@ -42,7 +42,10 @@ class AccessLog(Protocol):
 
 @dataclass(slots=True)
 class Outcome:
-    """The result of a request. It is passed to the `Recorder` once the response has been sent, or has failed to send."""
+    """The result of a request.
+
+    It is passed to the `Recorder` once the response has been sent, or has failed to send.
+    """
 
     request_id: str
     method: str

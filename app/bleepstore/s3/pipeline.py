@@ -66,7 +66,7 @@ _log = logging.getLogger("bleepstore.s3")
 
 
 class Authenticates(Protocol):
-    """The authenticator interface: `auth.sigv4.Authenticator`, or `DisabledAuthenticator` if authentication is disabled."""
+    """The authenticator interface: `auth.sigv4.Authenticator`, or `DisabledAuthenticator` if authentication is off."""
 
     def authenticate(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Authenticated: ...
 

@@ -87,7 +87,10 @@ def _explained(error: OSError, address: Sequence[Any], name: str) -> str:
     host, port = address
     setting = _SETTINGS.get(name, "--port (server.port)")
     if error.errno == errno.EADDRINUSE:
-        return f"port {port} is already in use by another program; stop that program, or choose another port with {setting}"
+        return (
+            f"port {port} is already in use by another program; stop that program, "
+            f"or choose another port with {setting}"
+        )
     if error.errno == errno.EACCES:
         return (
             f"user {os.geteuid()} may not listen on port {port}; choose a port above 1023 with {setting}{root_advice()}"

@@ -19,9 +19,8 @@ from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage, PlaceGone, PlaceUnavailable
 from bleepstore.storage.remote.probe import Probe
 
-CHECK_INTERVAL_S: Final = (
-    1.0  # minimum time between two checks of the storage location, however many requests are waiting
-)
+# Minimum time between two checks of the storage location, however many requests are waiting.
+CHECK_INTERVAL_S: Final = 1.0
 
 T = TypeVar("T")
 

@@ -42,7 +42,7 @@ class AliasFinder:
         return None
 
     def exec_module(self, placeholder: ModuleType) -> None:
-        """Replace the placeholder module in `sys.modules` with the real one, so that the import returns the real one."""
+        """Replace the placeholder in `sys.modules` with the real module, so that the import returns the real one."""
         assert placeholder.__spec__ is not None
         sys.modules[placeholder.__name__] = placeholder.__spec__.loader_state
 

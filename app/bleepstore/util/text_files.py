@@ -125,7 +125,10 @@ def plain_path(path: str) -> Iterator[str]:
 
 
 def position(text: str, index: int) -> str:
-    """Return a position such as "line 3, column 7". Error messages use it instead of quoting text that may be secret."""
+    """Return a position such as "line 3, column 7".
+
+    Error messages use it instead of quoting text that may be secret.
+    """
     line, column = text.count("\n", 0, index) + 1, index - text.rfind("\n", 0, index)
     return f"line {line}, column {column}"
 

@@ -49,7 +49,7 @@ class Replay:
     _seen: set[bytes] = field(default_factory=set)
 
     def run(self, states_wanted: int, seed: int) -> Findings:
-        """Inspect `states_wanted` distinct states spread evenly over the recording, plus one after each blob deletion."""
+        """Inspect `states_wanted` distinct states spread evenly over the recording, and one after each deleted blob."""
         random, disk = Random(seed), self.disk
         spread = 0  # states that count towards `states_wanted`
         for number, step in enumerate(self.steps):

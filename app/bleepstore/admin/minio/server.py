@@ -41,5 +41,6 @@ def refuse_service(call: Call) -> S3Response:
     """Raise NoSuchOperation, because the server does not stop or restart itself."""
     what = "stop" if call.get("action") == "stop" else "restart"
     raise NoSuchOperation(
-        f"BleepStore does not {what} itself. Use what started it, such as `docker {what} NAME` or `systemctl {what} NAME`."
+        f"BleepStore does not {what} itself. Use what started it, "
+        f"such as `docker {what} NAME` or `systemctl {what} NAME`."
     )

@@ -118,7 +118,8 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
             display.end()
             copied = run.report.copied_bytes + run.report.metadata_bytes
             print(
-                f"backup: {_described(manifest)}; {run.report.copied} blobs and {size(copied)} were new to {target.place}"
+                f"backup: {_described(manifest)}; {run.report.copied} blobs and {size(copied)} were "
+                f"new to {target.place}"
             )
             if options.keep and not manifest.damaged:
                 run.report.begin("removing old snapshots")

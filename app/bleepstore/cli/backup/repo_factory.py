@@ -87,7 +87,8 @@ def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
     least_bytes = needed_bytes + local_files.default_reserve_bytes(status.f_blocks * status.f_frsize)
     if free_bytes < least_bytes:
         raise BackupError(
-            f"{parent} has {size(free_bytes)} free, but a temporary copy of the metadata needs {size(least_bytes)} there. "
+            f"{parent} has {size(free_bytes)} free, "
+            f"but a temporary copy of the metadata needs {size(least_bytes)} there. "
             "Choose another directory with --scratch."
         )
     own = temp_dir.LockedDirectory(place)

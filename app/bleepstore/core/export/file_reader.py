@@ -145,7 +145,8 @@ class CheckedFile:
             raise ImportRefused(f"{self.path} is not complete: its last line does not say that it is the end.")
         if expected != count - 1:
             raise ImportRefused(
-                f"{self.path} is not complete: its last line counts {expected} lines before it, and there are {count - 1}."
+                f"{self.path} is not complete: its last line counts {expected} lines before it, "
+                f"and there are {count - 1}."
             )
         return count
 

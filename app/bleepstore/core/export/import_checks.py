@@ -40,7 +40,8 @@ def require_unlocked(metadata: MetadataStore, buckets: Collection[str]) -> None:
         for version in iterate.versions_of(metadata, bucket):
             if version.lock is not None and version.lock.protects(date_ms):
                 raise ImportRefused(
-                    f"The bucket {bucket} cannot be replaced: version {version.version_id} of {version.key!r} is locked. "
+                    f"The bucket {bucket} cannot be replaced: "
+                    f"version {version.version_id} of {version.key!r} is locked. "
                     "Nothing was deleted. Import without --replace, or into an empty store."
                 )
 

@@ -137,8 +137,8 @@ class Importer:
             ) from error
         except MetadataTooLarge as error:
             raise ImportRefused(
-                f"Line {self._done + 1} of the file, or a user or policy shortly before it, is too large. {error.message} "
-                "Then export the old store again."
+                f"Line {self._done + 1} of the file, or a user or policy shortly before it, "
+                f"is too large. {error.message} Then export the old store again."
             ) from error
         except BlobCondemned as error:
             raise ImportRefused(

@@ -169,7 +169,7 @@ class GarbageCollector:
             _log.error("sweep.garbage_spared", extra={"kind": row.kind.value, "ref": row.ref, "advice": advice})
 
     def _must_wait(self, row: Garbage) -> bool:
-        """Return whether to postpone `row`, because some of its blobs may be on a backend that cannot delete right now."""
+        """Return whether to postpone `row`, because some of its blobs may be on a backend that cannot delete now."""
         if row.kind is GarbageKind.BLOB:
             return self._is_blocked(name_in(BlobRef(row.ref)))
         closed = {name for name in self._names if self._is_blocked(name)}

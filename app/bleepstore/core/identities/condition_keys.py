@@ -15,7 +15,7 @@ POLICY_KEY: Final = "iam:policyarn"
 
 
 def keys_of(identities: Identities, record: IdentityRecord | None) -> dict[str, tuple[str, ...]]:
-    """Return the policy condition keys, with their values, that describe an identity's tags and permissions boundary."""
+    """Return the policy condition keys and values that describe an identity's tags and permissions boundary."""
     if record is None:
         return {}
     found: dict[str, tuple[str, ...]] = {

@@ -136,5 +136,6 @@ def _check_session(session_max_s: int) -> None:
 
 
 __all__ = [
-    "create_provider", "create_role", "delete_provider", "delete_role", "update_provider", "update_role", "update_trust",
+    "create_provider", "create_role", "delete_provider", "delete_role",
+    "update_provider", "update_role", "update_trust",
 ]  # fmt: skip

@@ -97,7 +97,10 @@ class IdentityKey:
         return seal(self.open(), secret, purpose.encode())
 
     def unseal(self, sealed: str, purpose: str) -> str:
-        """Decrypt the output of `seal()` with the current key or an earlier one. Raises: WrongKey, IdentityKeyUnknown."""
+        """Decrypt the output of `seal()` with the current key or an earlier one.
+
+        Raises: WrongKey, IdentityKeyUnknown.
+        """
         return self.unseal_bytes(sealed, purpose).decode()
 
     def unseal_bytes(self, sealed: str, purpose: str) -> bytes:

@@ -48,7 +48,10 @@ class IdentityTransaction:
         self._current: dict[tuple[type[IdentityRecord], str], IdentityRecord | None] = {}
 
     def find(self, of: type[R], name: str) -> R | None:
-        """Return the record of type `of` with this name, or None. The result reflects this transaction's own changes."""
+        """Return the record of type `of` with this name, or None.
+
+        The result reflects this transaction's own changes.
+        """
         record_key = (of, name)
         if record_key not in self._current:
             text = self._seen[record_key] = self.identities.metadata.identity(of.kind, name)

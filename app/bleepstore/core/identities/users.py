@@ -68,7 +68,8 @@ def delete_user(identities: Identities, by: Actor, name: str, *, with_all: bool 
         user = txn.need(User, name)
         if not with_all:
             for belongings, what in (
-                (user.keys, "access keys"), (user.groups, "groups"), (user.policies, "policies"), (user.inline, "policies"),
+                (user.keys, "access keys"), (user.groups, "groups"),
+                (user.policies, "policies"), (user.inline, "policies"),
             ):  # fmt: skip
                 if belongings:
                     raise DeleteConflict(f"Cannot delete entity, must remove its {what} first.")
@@ -266,7 +267,8 @@ def check_key(key_id: str, secret: str) -> None:
     is_printable = key_id.isascii() and key_id.isprintable() and not set(" /,=") & set(key_id)
     if not 3 <= len(key_id) <= KEY_MAX_CHARS or not is_printable:
         raise ValidationError(
-            f"An access key has 3 to {KEY_MAX_CHARS} printable ASCII characters, without blanks, slashes, commas and '='."
+            f"An access key has 3 to {KEY_MAX_CHARS} printable ASCII characters, without blanks, "
+            "slashes, commas and '='."
         )
     if not SECRET_MIN_CHARS <= len(secret) <= KEY_MAX_CHARS or not (secret.isascii() and secret.isprintable()):
         raise ValidationError(f"A secret key has {SECRET_MIN_CHARS} to {KEY_MAX_CHARS} printable ASCII characters.")

@@ -113,7 +113,10 @@ def too_large(size_bytes: int, max_bytes: int) -> EntityTooLarge:
 
 
 def _receive_small(payload: Payload, digests: Digests, chunks: list[bytes], limit_bytes: int) -> bool:
-    """Receive a body, hash it and add it to `chunks`. Return False as soon as it exceeds `limit_bytes`, otherwise True."""
+    """Receive a body, hash it and add it to `chunks`.
+
+    Return False as soon as it exceeds `limit_bytes`, otherwise True.
+    """
     pace = Yielder()
     while digests.size_bytes <= limit_bytes:
         received = payload.receive(limit_bytes + 1)

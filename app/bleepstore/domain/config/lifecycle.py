@@ -334,7 +334,10 @@ def _check_order(rule: Rule) -> None:
         raise InvalidRequest("Found mixed 'Date' and 'Days' based Expiration and Transition actions in a rule")
     for moves, end, name in (
         (rule.transitions, rule.expiration_days, "'Days' in the Expiration action"),
-        (rule.noncurrent_transitions, rule.noncurrent_days, "'NoncurrentDays' in the NoncurrentVersionExpiration action"),
+        (
+            rule.noncurrent_transitions, rule.noncurrent_days,
+            "'NoncurrentDays' in the NoncurrentVersionExpiration action",
+        ),
     ):  # fmt: skip
         if end is not None and any((each.days or 0) >= end for each in moves):
             raise _invalid(f"{name} must be greater than that of a transition", "Days", str(end))

@@ -89,8 +89,8 @@ def check(configuration: Configuration) -> None:
     rules = configuration.rules
     if len(rules) > RULES_MAX:
         raise InvalidRequest(
-            f"{len(rules)} routing rules provided, the number of routing rules in a website configuration is limited to "
-            f"{RULES_MAX}."
+            f"{len(rules)} routing rules provided, "
+            f"the number of routing rules in a website configuration is limited to {RULES_MAX}."
         )
     for rule in rules:
         if rule.error_status is not None and not 400 <= rule.error_status <= 599:
@@ -103,11 +103,13 @@ def check(configuration: Configuration) -> None:
 def _check_redirect(redirect: Redirect) -> None:
     if redirect.protocol not in (None, *PROTOCOLS):
         raise InvalidRequest(
-            "Invalid protocol, protocol can be http or https. If not defined the protocol will be selected automatically."
+            "Invalid protocol, protocol can be http or https. "
+            "If not defined the protocol will be selected automatically."
         )
     if redirect.status not in (None, *REDIRECT_CODES):
         raise InvalidRequest(
-            f"The provided HTTP redirect code ({redirect.status}) is not valid. Valid codes are 301, 302, 303, 307 and 308."
+            f"The provided HTTP redirect code ({redirect.status}) is not valid. "
+            "Valid codes are 301, 302, 303, 307 and 308."
         )
     if redirect.key is not None and redirect.key_prefix is not None:
         raise InvalidRequest("You can only define ReplaceKeyPrefix or ReplaceKey but not both.")

@@ -46,7 +46,8 @@ class TooManyParts(S3Error):
     code, status, default = (
         "TooManyParts",
         400,
-        "You have attempted to add more parts than the maximum of 10000 that are allowed for this object. You can use the "
+        "You have attempted to add more parts than the maximum of 10000 that are allowed for this object. "
+        "You can use the "
         "CopyObject operation to copy this object to another and then add more data to the newly copied object.",
     )
 

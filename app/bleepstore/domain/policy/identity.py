@@ -182,6 +182,6 @@ def built_in() -> Iterator[tuple[str, str, str]]:
 
 
 __all__ = [
-    "Condition", "Policy", "allows_only_sts", "built_in", "check", "check_trust", "load", "load_trust", "other_accounts",
-    "size_chars",
+    "Condition", "Policy", "allows_only_sts", "built_in", "check",
+    "check_trust", "load", "load_trust", "other_accounts", "size_chars",
 ]  # fmt: skip

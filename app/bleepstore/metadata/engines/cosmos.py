@@ -59,9 +59,8 @@ PROCEDURE: Final = "bleepstore-commit-1"
 THROTTLED_MAX: Final = 9  # retries of one throttled call
 THROTTLED_MAX_S: Final = 5.0  # total time for those retries, after which the client gets SlowDown
 PAUSE_S: Final = 0.1  # the retry delay if the service does not specify one
-THROTTLED_MESSAGE: Final = (
-    "there was no time for all of the commit"  # thrown by cosmos.js when the service throttles it
-)
+# Thrown by cosmos.js when the service throttles it.
+THROTTLED_MESSAGE: Final = "there was no time for all of the commit"
 TOO_LARGE: Final = 413
 TOO_MANY: Final = 429
 THROWN: Final = 400  # the procedure threw an error and was rolled back; the substatus is that error's status

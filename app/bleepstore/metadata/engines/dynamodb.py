@@ -370,7 +370,10 @@ def _unavailable(error: Exception) -> MetadataUnavailable:
 
 @in_threads()
 class DynamoStore(ServerStore):
-    backup_advice = "Use `bleepstore export`. DynamoDB's own backups may contain partial commits: see docs/metadata.md before you rely on them."
+    backup_advice = (
+        "Use `bleepstore export`. DynamoDB's own backups may contain partial commits: "
+        "see docs/metadata.md before you rely on them."
+    )
 
     @classmethod
     def from_config(cls, config: Config) -> Self:

@@ -81,7 +81,10 @@ class Aging:
         return Written((), sequence)
 
     def remind(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
-        """Schedule object keys to be rechecked against lifecycle rules. Rechecks that already exist are left unchanged."""
+        """Schedule object keys to be rechecked against lifecycle rules.
+
+        Rechecks that already exist are left unchanged.
+        """
 
     def reminders(self, bucket: Bucket, before_ms: int, limit: int) -> Sequence[Reminder]:
         """Return a bucket's scheduled rechecks that are due before `before_ms`, oldest first."""

@@ -1,7 +1,7 @@
 """The row layout of the key-value engines, and the protocols for changes that involve several scopes.
 
-A *scope* is a group of rows that one commit can change atomically (keyspace.py). A *content* is a blob, or the set of an
-upload's parts. The table below lists each scope, followed by the keys of its rows and what they store. The protocols
+A *scope* is a group of rows that one commit can change atomically (keyspace.py). A *content* is a blob, or the set of
+an upload's parts. The table below lists each scope, followed by the keys of its rows and what they store. The protocols
 that use these rows follow the table.
 
 In the table, `key` is an escaped object key. Numbers are 8 bytes, big-endian, and `~n` is 2^64 - 1 - n. Most values are

@@ -89,8 +89,8 @@ def dump_version(row: Version) -> bytes:
     fields: Fields = {
         "k": row.key, "v": row.version_id, "s": row.sequence, "o": row.owner_id, "m": row.modified_ms,
         "n": row.size_bytes, "e": row.etag, "x": row.is_delete_marker, "b": content.blob, "i": content.is_inline,
-        "p": _dump_manifest(content.manifest), **_dump_attributes(row.attributes, row.tags, row.acl, row.checksum), "l": row.lock,
-        "z": row.encryption, "wr": row.writer,
+        "p": _dump_manifest(content.manifest), **_dump_attributes(row.attributes, row.tags, row.acl, row.checksum),
+        "l": row.lock, "z": row.encryption, "wr": row.writer,
     }  # fmt: skip
     return dump(_without_defaults(fields))
 

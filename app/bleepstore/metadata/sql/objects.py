@@ -312,7 +312,8 @@ REMOVE_NAMED_IF: Final = Mutation(
     "remove", _remove_plan(_GONE_WITH_VALUES, _CONDITION_ON_NAMED), _REMOVE_STEPS, recall=_REMOVED_BEFORE
 )
 
-# The check of a removal's `Premise` (domain/types/objects.py). "Hidden" rows are all rows of a key except a current object.
+# The check of a removal's `Premise` (domain/types/objects.py).
+# "Hidden" rows are all rows of a key except a current object.
 _HIDDEN_ROWS: Final = f"versions WHERE bucket_id = found.bucket_id AND key = :key AND {HIDDEN}"
 _PREMISE: Final = f"""
     WHEN :judged IS DISTINCT FROM CASE WHEN :version_id IS NULL THEN newest ELSE named END

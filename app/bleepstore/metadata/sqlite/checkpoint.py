@@ -102,7 +102,8 @@ class WalKeeper:
         if self.is_over_limit:
             return Health(
                 False,
-                f"the write-ahead log is {self.file_bytes() >> 20} MiB long, because a long read prevents its truncation",
+                f"the write-ahead log is {self.file_bytes() >> 20} MiB long, "
+                "because a long read prevents its truncation",
             )
         if self._failures > FAILURES_MAX:
             return Health(False, "checkpoints of the write-ahead log fail")

@@ -57,7 +57,10 @@ class CheckpointThread:
             raise error
 
     def wait(self) -> BaseException | None:
-        """Wait for the background checkpoint to finish. Return its exception instead of raising it, or None on success."""
+        """Wait for the background checkpoint to finish.
+
+        Return its exception instead of raising it, or None on success.
+        """
         assert self.is_begun
         self.is_begun = False
         return self._outcomes.get()

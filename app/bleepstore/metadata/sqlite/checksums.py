@@ -49,7 +49,8 @@ def require(path: str, connection: apsw.Connection) -> None:
     """Raise ServiceUnavailable if the database has page checksums but SQLite's checksum extension is not loaded."""
     if has_checksums(connection) and VFS not in apsw.vfs_names():
         raise ServiceUnavailable(
-            f"{path} has a checksum on every page, and this build of apsw cannot maintain them: install apsw's wheel from PyPI."
+            f"{path} has a checksum on every page, and this build of apsw cannot maintain them: "
+            "install apsw's wheel from PyPI."
         )
 
 

@@ -107,7 +107,8 @@ def check_schema(path: str, version: int) -> None:
         )
     if version < SCHEMA_VERSION:
         raise SchemaOutdated(
-            f"{path} has schema {version}, this BleepStore works with {SCHEMA_VERSION}. Start the server once: it converts the file."
+            f"{path} has schema {version}, this BleepStore works with {SCHEMA_VERSION}. "
+            "Start the server once: it converts the file."
         )
 
 

@@ -49,7 +49,8 @@ def unusable(path: str, error: apsw.Error) -> ServiceUnavailable:
     """
     if isinstance(error, apsw.NotADBError | apsw.CorruptError):
         return ServiceUnavailable(
-            f"{path} is damaged, or is not a database ({error}). Check the path, or restore a backup into an empty directory."
+            f"{path} is damaged, or is not a database ({error}). "
+            "Check the path, or restore a backup into an empty directory."
         )
     if checksums.is_mismatch(error):
         return ServiceUnavailable(

@@ -43,7 +43,10 @@ class Housekeeping:
         """
         shortage = self._space.shortage()
         if shortage is None and not self._space.has_ballast() and not self._space.restore_ballast():
-            shortage = "The disk was full, and there is still too little space for the ballast file, which lets deletes work on a full disk. Delete something or add space."
+            shortage = (
+                "The disk was full, and there is still too little space for the ballast file, "
+                "which lets deletes work on a full disk. Delete something or add space."
+            )
         self._is_short = shortage is not None
         return shortage
 

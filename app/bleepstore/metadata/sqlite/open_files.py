@@ -34,7 +34,8 @@ class FilesReplaced(ServiceUnavailable):
 
     def __init__(self, detail: str) -> None:
         super().__init__(
-            "Files of the metadata database were deleted or replaced while the server was running. It refuses all writes."
+            "Files of the metadata database were deleted or replaced while the server was running. "
+            "It refuses all writes."
         )
         self.detail = detail
 

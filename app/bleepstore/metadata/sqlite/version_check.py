@@ -23,7 +23,8 @@ def check_library(version: str, workers: int) -> None:
         raise ConfigError(f"metadata.engine: SQLite {version} is too old; {_text(OLDEST_VERSION)} or newer is needed")
     if workers > 1 and not is_safe_for_multiple_writers(version):
         raise ConfigError(
-            f"server.workers: {workers} workers need SQLite {_text(SAFE_VERSION)} or newer, and this is {version}, which "
+            f"server.workers: {workers} workers need SQLite {_text(SAFE_VERSION)} or newer, "
+            f"and this is {version}, which "
             "can corrupt a database that several processes write. Upgrade the package apsw, or set server.workers to 1."
         )
 

@@ -196,7 +196,8 @@ class Writer:
             return error
         if self._keeper.is_over_limit:
             return SlowDown(
-                "The metadata log is too long, because a long read prevents its truncation. Please reduce your request rate."
+                "The metadata log is too long, because a long read prevents its truncation. "
+                "Please reduce your request rate."
             )
         try:
             return self._begin_in(self._connection or self._open())

@@ -211,7 +211,10 @@ def for_config(config: Config) -> Metrics | NoMetrics:
 
 
 def setup(config: Config) -> None:
-    """Create the directory for the workers' counter files. The master calls this before the first fork and on reload."""
+    """Create the directory for the workers' counter files.
+
+    The master calls this before the first fork and on reload.
+    """
     # If these variables were set, prometheus_client would look for its own multiprocess files.
     for name in ("PROMETHEUS_MULTIPROC_DIR", "prometheus_multiproc_dir"):
         os.environ.pop(name, None)

@@ -152,7 +152,10 @@ class RequestCounts:
         values[offset + SENT] += sent_bytes
 
     def first(self, request: Request, seconds: float) -> int:
-        """Count a request whose response is about to be streamed. Return the offset to pass to `last()` when it ends."""
+        """Count a request whose response is about to be streamed.
+
+        Return the offset to pass to `last()` when it ends.
+        """
         offset = self._find_record(request, -1, bisect_left(SIZE_BUCKETS_BYTES, request.bytes_in))
         values = self.values
         values[offset + bisect_left(DURATION_BUCKETS_S, seconds)] += 1.0

@@ -33,8 +33,8 @@ from bleepstore.s3.request import OBJECT_PROPERTY_PREFIXES, Headers, S3Request
 Items = list[tuple[str, str]]
 
 _CANNED: Final = (
-    "private", "bucket-owner-full-control", "bucket-owner-read", "public-read", "public-read-write", "authenticated-read",
-    "log-delivery-write",
+    "private", "bucket-owner-full-control", "bucket-owner-read",
+    "public-read", "public-read-write", "authenticated-read", "log-delivery-write",
 )  # fmt: skip
 
 

@@ -351,7 +351,8 @@ def _check_announced(announced: str | None, algorithms: list[str]) -> None:
         raise InvalidRequest(f"Value for {ANNOUNCED_ALGORITHM} header is invalid.")
     if not algorithms:
         raise InvalidRequest(
-            f"{ANNOUNCED_ALGORITHM} specified, but no corresponding x-amz-checksum-* or x-amz-trailer headers were found."
+            f"{ANNOUNCED_ALGORITHM} specified, but no corresponding x-amz-checksum-* or x-amz-trailer "
+            "headers were found."
         )
     if algorithms != [announced.upper()]:
         raise InvalidRequest(f"Value for {ANNOUNCED_ALGORITHM} header is invalid.")

@@ -139,7 +139,12 @@ def _asked(request: S3Request) -> EncryptionSpec | None:
     kind, customer_key = headers.get(PREFIX), _customer_key(request, CUSTOMER)
     if customer_key is not None:
         if kind is not None:
-            raise InvalidArgument("Server Side Encryption with Customer provided key is incompatible with the encryption method specified", ArgumentName=PREFIX, ArgumentValue=kind)  # fmt: skip
+            raise InvalidArgument(
+                "Server Side Encryption with Customer provided key is incompatible "
+                "with the encryption method specified",
+                ArgumentName=PREFIX,
+                ArgumentValue=kind,
+            )
         return EncryptionSpec(SSE_C, customer_key=customer_key)
     key_id, context = headers.get(KEY_ID) or "", headers.get(CONTEXT) or ""
     if kind == SSE_KMS:
@@ -162,7 +167,8 @@ def _sse_s3(request: S3Request) -> EncryptionSpec:
     store = request.store
     if not store.keys.has(SSE_S3) and not store.encrypted_at_rest:
         raise S3NotImplemented(
-            "This server does not encrypt objects. The operator can give it master keys with encryption.keys, or declare "
+            "This server does not encrypt objects. "
+            "The operator can give it master keys with encryption.keys, or declare "
             "with storage.encrypted_at_rest that the underlying storage is encrypted.",
             Header=PREFIX,
         )
@@ -177,10 +183,16 @@ def _customer_key(request: S3Request, prefix: str) -> bytes | None:
         return None
     if not request.is_secure and not _is_local(request.remote_address):
         raise InvalidRequest(
-            "Requests specifying Server Side Encryption with Customer provided keys must be made over a secure connection."
+            "Requests specifying Server Side Encryption with Customer provided keys must be made over "
+            "a secure connection."
         )
     if algorithm != "AES256":
-        raise _invalid(headers, f"{prefix}algorithm", "Requests specifying Server Side Encryption with Customer provided keys must provide a valid encryption algorithm.")  # fmt: skip
+        raise _invalid(
+            headers,
+            f"{prefix}algorithm",
+            "Requests specifying Server Side Encryption with Customer provided keys must "
+            "provide a valid encryption algorithm.",
+        )
     try:
         found = base64.b64decode(key or "", validate=True)
         digest = base64.b64decode(headers.get(f"{prefix}key-md5") or "", validate=True)
@@ -191,7 +203,9 @@ def _customer_key(request: S3Request, prefix: str) -> bytes | None:
             "The secret key was invalid for the specified algorithm.", ArgumentName=f"{prefix}key", ArgumentValue="null"
         )
     if hashlib.md5(found, usedforsecurity=False).digest() != digest:
-        raise _invalid(headers, f"{prefix}key-md5", "The calculated MD5 hash of the key did not match the hash that was provided.")  # fmt: skip
+        raise _invalid(
+            headers, f"{prefix}key-md5", "The calculated MD5 hash of the key did not match the hash that was provided."
+        )
     return found
 
 

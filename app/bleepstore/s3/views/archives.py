@@ -102,7 +102,8 @@ def _check_file(file: TarEntry, name: str) -> None:
     """
     if not (file.is_folder or file.is_regular or file.same_as is not None):
         raise InvalidRequest(
-            f"{shown(name)} in the archive is a symbolic link, a device or a sparse file, which cannot become an object. "
+            f"{shown(name)} in the archive is a symbolic link, a device or a sparse file, "
+            "which cannot become an object. "
             f"Pack with tar --dereference and without --sparse, or leave such files out with {IGNORE_ERRORS}: true."
         )
     if not name:
@@ -111,8 +112,8 @@ def _check_file(file: TarEntry, name: str) -> None:
         name.encode()
     except UnicodeEncodeError:
         raise InvalidURI(
-            f"The name {shown(name)} in the archive is not UTF-8, as every key must be. Rename the file or, on Windows, "
-            "pack with tar --format pax, which writes names in UTF-8."
+            f"The name {shown(name)} in the archive is not UTF-8, as every key must be. "
+            "Rename the file or, on Windows, pack with tar --format pax, which writes names in UTF-8."
         ) from None
 
 

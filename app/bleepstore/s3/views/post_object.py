@@ -28,7 +28,10 @@ bp = S3Blueprint("post_object")
 
 _FILENAME = "${filename}"
 _HEADER_FIELDS = frozenset(
-    {"cache-control", "content-disposition", "content-encoding", "content-language", "content-md5", "content-type", "expires"}
+    {
+        "cache-control", "content-disposition", "content-encoding", "content-language", "content-md5", "content-type",
+        "expires",
+    }
 )  # fmt: skip
 _SIGNATURE_FIELDS = frozenset(
     {"x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-security-token", "x-amz-signature"}

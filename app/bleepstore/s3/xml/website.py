@@ -54,8 +54,8 @@ def _rule(rule: Element) -> Rule:
     prefix, status = _text(condition, "KeyPrefixEquals"), _status(condition, "HttpErrorCodeReturnedEquals")
     if prefix is None and status is None:
         raise InvalidRequest(
-            "Condition cannot be empty. To redirect all requests without a condition, the condition element shouldn't be "
-            "present."
+            "Condition cannot be empty. To redirect all requests without a condition, "
+            "the condition element shouldn't be present."
         )
     return Rule(read, prefix, status)
 

@@ -22,7 +22,10 @@ _TRAILER = re.compile(FIELD_LINE)
 
 
 class BodySource:
-    """Reads a body's raw bytes, first from the buffer and then from the network. Rejects clients that send too slowly."""
+    """Reads a body's raw bytes, first from the buffer and then from the network.
+
+    Rejects clients that send too slowly.
+    """
 
     def __init__(self, transport: Transport, limits: WireLimits) -> None:
         self.transport = transport

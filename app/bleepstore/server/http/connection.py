@@ -169,7 +169,10 @@ class Connection:
         return CachedHead(head, routed)
 
     def _begin(self) -> None:
-        """Start serving the next request in a pooled greenlet. The request's first bytes must already be in the buffer."""
+        """Start serving the next request in a pooled greenlet.
+
+        The request's first bytes must already be in the buffer.
+        """
         self.idle_since = None
         self._service.greenlets.run(partial(self._serve, self._serve_one))
 

@@ -110,7 +110,10 @@ class Receiver:
         return True
 
     def receive(self, max_bytes: int, timeout_s: float) -> bytes:
-        """Read from the socket, bypassing the buffer. Return b"" at the end of input. Raises: TimedOut, Disconnected."""
+        """Read from the socket, bypassing the buffer.
+
+        Return b"" at the end of input. Raises: TimedOut, Disconnected.
+        """
         self._sock.settimeout(timeout_s)
         try:
             if self.is_secure:
@@ -246,7 +249,10 @@ class Receiver:
         return bool(poll.poll(patience_ms))
 
     def has_hung_up(self) -> bool:
-        """Return whether the client has closed or reset the connection. This works even with unread input or with TLS."""
+        """Return whether the client has closed or reset the connection.
+
+        This works even with unread input or with TLS.
+        """
         poll = select.poll()
         poll.register(self._fd, select.POLLRDHUP)
         return bool(poll.poll(0))

@@ -265,7 +265,7 @@ class Response:
         return _joined(lines, len(lines) + _OPENING_LINES)
 
     def _frame_by_chunks(self, lines: list[str]) -> None:
-        """Frame a body of unknown length: with chunked coding for HTTP/1.1, or by closing the connection for HTTP/1.0."""
+        """Frame a body of unknown length: by chunked coding for HTTP/1.1, or by closing the connection for HTTP/1.0."""
         if self._request.minor_version == 1:
             self._is_chunked = True
             lines.append("Transfer-Encoding: chunked")

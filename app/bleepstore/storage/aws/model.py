@@ -14,8 +14,8 @@ from typing import Any
 from botocore.loaders import JSONFileLoader, Loader
 
 OPERATIONS = (
-    "AbortMultipartUpload", "CompleteMultipartUpload", "CreateMultipartUpload", "DeleteObject", "GetObject", "HeadBucket",
-    "HeadObject", "ListMultipartUploads", "ListObjectsV2", "ListParts", "PutObject", "UploadPart",
+    "AbortMultipartUpload", "CompleteMultipartUpload", "CreateMultipartUpload", "DeleteObject", "GetObject",
+    "HeadBucket", "HeadObject", "ListMultipartUploads", "ListObjectsV2", "ListParts", "PutObject", "UploadPart",
 )  # fmt: skip  # botocore itself sends HeadBucket, for a bucket that is in another region
 SERVICES = ("s3", "sts", "sso", "sso-oidc", "signin")  # "s3" itself, and the services that issue credentials
 
@@ -54,7 +54,7 @@ def lean_model(model: Model) -> Model:
 
 
 def lean_endpoints(endpoints: Model) -> Model:
-    """Return a copy of botocore's endpoint data in which each AWS partition has only the services listed in SERVICES."""
+    """Return a copy of botocore's endpoint data in which each AWS partition has only the services in SERVICES."""
     partitions = [
         {**each, "services": {name: each["services"][name] for name in SERVICES if name in each["services"]}}
         for each in endpoints["partitions"]

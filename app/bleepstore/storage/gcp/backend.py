@@ -99,7 +99,10 @@ class GcpUpstream(Upstream):
         wanted = Stored(len(content), checksum_of("CRC32C", content))
         boundary = secrets.token_hex(16)
         resource = json.dumps({"name": name, "contentType": BYTES, "crc32c": wanted.crc32c})
-        head = f"--{boundary}\r\nContent-Type: application/json\r\n\r\n{resource}\r\n--{boundary}\r\nContent-Type: {BYTES}\r\n\r\n"
+        head = (
+            f"--{boundary}\r\nContent-Type: application/json\r\n\r\n{resource}\r\n"
+            f"--{boundary}\r\nContent-Type: {BYTES}\r\n\r\n"
+        )
         response = self.session.send(
             "POST",
             self._url("upload/", uploadType="multipart", fields="size,crc32c", **conditions),

@@ -88,7 +88,10 @@ class GcpSession:
             self._client.close()
 
     def _connect(self) -> sdk.Client:
-        """Return the Cloud Storage client, creating it if necessary. Exceptions from google-auth propagate unchanged."""
+        """Return the Cloud Storage client, creating it if necessary.
+
+        Exceptions from google-auth propagate unchanged.
+        """
         if self._client is not None:
             return self._client  # another thread created it while this one was waiting
         options = {"api_endpoint": self._endpoint} if self._endpoint else None

@@ -154,7 +154,8 @@ class Space:
             self._queried_at = now_s
         if self._free_bytes - size_bytes < self._least_bytes:
             raise SlowDown(
-                f"The storage is nearly full: {self._free_bytes} bytes are free, {self._least_bytes} are kept in reserve."
+                f"The storage is nearly full: {self._free_bytes} bytes are free, "
+                f"{self._least_bytes} are kept in reserve."
             )
 
     def _query(self) -> None:

@@ -109,7 +109,7 @@ class PartMemory:
         self._return(len(buffer))
 
     def mark_idle(self, writer: IdleWriter) -> None:
-        """Record that a writer is waiting for its client, so that the pool may reclaim its buffer by calling `spill()`."""
+        """Record that a writer is waiting for its client, so that the pool may reclaim its buffer with `spill()`."""
         with self._changed:
             self._idle[id(writer)] = writer
             self._changed.notify_all()

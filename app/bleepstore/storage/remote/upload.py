@@ -49,7 +49,10 @@ class Sender:
         self._calls.run("put", self._upstream.put, self._name, content)
 
     def begin(self) -> None:
-        """Start a multipart upload, unless one is in progress. Raises: an S3 error if that still fails after retries."""
+        """Start a multipart upload, unless one is in progress.
+
+        Raises: an S3 error if that still fails after retries.
+        """
         if self._upload is None:
             self._upload = self._calls.run("begin", self._upstream.begin, self._name)
 

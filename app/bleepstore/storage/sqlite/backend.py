@@ -190,12 +190,15 @@ class SqliteStorage(ObjectStorage):
     # -- for the writer ------------------------------------------------------------------------------------------
 
     def require_space(self, size_bytes: int) -> None:
-        """Raise SlowDown if writing `size_bytes` would leave less free disk space than the minimum (`reserve_bytes`)."""
+        """Raise SlowDown if writing `size_bytes` would leave less free space than the minimum (`reserve_bytes`)."""
         with as_s3_errors():
             self._space.require(size_bytes)
 
     def begin(self, ref: BlobRef, chunk: memoryview) -> int:
-        """Store the first chunk of a new blob, and return the blob's id. Readers cannot see the blob until `finish()`."""
+        """Store the first chunk of a new blob, and return the blob's id.
+
+        Readers cannot see the blob until `finish()`.
+        """
         with self._database.writing(durable=False) as connection:
             connection.execute(
                 "INSERT INTO blobs (ref, size_bytes, modified_ms, owner) VALUES (?, 0, ?, ?)",
