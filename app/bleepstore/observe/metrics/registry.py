@@ -142,8 +142,8 @@ class Metrics:
     def register(self, collector: Collector) -> None:
         """Add a prometheus_client collector to every scrape. Works before and after the fork.
 
-        The worker that serves the scrape calls the collector in a thread. Its values are not summed over workers, so it
-        must return the same values in every worker.
+        The worker that serves the scrape calls the collector in a thread. The collector's values are not summed over
+        workers, so it must return the same values in every worker.
         """
         self._collectors.append(collector)
 
