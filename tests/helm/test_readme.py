@@ -41,7 +41,7 @@ def test_install_lines_render(readme: Path, major: int) -> None:
 
 # The subject of an example in docs/kubernetes.md -> the objects that it adds to the chart's defaults.
 EXAMPLES = {
-    "Reached from outside the cluster, with TLS": {"Ingress", "Certificate"},
+    "Access from outside the cluster, with TLS": {"Ingress", "Certificate"},
     "Objects in a storage service": set(),
     "Users": {"Job"},
     "Pods without secret keys": set(),

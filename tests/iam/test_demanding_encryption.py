@@ -37,7 +37,7 @@ def by(key_id: str) -> dict[str, str]:
 
 
 def test_the_manuals_policy_admits_only_its_key(s3: Any, bucket: str) -> None:
-    section = MANUAL.read_text().partition("## Demand a key")[2]
+    section = MANUAL.read_text().partition("## Require a key")[2]
     policy = json.loads(re.findall(r"```json\n(.*?)```", section, re.DOTALL)[0].replace(":::wages", f":::{bucket}"))
     s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps(policy))
     for write in (s3.put_object, s3.create_multipart_upload):

@@ -154,8 +154,10 @@ class KeyValueBase:
     def _change_in(self, name: str, ahead: Sequence[bytes] = ()) -> tuple[Transaction, BucketRow]:
         """Begin a transaction on the rows of the bucket `name`. Return the transaction and the bucket's record.
 
-        The commit fails if another writer changes the bucket's record first. If the commit succeeds, a concurrent
-        DeleteBucket has to check again that the bucket is empty. The row keys in `ahead` are prefetched.
+        The commit fails if another writer changes the bucket's record first. A successful commit in turn makes a
+        concurrent DeleteBucket conflict, so that it checks again whether the bucket is empty.
+
+        The row keys in `ahead` are prefetched.
 
         Raises: NoSuchBucket.
         """

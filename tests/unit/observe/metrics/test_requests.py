@@ -178,6 +178,6 @@ def test_the_specification_names_every_family_with_its_labels() -> None:
     for section in re.split(r"^## ", text, flags=re.MULTILINE):
         for line in section.splitlines():
             cells = [cell.strip() for cell in line.strip("|").split("|")]
-            if line.startswith("| `") and section.startswith(("Requests", "What is behind them")):
+            if line.startswith("| `") and section.startswith(("Requests", "Internals")):
                 rows |= dict.fromkeys(re.findall(r"`(\w+)`", cells[0]), cells[1])
     assert rows == {family.name: ", ".join(family.labels) for family in FAMILIES}
