@@ -154,10 +154,10 @@ def _keyed(key: bytes) -> tuple[Callable[[], Hash], Callable[[], Hash]]:
     """Precompute the key-dependent state of HMAC-SHA256, so that it can be reused for many messages.
 
     Return the `copy` methods of the inner and outer hashes (RFC 2104), after both have processed the key. For a short
-    message, starting from these copies saves half the work. Copying an `hmac.new` object would save the same work, but
-    takes three times as long.
+    message, starting from these copies saves half the work.
     """
     block = key.ljust(_BLOCK_BYTES, b"\0")
+    # An `hmac.new` object could be copied too, but that takes three times as long as using these two hashes.
     return hashlib.sha256(block.translate(_INNER)).copy, hashlib.sha256(block.translate(_OUTER)).copy
 
 

@@ -30,9 +30,9 @@ class MasterKey:
 class MasterKeyRing:
     """Parses master keys: NAME:KEY entries, separated by commas or newlines or given as a YAML list.
 
-    A # starts a comment, which runs to the end of the line. There is one exception: a valid entry after a comma is
-    still loaded, so "#old:KEY,new:KEY" ignores `old` but loads `new`. Ignoring `new` as well would make any objects
-    encrypted with it unreadable.
+    A # starts a comment, which runs to the end of the line. However, if a comment contains a comma and then a valid
+    entry, that entry is still loaded. For example, "#old:KEY,new:KEY" ignores `old` but loads `new`. Ignoring `new` as
+    well would make any objects encrypted with it unreadable.
 
     Error messages never include the keys.
     """

@@ -138,8 +138,7 @@ class AdminClient:
 def _automatic_address(config: Config) -> str:
     """Guess the address of the administration API when none is configured.
 
-    The guess is the address that a server with the setting `server.admin_bind: auto` would use, because `make run`
-    starts the server with that setting.
+    `make run` starts the server with `server.admin_bind: auto`, so the guess is the address that this setting gives.
 
     If the guess is wrong, another program could be listening on that port, and could capture a bearer token and reuse
     it. No guess is therefore made if `auth.admin_token` is set.

@@ -107,9 +107,8 @@ class Deliverer(Background):
     def _take_lease(self, now: Moment) -> bool:
         """Try to become the one process that delivers access logs, and return whether this process has that role.
 
-        The role belongs to the process that locks the file `.lock` in the directory of undelivered records. The kernel
-        releases the lock when that process exits or dies. Unlike other background tasks, this one uses no lease in the
-        metadata.
+        Other background tasks take a lease in the metadata, but log delivery locks a file instead: `.lock` in the
+        directory of undelivered records. The kernel releases the lock when its holder exits or dies.
         """
         if self._lock_fd >= 0:
             return True

@@ -59,7 +59,7 @@ class Archive:
     def __init__(self, store: Store, like: NewObject, payload: Payload, require_client: Callable[[], None]) -> None:
         """Receive and verify the archive, and store it temporarily.
 
-        The archive is stored with the same backend and encryption as the object that `like` describes.
+        The argument `like` describes an object. The archive is stored with that object's backend and encryption.
 
         The callback `require_client` is called regularly during a long extraction. It must raise an S3 error if the
         client has disconnected, which aborts the extraction.
@@ -206,9 +206,9 @@ class _Groups:
     def require_client(self) -> None:
         """Abort a long extraction if the client has disconnected.
 
-        The connection is not checked until more than YIELD_AFTER_BYTES have been processed, so a short extraction
-        always finishes. This helps clients that half-close the connection: they appear to have disconnected, but are
-        still waiting for the response.
+        A client that half-closes the connection appears to have disconnected, but is still waiting for the response. To
+        let its short extractions finish, the connection is checked only after more than YIELD_AFTER_BYTES have been
+        processed.
         """
         if self.reader.work_bytes > YIELD_AFTER_BYTES:
             self._require_client()

@@ -107,12 +107,12 @@ class Rule:
 class Configuration:
     """A bucket's lifecycle rules.
 
-    Transitions have a minimum object size of 128 KiB. The field `small_objects` says where that minimum applies:
+    The field `small_objects` restricts the transitions of objects smaller than 128 KiB:
 
-     * ALL_CLASSES: to all storage classes, so smaller objects are never moved.
-     * BY_CLASS: to all but the archive classes, so smaller objects can still be archived.
+     * ALL_CLASSES: they are never moved.
+     * BY_CLASS: they can be moved only to the archive classes.
 
-    The minimum does not apply to a rule that has a size filter.
+    This restriction does not apply to a rule that has a size filter.
     """
 
     rules: tuple[Rule, ...]
@@ -181,8 +181,8 @@ def verdicts(
 def due_verdict(found: Iterable[Verdict], storage_class: str, now_ms: int) -> Verdict | None:
     """Choose which of a version's lifecycle actions to take now, or return None if none is due.
 
-    A deletion takes precedence. Otherwise, choose the transition that became due most recently. Return None if its
-    target is `storage_class`, the class that the version already has.
+    A deletion takes precedence. Otherwise, choose the transition that became due most recently. If that transition
+    leads to `storage_class`, the version's current class, return None.
     """
     due = [each for each in found if each.due_ms <= now_ms]
     deletion = min((each for each in due if each.action is not Action.TRANSITION), default=None)

@@ -152,7 +152,7 @@ class FileStore(KeyValueStore):
     def migrate(self) -> None:
         """Do nothing, because the file-based key-value engines have no data from earlier releases to migrate.
 
-        This overrides the inherited method to avoid reading all the data files an extra time.
+        The inherited method would read all the data files needlessly.
         """
 
 

@@ -192,7 +192,7 @@ class RqliteClient:
     def _find_leader(self) -> None:
         """Update the cached address of the leader by querying the nodes one after another.
 
-        If no node reports a leader, guess: choose the node that follows the cached leader in the configured list.
+        If no node reports a leader, move the cached address on to the next node in the configured list, as a guess.
         """
         for node in self._in_order():
             try:

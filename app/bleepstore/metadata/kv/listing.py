@@ -85,13 +85,13 @@ class Listings(KeyValueBase):
         return PageReader(self._keyspace, scope, layout.VERSION, query).page(start, load_row)
 
     def _resume_sequence(self, scope: bytes, key: str, version_id: str) -> int | None:
-        """Return the sequence number of the version of `key` after which the next page starts.
+        """Return the sequence number of `version_id`, the version of `key` that ended the previous page.
 
-        Versions are listed from newest to oldest. The page normally starts after `version_id`, the last version on the
-        previous page. If that version has been deleted, it starts after the next newer one.
+        The listing continues with the versions that have lower sequence numbers, which are older. If `version_id` has
+        been deleted, return the sequence number of the next newer version instead.
 
-        Return None if neither can be found. The listing then restarts at the key's newest version, so it may repeat
-        versions but omits none.
+        Return None if neither version can be found. The listing then restarts at the key's newest version, so it may
+        repeat versions but omits none.
         """
         ids = layout.BY_ID + layout.ended(key)
         value = self._value(scope, ids + version_id.encode())

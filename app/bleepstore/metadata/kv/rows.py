@@ -51,8 +51,8 @@ class BucketRow:
 
     `is_fenced` is set while DeleteBucket is checking whether the bucket is empty.
 
-    `feeds` is set if the bucket's changes go to the change feed. Every commit in the bucket must then also append its
-    changes to a per-bucket queue (the outbox).
+    The flag `feeds` is set if the bucket's changes go to the change feed. Every commit that writes to the bucket must
+    then also append its changes to a per-bucket queue (the outbox).
     """
 
     bucket: Bucket

@@ -1,8 +1,8 @@
 """Garbage collection of blobs and multipart uploads that several buckets may share.
 
 Before the garbage collector deletes such data, it *condemns* the data: it records that no new references are allowed.
-Each bucket has its own reference count, and one commit cannot span several buckets. Condemning therefore takes several
-steps, which layout.py describes.
+Each bucket counts its own references to the data, and one commit cannot span several buckets. Condemning therefore
+takes several steps, which layout.py describes.
 """
 
 from __future__ import annotations
@@ -103,11 +103,11 @@ class SharedBlobs(Feed):
 def _is_used(ref_count: RefCount, age: Age | None) -> bool:
     """Return whether one bucket still needs a shared blob or upload, so that the garbage collector must keep it.
 
-    The data is kept if metadata rows in the bucket refer to it. It is also kept if the bucket has a newer garbage queue
-    entry for it than the one being processed, because the deletion is then left to the newer entry.
+    `age` is the (creation time, id) of the garbage queue entry that the collector is processing. It is None if the
+    collector found the data by scanning the storage.
 
-    `age` identifies the entry being processed, as a (creation time, id) pair. It is None if the collector found the
-    data by scanning the storage.
+    The data is kept if metadata rows in the bucket refer to it. It is also kept if the bucket has queued it for
+    deletion more recently than `age`. The deletion is then left to that newer entry.
     """
     if ref_count.count or ref_count.garbage is None:
         return bool(ref_count.count)

@@ -10,7 +10,7 @@ A checkpoint starts whenever the WAL has grown by wal_checkpoint_bytes since the
 
 The SQLite checkpoint mode depends on the size of the WAL:
 
-    over wal_checkpoint_bytes   PASSIVE in both steps
+    up to wal_restart_bytes     PASSIVE in both steps
     over wal_restart_bytes      RESTART in step 2, at most once a second, waiting at most 50 ms for readers
     over wal_limit_bytes        interrupt long reads, try TRUNCATE, and reject writes until it succeeds
 
@@ -114,11 +114,12 @@ class WalKeeper:
 
         Call this before each write transaction.
 
-        The file's size is read only if the WAL was near its limit at the last commit, or if there has been no commit
-        yet. This is because stat() makes the next commit's fsync a third slower: since Linux 6.13, the first write
-        after a stat() updates the file's timestamp, so the fsync must write the inode too.
+        Reading the file's size slows down the next commit. The size is therefore read only if the WAL was near its
+        limit at the last commit, or if there has been no commit yet.
         """
         limit_bytes = self._bounds.wal_limit_bytes
+        # On Linux 6.13 and later, the first write after a stat() updates the file's timestamp. The next fsync must then
+        # write the inode too, which makes it a third slower.
         is_near = self.is_over_limit or not 0 < self._used_bytes <= limit_bytes // 2
         self.is_over_limit = is_near and self.file_bytes() > limit_bytes
 

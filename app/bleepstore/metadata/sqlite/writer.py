@@ -380,9 +380,9 @@ class Writer:
     def _start_over(self, tickets: list[Ticket], error: Exception, may_retry: bool) -> list[Ticket]:
         """Handle a transaction that failed without changing anything, by retrying or rejecting its requests.
 
-        If the disk is full, delete the ballast, a file that exists only to reserve disk space. Then retry the
-        transaction once, so that requests that delete objects can still succeed. After any other error, reject all the
-        requests.
+        If the disk is full, delete the ballast, a file that exists only to reserve disk space. Then retry all the
+        requests once. The freed space lets clients delete objects even on a full disk. After any other error, reject
+        all the requests.
 
         Return the tickets of the requests that still have no outcome.
         """
@@ -413,7 +413,7 @@ class Writer:
     def _run_housekeeping(self) -> None:
         """Run any database maintenance that is due after a group of requests, then release the write lock.
 
-        The tasks are to checkpoint the log, to restore the file that reserves disk space, and to return free pages to
+        The tasks are to checkpoint the log, to recreate the file that reserves disk space, and to return free pages to
         the file system.
         """
         connection = self._connection
@@ -473,10 +473,10 @@ def _fail_as_unknown(done: list[Ticket], rest: list[Ticket], error: Exception) -
 
 
 def _slots_of(tickets: list[Ticket], outcomes: list[object]) -> list[int]:
-    """Return the indexes of the counters to increment when these requests commit, so that caches are invalidated.
+    """Return the cache slots to invalidate when these requests commit.
 
-    Each successful request names the counter for the data that it changed. Incrementing the counter makes all processes
-    discard their cached reads of that data (metadata/sql/generations.py).
+    Each successful request reports the slot of the data that it changed. A slot is the number of a generation counter
+    (metadata/sql/generations.py). Incrementing that counter makes all processes discard their cached reads of the data.
     """
     found = [
         ticket.item.slot()

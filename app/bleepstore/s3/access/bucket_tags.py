@@ -18,8 +18,8 @@ from bleepstore.s3.request import S3Request
 def replace(request: S3Request, new: Tags) -> None:
     """Replace all of the bucket's tags with `new`.
 
-    When the change is authorised, policy conditions are tested only against the tags that it adds, changes or removes.
-    Tags that stay the same are ignored.
+    The authorisation check tests policy conditions only against the tags that are added, changed or removed. It ignores
+    tags that stay the same.
 
     Raises: the same errors as the function `change`.
     """
@@ -51,8 +51,8 @@ def change(request: S3Request, changes: Mapping[str, str | None]) -> None:
 def reject_if_denied(request: S3Request, action: str) -> None:
     """Raise AccessDenied if a policy explicitly denies `action` on the bucket.
 
-    S3 and S3 Control have equivalent actions on a bucket's tags. This check stops a caller from evading a Deny on one
-    action by using its equivalent.
+    A bucket's tags can be read and changed through both S3 and S3 Control, under different action names. Call this with
+    the other API's action, so that a client cannot evade a Deny by switching APIs.
     """
     if policies_apply(request) and access.denies(
         request.principal, action, request.bucket, None, PolicyContext(request)
