@@ -48,8 +48,8 @@ class Rename(NamedTuple):
 def inherited_lock(lock: Lock | None, retention: Lock | None) -> Lock | None:
     """Return the Object Lock settings for the new version that a rename or an append creates.
 
-    The new version inherits `lock`, the settings of the original version. If `lock` has no retention period, the new
-    version gets the bucket's default retention (`retention`).
+    `lock` holds the original version's settings, and `retention` holds the bucket's default settings. The new version
+    inherits the original's settings. If those include no retention period, it gets the bucket's default period.
     """
     if retention is None or (lock is not None and lock.mode is not None):
         return lock

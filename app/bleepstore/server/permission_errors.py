@@ -16,15 +16,15 @@ if TYPE_CHECKING:
 
 
 def write_problem(config: Config) -> str | None:
-    """Return why this process cannot write to the configured data directories, or None if no problem is found.
+    """Check that this process can write to the configured data directories. Return an error message, or None if it can.
 
-    In a data directory that has been used before, only the lock file is checked, because the server writes that file at
-    every start. The metadata engine and the storage backends check their own files.
+    Existing files of the metadata engine and the storage backends are not checked here. Each checks its own files.
     """
     if config.data_dir is not None:
         directory = os.path.abspath(config.data_dir)
         if os.path.islink(directory) and not os.path.exists(directory):
             return f"{directory} is a symbolic link to {os.readlink(directory)}, which does not exist"
+        # In a directory that has been used before, check only the lock file, which the server writes at every start.
         lock = os.path.join(directory, LOCK_NAME)
         text = (
             _check_writable(lock, f"chown -R {os.geteuid()} {directory}")

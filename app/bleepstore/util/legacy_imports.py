@@ -4,11 +4,12 @@ legacy_paths.txt lists the modules that have moved, and the members of those mod
 only when an import would otherwise fail. Importing an old path returns the same module object as the current path, so
 no class exists twice.
 
-In earlier releases, the whole package was called `app`. That name works as an alias in three cases:
+In earlier releases, the whole package was called `app`. That name becomes an alias of `bleepstore` in three ways:
 
-* The process has loaded a third-party metadata engine or storage backend.
-* The process runs from a source checkout, where app.py sets up the alias.
-* The process imports `app`, and no other module has that name. app/_bleepstore_former_name.py handles this case.
+* Loading a third-party metadata engine or storage backend sets up the alias.
+* In a source checkout, app.py sets up the alias.
+* Otherwise, app/_bleepstore_former_name.py sets up the alias when `app` is imported, unless another module has that
+  name.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ from bleepstore.s3.request import S3Response
 def put(call: Call) -> S3Response:
     """Set a bucket's size quota, or remove it if the size is 0.
 
-    MinIO's API has no limit on the number of objects, so an existing limit of that kind is left unchanged.
+    MinIO's API has no field for an object count quota. If the bucket has such a quota, it is left unchanged.
     """
     bucket, fields = call.need("bucket"), call.fields()
     if fields.text("quotatype") not in ("", "hard"):

@@ -104,9 +104,9 @@ def update_user(identities: Identities, by: Actor, name: str, *, new_name: str =
 def enable_user(identities: Identities, by: Actor, name: str, *, is_enabled: bool) -> None:
     """Enable or disable a user.
 
-    Enabling a user reactivates their access keys, which could give the caller (`by`) more access. It is therefore
-    denied if any of those keys is less restricted than the caller's credentials: if the key outlives them, or lacks a
-    policy that limits them.
+    Enabling a user reactivates the user's access keys, which could give the caller (`by`) more access. It is therefore
+    denied if one of those keys is less restricted than the caller's credentials. A key is less restricted if it expires
+    later, or if a policy restricts the caller but not the key.
 
     Raises: NoSuchEntity, UnmodifiableEntity, AccessDenied.
     """
@@ -196,12 +196,14 @@ def update_key(
     expires_ms: int | None = None,
     never_expires: bool = False,
 ) -> None:
-    """Update the given fields of an access key. Passing `policy` replaces both its own and its inherited policies.
+    """Update the given fields of an access key. `policy` replaces the key's own policy and its inherited policies.
 
-    The caller (`by`) must not gain access by re-enabling a key or by changing its secret, policies or expiry. Such a
-    change is denied if the key is currently less restricted than the caller's credentials. Nor can the change make it
-    less restricted than they are: the updated key inherits the policies that limit the caller, and expires no later
-    than the caller's credentials.
+    Re-enabling a key, or changing its secret, policies or expiry, could give the caller (`by`) more access. Two rules
+    apply to such a change:
+
+    * The change is denied if the key is currently less restricted than the caller's credentials.
+    * The updated key inherits the policies that restrict the caller, and expires no later than the caller's
+      credentials.
 
     Raises: NoSuchEntity, AccessDenied, LimitExceeded, ValidationError, MalformedPolicyDocument.
     """

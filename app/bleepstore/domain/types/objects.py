@@ -46,8 +46,8 @@ class Checksum(NamedTuple):
 class Restored(NamedTuple):
     """The state of a RestoreObject request for an object.
 
-    An object whose storage class has a separate backend is restored by transferring its bytes to the bucket's backend.
-    They stay there until `until_ms`. `is_done` is false while the transfer is in progress.
+    A storage class can have its own backend. Restoring an object transfers its bytes from there to the bucket's
+    backend, where they stay until `until_ms`. `is_done` is false while the transfer is in progress.
     """
 
     until_ms: int

@@ -2,12 +2,12 @@
 
 This module lists versions by age. It also stores the object keys for which the rules must be evaluated again later.
 
-Versions are listed by sequence number. When several processes share the database, a newer version can therefore come
-before an older one, but only if they were written close together: at most SEQUENCES_S seconds apart (see base.py), plus
-the duration of two commits.
+Versions are listed by sequence number. Processes that share the database can issue these numbers out of order, so a
+newer version can come before an older one. This happens only to versions that were written close together: at most
+SEQUENCES_S seconds apart (see base.py), plus the duration of two commits.
 
-This is harmless, because lifecycle rules consider only versions that are at least one day old. The margin is enough
-even for tests, which shorten a day to one second.
+This is harmless, because lifecycle rules consider only versions that are at least one day old. A day is long enough
+even in tests, which shorten it to one second.
 """
 
 from __future__ import annotations

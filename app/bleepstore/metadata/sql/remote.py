@@ -164,8 +164,8 @@ class RemoteSqlStore(SqlStore):
 
     All methods may block, so they run in native threads (metadata/threads.py).
 
-    Each committed write gets a sequence number in the `operations` table. The attribute `newest` holds the one for
-    this process's latest write. A subclass can use `newest` to detect a replica that does not have that write yet.
+    Each committed write gets a sequence number in the `operations` table. The attribute `newest` is the sequence number
+    of this process's latest write. A subclass can use `newest` to detect a replica that does not have that write yet.
     """
 
     def __init__(self) -> None:

@@ -1,13 +1,13 @@
 """The database schema, as numbered migrations. `PRAGMA user_version` is the number of migrations applied.
 
-    plan                  one row: the last sequence number assigned, and any reason to reject the current write
+    plan                  one row: the last sequence number assigned, and a write's working state (mutation.py)
     buckets               one row per bucket
     bucket_documents      bucket configuration documents
     versions              one row per object version or delete marker
     inline_data           the data of small objects, which is stored here instead of in a blob
     uploads               multipart uploads
     parts                 the parts of uploads, which become the object's content when an upload completes
-    garbage               blobs and uploads that have lost a reference, queued for the garbage collector
+    garbage               blobs and uploads that may no longer be referenced, queued for the garbage collector
     condemned             blobs that are marked for deletion, and must not gain new references
     changes               the change log, which is empty while no consumer is registered
     consumers             readers of the change log, and their positions

@@ -24,8 +24,9 @@ class Housekeeping:
 
     The ballast file reserves space so that deletes still work on a full disk.
 
-    The work is normally due every EVERY_S seconds. While disk space is short or a vacuum is in progress, it is due
-    after every group commit. The caller must hold the write lock, and must not be in a transaction.
+    The writer calls the method `work` after a group commit. That method normally acts at most once every EVERY_S
+    seconds, but acts on every call while disk space is short or a vacuum is in progress. Call it with the write lock
+    held, and outside any transaction.
     """
 
     def __init__(self, space: DiskSpace, clock_s: Callable[[], float] = time.monotonic) -> None:

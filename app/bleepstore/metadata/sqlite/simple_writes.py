@@ -1,12 +1,12 @@
 """Simple writes: a faster way to run the most common writes, which are unconditional and unversioned.
 
-The object key must have either no row at all, or only a current object with the version id "null" and no Object Lock.
-Two operations then qualify:
+There are two kinds of simple write:
 
     publish    put an object (inline bytes or one blob) into a bucket whose versioning is not enabled
     remove     delete an object from a bucket that never had versioning
 
-Both delete the old row, and a publish inserts the new one.
+A write qualifies only if its object key has no rows, or has just a current object with the version id "null" and no
+Object Lock. Both kinds delete the old row, and a publish inserts the new one.
 
 All other writes use the general-purpose SQL in metadata/sql/objects.py, which defines the correct behaviour. A simple
 write has the same effect, but uses fewer and shorter statements and binds their values by position. It runs inside a
@@ -102,12 +102,12 @@ class SimpleWriter:
     def resume(self, sequence: int | None, *, is_logging: bool) -> None:
         """Prepare for more simple writes after the general-purpose SQL has run in the same transaction.
 
-        That SQL may have changed a bucket, so the cached buckets and users are discarded. `sequence` is the sequence
-        number that it used, or None if it used none.
+        `sequence` is the sequence number that the general-purpose SQL used, or None if it used none.
         """
         if sequence is not None:
             self._sequence = self._settled = sequence
         self._is_logging = is_logging
+        # The general-purpose SQL may have changed a bucket or a user's usage, so discard the cached buckets and users.
         self._clear_accounts()
 
     def publish(self, new: NewVersion, columns: Bound, op_id: str) -> Published | Exception | None:

@@ -1,7 +1,7 @@
 """Copies the database file while writers are running, and restores such a copy.
 
 The copy is made page by page in one read transaction, so it is a consistent snapshot. Unchanged pages have the same
-offsets in every copy.
+offsets in every copy, so a backup can reuse the unchanged chunks of an earlier backup.
 
 While that read transaction is open, SQLite cannot restart its write-ahead log, so every write makes the log longer. If
 the log reached its size limit, the server would reject write requests. To prevent this, the copying code pauses the
