@@ -193,8 +193,8 @@ def read_text(call: Call, name: str, chars_max: int) -> tuple[str, ...] | None:
 def read_limits(call: Call) -> PolicyLimits:
     """Return the session policies from the Policy and PolicyArns parameters, or an empty tuple if there are none.
 
-    `PolicyLimits` is a tuple of policy sets. An action is permitted only if every set allows it. All policies of the
-    request go into one set, so they are evaluated together as a single restriction on the session.
+    The result has the form `((policy, ...),)`. The policies share one inner tuple because they are evaluated together,
+    as a single restriction on the session.
 
     Raises: ValidationError, MalformedPolicyDocument.
     """

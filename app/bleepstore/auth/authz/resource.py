@@ -258,10 +258,10 @@ class ContextOverride:
 def permits_with_write(
     principal: Principal, action: str, write: str, bucket: Bucket, key: str, context: RequestContext
 ) -> bool:
-    """Return whether a caller may set tags or an ACL as part of writing an object.
+    """Return whether a caller who is writing an object may also perform `action`, which sets its tags or ACL.
 
-    `write` and `action` are IAM actions. For a PutObject with tags, `write` is s3:PutObject, which has already been
-    authorised, and `action` is s3:PutObjectTagging.
+    `write` is the IAM action for the write itself, and has already been authorised. For example, in a PutObject with
+    tags, `action` is s3:PutObjectTagging and `write` is s3:PutObject.
 
     A policy that denies `action` always wins. Otherwise, an IAM user or role needs a policy that allows `action`. For
     any other caller, it is also enough to own the bucket or to have write access through its ACL.
@@ -405,9 +405,9 @@ def by_policy(
 def _is_above_policy(principal: Principal, action: str, bucket: Bucket) -> bool:
     """Return whether the bucket policy must be ignored for this caller and action.
 
-    This applies only to getting, putting and deleting the policy itself. A policy cannot deny these actions to the
-    bucket owner, or grant them to anyone outside the owner's account. It still applies to the owner's IAM users and
-    roles.
+    A bucket policy has limited control over who may get, put or delete it. It cannot deny these three actions to the
+    bucket owner, or grant them to anyone outside the owner's account. For the owner's IAM users and roles, and for all
+    other actions, the policy applies as usual.
     """
     return action in OWNER_ONLY and (principal.is_account or principal.id != bucket.owner_id)
 

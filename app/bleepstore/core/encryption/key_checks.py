@@ -4,8 +4,8 @@ The metadata keeps a *check value* for each key name, in the system property "ma
 value is a random data key, wrapped with the master key like an object's data key. It therefore reveals no more about
 the master key than any encrypted object does.
 
-A master key that fails its check value is still accepted if it decrypts an object that was encrypted under the key's
-name. The object may be older than the check value, and is then the better evidence of which key is the original.
+A master key that cannot decrypt its check value is still accepted if it decrypts an object that was encrypted under the
+key's name. Objects can be older than the check value, so they are better evidence of which key is the original.
 
 Source: specs/encryption.md.
 """
@@ -53,11 +53,11 @@ def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, 
     or at least one object that was encrypted under its name. A new key, for which neither a check value nor an object
     is found, is also accepted.
 
-    The search for such objects stops after SAMPLE_ROWS rows. If `may_read_all` is true, it goes beyond that limit for
-    as long as a key appears to be wrong.
+    The search for objects normally stops after SAMPLE_ROWS rows. If a key still appears to be wrong and `may_read_all`
+    is true, the search continues until that key is accepted or all rows have been read.
 
-    If `records` is true, a check value is stored for each accepted key that has no matching one yet. Errors from the
-    metadata engine propagate.
+    If the flag `records` is set, a check value is stored for each accepted key that has no matching one yet. Errors
+    from the metadata engine propagate.
     """
     for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
         text = metadata.note(NOTE)
@@ -95,12 +95,13 @@ def _check_against_objects(
     *,
     may_read_all: bool,
 ) -> None:
-    """Test the master keys in `names` against the stored objects that were encrypted under those names.
+    """Test each master key in `names` against the stored objects that were encrypted under its name.
 
-    `contradicted` holds the names of the keys that are suspected of being wrong, and is updated in place. A key also
-    becomes suspect if it fails on one of its objects. Decrypting a single object is enough to accept a suspect key.
+    A master key passes as soon as it decrypts one object. If it decrypts none and its name is in `contradicted`, raise
+    WrongMasterKey.
 
-    Raises: WrongMasterKey if a suspect key has decrypted no object by the end of the search.
+    On entry, `contradicted` names the master keys that failed to decrypt their check values. This function adds those
+    that fail to decrypt an object.
     """
     proven: set[str] = set()
     lacking: set[str] = set()
@@ -130,7 +131,7 @@ def _check_against_objects(
 def _encryptions(metadata: MetadataStore) -> Iterator[Encryption | None]:
     """Yield the encryption details of stored objects, or None for each unencrypted object.
 
-    The scan covers the oldest PAGE unfinished multipart uploads, and then all object versions.
+    Unfinished multipart uploads come first (the oldest ones, up to a limit of `PAGE`). All object versions follow.
     """
     yield from (upload.encryption for upload in metadata.stale_uploads(_ANY_TIME_MS, PAGE))
     after = 0

@@ -42,7 +42,7 @@ class Aging:
 
      * `update_version()`;
      * `rename()`, for the new key;
-     * `remove()` with a version id, if the current version changes or is a delete marker afterwards.
+     * `remove()` with a version id, if it makes an older version current or leaves a delete marker as the current one.
 
     An engine also sets the attribute `checks_premises` to true if its `remove()` method does both of the following:
 
@@ -74,9 +74,9 @@ class Aging:
         may return no versions even though more exist. The caller has reached the end when `up_to` equals `sequence`. A
         deleted bucket has no versions.
 
-        A new version normally appears after the caller's position, so the caller cannot miss it. The exception is an
-        engine that several processes can use (`shared`), where writes may commit out of order. There, a new version can
-        appear behind the caller's position, among the sequence numbers that were assigned in the last minute.
+        A new version normally appears after the caller's position, so the caller cannot miss it. However, if the engine
+        supports several processes (`MetadataStore.shared`), writes may commit out of order. A version can then appear
+        behind the caller's position. This affects only sequence numbers assigned in the last minute.
         """
         return Written((), sequence)
 

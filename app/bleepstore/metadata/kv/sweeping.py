@@ -112,10 +112,11 @@ class Sweeping(GarbageCheck):
         return []
 
     def _condemn_parts(self, item: GarbageItem, now_ms: int) -> list[BlobRef]:
-        """Mark the next group of the garbage item's part blobs for deletion, and return those blobs.
+        """Mark the next slice (batch of blobs) for deletion, and return its blobs.
 
-        If an earlier group has not been completely deleted, its remaining blobs are returned first. When no parts are
-        left, remove the item from the garbage queue and return an empty list.
+        The garbage item covers one or more multipart uploads, and each blob holds one part. If the previous slice still
+        has blobs to delete, return those instead. When no parts are left, remove the item from the garbage queue and
+        return an empty list.
         """
         while True:
             blobs = self._condemn_slice(item, now_ms)
@@ -173,10 +174,10 @@ class Sweeping(GarbageCheck):
         return frozenset(n for run in runs for n in range(run.first_number, run.first_number + run.count))
 
     def _start_slice(self, item: GarbageItem, upload_id: str) -> None:
-        """Select the next group of an upload's part blobs to delete. Such a group is called a slice.
+        """Take the next few parts of a multipart upload, and record their blobs as a slice (a batch to delete).
 
-        One commit deletes the parts' rows and records their blobs as members of the slice. The caller then marks the
-        blobs for deletion one at a time.
+        One commit deletes the parts' rows and records the slice. The caller then marks the blobs for deletion one at a
+        time.
         """
         tx = self._in(layout.bucket_scope(item.home))
         for key, value in self._parts_left(item, upload_id, PARTS_SLICE):
@@ -206,7 +207,7 @@ class Sweeping(GarbageCheck):
             self._remove_from_slice(item, blob)
 
     def _remove_from_slice(self, item: GarbageItem, ref: str) -> None:
-        """Remove the blob `ref` from the stored list of blobs that are being deleted for the garbage item.
+        """Remove the blob `ref` from the garbage item's slice (its current batch of blobs to delete).
 
         Call this when the blob has been deleted or has turned out to be in use.
         """
@@ -246,12 +247,13 @@ class Sweeping(GarbageCheck):
         self._retried(lambda: self._retire(bucket_id))
 
     def _clear_garbage(self, tx: Transaction, content: bytes, age: Age) -> None:
-        """Remove the link from `content` (a blob or an upload's parts) to an item in the garbage queue.
+        """Clear the `garbage` field in the reference count of `content` (a blob or an upload's parts).
 
-        `age` identifies the item by its creation time and id. A link to any other item is left unchanged.
+        The field identifies an item in the garbage queue by the pair (creation time, id). It is cleared only if it
+        equals the pair given in `age`.
         """
         ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
-        # The link is the `garbage` field. It was set when the count dropped to zero and the content was queued.
+        # The field was set when the count dropped to zero and the content was queued.
         if ref_count.garbage == age:
             self._put_ref_count(tx, content, dataclasses.replace(ref_count, garbage=None))
 

@@ -22,10 +22,10 @@ Params = Mapping[str, Value]
 
 
 class PlanRow(NamedTuple):
-    """The decision that a write transaction's first statement stores in the `plan` table for its later statements.
+    """The single row of the `plan` table, which says what a write transaction will change.
 
-    The fields `target`, `doomed`, `superseded` and `promoted` identify the rows of the `versions` table to change, by
-    their sequence numbers.
+    The transaction's first statement writes this row, and the later statements read it. The fields `target`, `doomed`,
+    `superseded` and `promoted` hold the sequence numbers of rows in the `versions` table.
     """
 
     sequence: int  # the sequence number of this mutation
@@ -73,8 +73,8 @@ class Mutation:
     recall   A query that produces the result instead of `answer` if an earlier attempt has already committed the
              mutation, or if the mutation has nothing to do.
     grows    True if the mutation needs disk space. It is then rejected while the disk is almost full.
-    frees    True if the caller goes on to delete blobs, or to mark a storage location as owned by this store. The
-             commit must then be on disk before it is acknowledged, regardless of the `synchronous` setting.
+    frees    True if the commit must be on disk before it is acknowledged, regardless of the `synchronous` setting.
+             This is needed before blobs are deleted, and before a storage location is marked as owned by this store.
     """
 
     kind: str
