@@ -1,4 +1,4 @@
-"""Rejects certain configuration mistakes, but only when a new store is about to be created.
+"""Rejects mistakes in the credentials, user names and endpoint URLs that are configured for a new store.
 
 An existing store whose configuration has one of these mistakes keeps working.
 """
@@ -22,9 +22,12 @@ if TYPE_CHECKING:
 
 
 def check_new(config: Config, given: Mapping[str, Given]) -> None:
-    """Check the configuration of a store that is about to be created. Raise ConfigError if it has certain mistakes.
+    """Check the configuration of a store that is about to be created.
 
-    Do nothing if the store already exists, so that it keeps working despite those mistakes.
+    Do nothing if the store already exists, so that these checks never stop a working store.
+
+    Raises: ConfigError if a credential is enclosed in quotes, a user's ID is derived from a name that is not in Unicode
+    NFC, or an endpoint URL ends with the bucket name.
     """
     if config.metadata.path and os.path.exists(config.metadata.path):
         return

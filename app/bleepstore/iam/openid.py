@@ -60,7 +60,8 @@ class WebIdentity(NamedTuple):
     def provider_names(self) -> frozenset[str]:
         """The names of the token's identity provider, for matching against a role's trust policy.
 
-        One name comes from the issuer URL. A provider in the server configuration is also known by its configured URL.
+        Every provider has a name derived from the issuer URL. If the provider is defined in the server configuration,
+        it also has a name derived from the URL that is configured there.
         """
         names = (self.provider, *(() if self.configured is None else (self.configured.name,)))
         # A compiled trust policy stores providers in `Principals.roles` with a prefix, as in ":provider/example.com".

@@ -163,10 +163,10 @@ class WsgiApp:
         return self._greets_browsers and is_browser_at_root(environ, self._domains)
 
     def _is_hidden(self, environ: Environ) -> bool:
-        """Return whether to respond with 404 because the request arrived on the wrong port.
+        """Return whether to respond with 404 because the request arrived on the S3 port but belongs on another.
 
-        Call this only for a path, such as /metrics, that is configured to be served on a separate port. On the S3
-        port, /metrics then gets a 404, unless the request is an S3 request for a bucket named "metrics".
+        The request's path must be one that is served on a separate port, such as /metrics. An S3 request for a bucket
+        named "metrics" has the same path, but belongs on the S3 port, so the result for it is False.
         """
         return not environ.get(LISTENER) and asks_service(environ, self._domains)
 

@@ -63,7 +63,7 @@ def run_gunicorn(given: Mapping[str, Any], load: Callable[[], Application]) -> N
 def folder_of_gunicorn() -> str:
     """Return the working directory in which Gunicorn will run the server.
 
-    Gunicorn reads gunicorn.conf.py before it applies --chdir, so that file cannot rely on the current directory.
+    gunicorn.conf.py calls this instead of `os.getcwd()`, because Gunicorn reads the file before it applies --chdir.
     """
     from gunicorn.config import Config
 

@@ -68,10 +68,9 @@ class BlobWriter(ABC):
         Fill all or part of the buffer from the start, then pass the number of bytes to `wrote()`. If space is left
         over, the next call to `room()` returns that space.
 
-        The buffer's memory may be reused only once it is completely full. Until then, another thread can safely read
-        the part that has been filled.
-
-        A backend that has its own write buffers overrides this method and returns one of them, which avoids a copy.
+        A backend that has its own write buffers overrides this method and returns one of them, which avoids a copy. The
+        backend must not reuse a buffer until the caller has filled it completely, because the caller may still be
+        hashing the filled part in another thread.
         """
         room = self._room
         if not room:

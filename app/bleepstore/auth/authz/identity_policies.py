@@ -52,13 +52,13 @@ class IdentityPolicies:
         return self.ruling(principal, action, values, late)(arn, None)
 
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> Decide:
-        """Return a function, `decide(arn, late_values)`, that evaluates the policies for `action` on one resource.
+        """Return a function that evaluates the policies for `action` on one resource.
 
-        Some condition keys are "late": their values depend on the resource or are not known yet. See `PolicyEvaluator`.
+        The callback `values` looks up the request's value for a condition key. It is not used for "late" keys, whose
+        values depend on the resource or are not known yet (see `PolicyEvaluator`). `late` lists their prefixes.
 
-        * `late` lists the prefixes of the late keys.
-        * `values` is a function that returns the request's value for any other key.
-        * `late_values` is a function that returns the value of any key, late or not. It may be None.
+        Call the returned function as `decide(arn, late_values)`. Its second argument is a callback that looks up any
+        key, late or not. Pass None instead to assume the late values that are most favourable to `principal`.
         """
 
         rule = _YieldingRuling if self.is_long else _ruling
@@ -135,7 +135,7 @@ class IdentityPolicies:
     def _sets(self) -> Sequence[Sequence[Policy]]:
         """Return the sets of policies to evaluate. An action is allowed only if every set allows it.
 
-        The identity's own policies (`policies`) form one set, unless they are None. Each entry in `limits` is another.
+        Each entry in `limits` is one set. If `policies` is not None, it is a further set.
         """
         return self.limits if self.policies is None else (self.policies, *self.limits)
 
@@ -149,9 +149,10 @@ def _ruling(
 
 
 class _YieldingRuling:
-    """Evaluates several long policies for one caller and action, on any number of resources.
+    """Evaluates several policies for one caller and action, on any number of resources.
 
-    Unlike `PolicyEvaluator`, it yields to other requests between one policy and the next.
+    It is used instead of `PolicyEvaluator` when an identity's policies exceed YIELD_ABOVE_CHARS in total. It pauses
+    between policies so that other requests can run.
     """
 
     def __init__(

@@ -224,14 +224,15 @@ def notes_for_full_restore(notes: Mapping[str, str]) -> dict[str, str]:
 def notes_for_metadata_restore(notes: Mapping[str, str]) -> dict[str, str]:
     """Return the system properties (store-wide metadata values) to keep when only the metadata is restored.
 
-    The storage may hold blobs that were written after the backup. The restored metadata does not refer to them, so
-    garbage collection would delete them.
+    The storage may hold blobs that were written after the backup. The restored metadata does not refer to them, so they
+    must be protected from garbage collection.
 
-    To prevent that, the result omits the ids that record which run of the server last used each storage location. At
-    its next start, the server therefore concludes that an unknown server has used the location. It suspends deletes
-    there until the operator decides how to proceed. This happens even if the backup is very recent.
+    The result therefore omits the record of who last used each storage location. At its next start, the server assumes
+    that an unknown server has used the location, and suspends deletes there until the operator decides how to proceed.
+    This happens even if the backup is very recent.
     """
     kept = {name: text for name, text in notes.items() if name != PINS and not name.startswith(ORPHANS)}
+    # In an ownership record, the session ids identify the run of the server that last used the location.
     return kept | {name: _without_session(text) for name, text in kept.items() if name.startswith(OWNERSHIP_RECORDS)}
 
 

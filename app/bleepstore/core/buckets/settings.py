@@ -1,7 +1,7 @@
 """Single-value bucket settings: Requester Pays, transfer acceleration, tag-based access control and MFA Delete.
 
-Each setting is stored as a single word in `Bucket.documents`. A setting that has its default value is not stored, so
-that requests do not have to inspect it. Source: specs/public-access.md.
+Each setting is stored as a single word in `Bucket.documents`. Default values are not stored, so a request can tell that
+a feature is off just from its missing entry. Source: specs/public-access.md.
 """
 
 from __future__ import annotations

@@ -49,7 +49,7 @@ def require_unlocked(metadata: MetadataStore, buckets: Collection[str]) -> None:
 def require_blobs(
     metadata: MetadataStore, file: CheckedFile, buckets: Collection[str], has_blob: Callable[[BlobRef], bool]
 ) -> None:
-    """Check that the storage still has every blob that the export file refers to in `buckets`.
+    """Check that the storage still has the blobs of the exported objects and uploads that belong to `buckets`.
 
     Garbage collection may have deleted blobs since the export. A blob that the current metadata refers to is assumed to
     exist, so `has_blob` is called only for the other blobs.

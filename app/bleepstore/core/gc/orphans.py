@@ -26,7 +26,7 @@ _log = logging.getLogger("bleepstore.sweep")
 
 
 def record_backend_names(store: Store) -> None:
-    """Try to record the names of all storage backends in the metadata. Call this before storing blobs on them.
+    """Try to record the name of every storage backend in the metadata. Call this before storing any blobs.
 
     If the metadata is not writable now, no error is raised. A later server start or garbage collection run tries again.
     """
@@ -72,8 +72,8 @@ class OrphanScanner:
 
         Return False if the work is complete or if deleting is currently not allowed.
 
-        Raises: InternalError if the backend has been renamed in the configuration. The metadata then refers to its
-        blobs by the old name, so they only appear to be orphans.
+        Raises: InternalError if the backend has been renamed in the configuration. Its blobs then look like orphans,
+        although the metadata still refers to them under the old name.
         """
         if self._due:
             has_more = self._delete_due(now)
@@ -119,7 +119,7 @@ class OrphanScanner:
             raise
 
     def _conclude(self, now: Moment) -> bool:
-        """Finish a complete scan by recording the orphans (unreferenced blobs) that it found.
+        """Record the orphans (unreferenced blobs) that the scan found, once it has covered the whole backend.
 
         Orphans are deleted only after a waiting period, the quarantine. Return whether that period has ended for any of
         them.
@@ -169,7 +169,7 @@ def other_names(store: Store, name: str) -> list[str]:
 
 
 def refs_under_other_names(store: Store, names: Sequence[str], blobs: Sequence[BlobRef]) -> set[BlobRef]:
-    """Return the references that the metadata has to `blobs` under any of the backend names in `names`.
+    """Look up `blobs` in the metadata under each backend name in `names`, and return the references found.
 
     This detects a renamed backend. For example, after "old" is renamed to "new", the blob "new:ID" looks unreferenced,
     because the metadata still calls it "old:ID". The result then contains "old:ID".

@@ -23,7 +23,7 @@ class Renaming:
     def rename(self, renames: Sequence[Rename], op_id: str) -> Sequence[Published]:
         """Rename up to `renames_max` objects of one bucket atomically, in one commit.
 
-        If the bucket has never had versioning, the existing row gets the new key and replaces any object at that key.
+        If the bucket has never had versioning, the source's row gets the new key and replaces any object at that key.
         The row's other fields, including the modification time, stay the same.
 
         In other buckets, the new key gets a new version with the source's content, attributes, tags, ACL and

@@ -22,8 +22,8 @@ def spare(read: Read, write: Write, entry: Garbage) -> bool:
     """Cancel a queued deletion (`entry`) that would destroy parts of a live object. Return whether it was cancelled.
 
     Only deletions of *unlisted* parts need this safeguard. Those are parts that a client uploaded but left out of
-    CompleteMultipartUpload. Garbage collection selects them from the upload's part list alone, without looking at
-    object versions.
+    CompleteMultipartUpload. Garbage collection deletes every part that is missing from the upload's part list, without
+    looking at object versions. If that list were wrong, it could delete a part that a version still uses.
     """
     # For a single blob or a whole upload, garbage collection itself checks that no version uses the data.
     if entry.kind is not GarbageKind.UNLISTED:

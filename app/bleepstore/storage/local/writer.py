@@ -78,10 +78,9 @@ class LocalWriter(RoomWriter):
             self._flush(self._buffered_bytes)
 
     def pause(self) -> None:
-        """Return the write buffer to the shared pool while the client is idle, so that other writers can use it.
+        """Release the write buffer to the shared pool while the client is idle, so that other writers can use it.
 
-        An empty buffer is always returned. A buffer that holds data is kept unless the pool is running low, in which
-        case it is flushed and returned.
+        If the buffer holds data, it is flushed and released only when the pool is running low.
 
         Raises: SlowDown if the disk is full; ServiceUnavailable if the disk fails.
         """
