@@ -293,7 +293,7 @@ class Authenticator:
         return SignatureTemplate(method, headers, claim, proof.payload, self._is_timed)
 
     def verify(self, proof: ParsedSignature) -> Authenticated | None:
-        """Verify a parsed signature against the current credentials and time, and return the caller.
+        """Verify a parsed signature against the current credentials and time, and return who sent the request.
 
         Return None if verification fails. In that case, call `authenticate` to get the specific error.
         """
@@ -338,8 +338,8 @@ class Authenticator:
     def _is_timed(self) -> bool:
         """Return whether to measure how long the current request takes to authenticate.
 
-        Only a sample of the requests is measured, such as one in 100. If the result is True, the caller must pass the
-        request to `authenticate()`, which measures it.
+        Only a sample of the requests is measured, such as one in 100. A request in the sample must go through
+        `authenticate()`, because the faster path that uses a `SignatureTemplate` measures nothing.
         """
         if self._report_stage is None:
             return False

@@ -71,8 +71,8 @@ def default_path_sources(config: Config, given: Mapping[str, Given], folders: Se
 def _in_use(config: Config, ours: Mapping[str, str], backends: Iterable[Backend]) -> Iterator[DataPath]:
     """Yield the data paths that the configured metadata engine and storage backends actually use.
 
-    The paths of the engine and of the main backend are looked up in the mapping `ours`, by setting name. The paths of
-    the additional backends come from `backends`.
+    `ours` supplies the paths of the engine and the main backend, as a mapping from a setting's name to its path.
+    `backends` supplies the paths of the additional backends.
     """
     storage = config.storage
     names = [METADATA_PATHS.get(config.metadata.engine, "")]

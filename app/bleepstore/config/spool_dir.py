@@ -17,11 +17,11 @@ _SECRETS: Final = re.compile(r"(?<=//)[^/@]*@|(?<=password=)[^&\s]*|(?<=AccountK
 def access_log_spool_dir(config: Config) -> str | None:
     """Return the directory for spooled access log records, or None if the server keeps nothing on disk.
 
-    A server that keeps metadata or blobs in local files uses its data directory, which it has locked.
+    Unrelated stores must not mix their records. A store that keeps metadata or blobs in local files can use its data
+    directory, because a lock keeps other stores out.
 
-    If both metadata and blobs are remote, the data directory is not locked, and servers of unrelated stores may share
-    it. To keep their records apart, each store then uses a subdirectory named after a hash of its metadata engine's
-    settings.
+    If both metadata and blobs are remote, there is no such lock, and several stores may share the data directory. Each
+    store then uses a subdirectory named after a hash of its metadata engine's settings.
     """
     engine = config.metadata.engine
     if config.data_dir is not None or engine == "memory":

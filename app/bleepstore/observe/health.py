@@ -97,10 +97,10 @@ class HealthChecks:
         return self._reports
 
     def _while_running(self, began_s: float) -> Mapping[str, Report]:
-        """Return each component's health report without starting new checks, because a round of checks is in progress.
+        """Return each component's health report while a round of checks is in progress, without starting new checks.
 
-        Normally these are the cached reports. A round that has already taken CHECK_MAX_S counts as stuck, and the
-        component being checked is then reported as failed. So is any component that has never been checked.
+        Normally these are the cached reports. Once the round has taken CHECK_MAX_S, it counts as stuck. The result then
+        shows a failure for the component being checked, and for every component that has no report yet.
         """
         while self._began_s == began_s and self._clock() - began_s < CHECK_MAX_S:
             if self._finished_s is not None:

@@ -1,8 +1,8 @@
 """Startup recovery, which prepares the data directory for serving. It runs at every start, before any worker exists.
 
 The master process runs recovery in a child process. If the master opened the database itself, every worker would
-inherit the connection. The child is created with fork and no exec, because importing everything again would add a third
-to the startup time.
+inherit the connection. The child is created with fork and no exec, because importing everything again would make
+startup take one-third longer.
 """
 
 from __future__ import annotations

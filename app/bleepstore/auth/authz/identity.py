@@ -31,8 +31,8 @@ class IamIdentity:
 
     `account` is the root user of the identity's account.
 
-    `values` holds the policy condition keys that describe the identity in each of its requests. It maps the lower-case
-    name of a condition key to its values, or to None if the identity does not have that key.
+    `values` describes the identity for use in policy conditions, for example {"aws:username": ("ann",)}. The condition
+    keys are in lower case. A key maps to None if it does not apply to this identity.
     """
 
     arn: str
@@ -165,9 +165,10 @@ class IamIdentity:
     def _bucket_for_account(self, principal: Principal, bucket: Bucket) -> Bucket:
         """Return the bucket to use when checking the permissions of the identity's account.
 
-        If the account owns the bucket, the result has no bucket policy, because the caller evaluates that policy for
-        the identity itself. Another account's bucket is returned unchanged, because its bucket policy may grant access
-        to the identity's whole account.
+        If the account owns the bucket, return it with its bucket policy removed. That policy is evaluated separately,
+        against the identity rather than the account.
+
+        Return another account's bucket unchanged, because its policy may grant access to the identity's whole account.
         """
         is_own = bucket.owner_id == principal.id
         return resource.without_policy(bucket) if is_own and resource.has_policy(bucket) else bucket

@@ -113,8 +113,8 @@ def _is_comparable(checksum: Checksum) -> bool:
 def _length(storage: ObjectStorage, ref: BlobRef, body: Body, expected: ExpectedContent) -> list[Problem]:
     """Check a blob's length without reading its data.
 
-    If the backend returns the blob as an iterator, its exact length cannot be known without reading it. In that case,
-    check only that the blob is not shorter than expected.
+    If `body` is an iterator, its length is unknown. A blob that is too short is still detected, but one that is too
+    long is not.
     """
     if isinstance(body, bytes | FileSpan):
         size_bytes = len(body) if isinstance(body, bytes) else body.length
@@ -125,6 +125,7 @@ def _length(storage: ObjectStorage, ref: BlobRef, body: Body, expected: Expected
             else [Problem("length", f"{size_bytes} bytes, not {expected.size_bytes}")]
         )
     bodies.close(body)
+    # Opening a range raises InternalError if the range extends past the end of the blob.
     bodies.close(storage.read(ref, 0, expected.size_bytes))
     return []
 

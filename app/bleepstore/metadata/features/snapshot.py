@@ -15,8 +15,9 @@ class CopiedBlob(NamedTuple):
 
     A backup uses `digest` to verify the stored bytes:
 
-    * An unencrypted blob's digest is its ETag. An ETag that looks like an MD5 is the MD5 of the stored bytes.
-    * An encrypted blob's digest is `CRC64NVME:` followed by the CRC64NVME checksum of the stored bytes.
+    * For an unencrypted blob, it is the ETag. If the ETag has the form of an MD5, it must match the stored bytes.
+      Otherwise the backup checks only the size.
+    * For an encrypted blob, it is `CRC64NVME:` followed by the CRC64NVME checksum of the stored bytes.
     """
 
     ref: BlobRef

@@ -1,14 +1,15 @@
 """The usage counters of a key-value store: bytes, objects and versions, per bucket and per user.
 
-Each bucket has a counter for its total, and one for each user who writes to it, except the root user. Adding or
-removing a version updates the total and the counter of the version's writer. The counters are stored with the bucket's
-other rows, so that one commit can change the version and its counters atomically.
+Each bucket has one counter for its total usage. It also has one for each user who writes to it, except the root user.
+Adding or removing a version updates the bucket's total and the counter of the user who wrote the version.
 
-Each counter is split into SHARDS rows, and the object key selects the row, so that writers of different keys seldom
-conflict. These rows have the key prefix "U" (see layout.py).
+The counters are stored with the bucket's other rows, so that one commit can change a version and its counters
+atomically. To make conflicts between writers rare, each counter is split into SHARDS rows, and the object key selects
+the row to update.
 
-A separate index lists the buckets to which each user has written. Its rows have the prefix "w", and are stored in the
-partition (scope) named "quotas".
+A separate index lists the buckets to which each user has written. It is stored in the "quotas" scope.
+
+Counter rows have the key prefix "U", and index rows have "w". See layout.py for prefixes and scopes.
 """
 
 from __future__ import annotations
@@ -38,9 +39,10 @@ class Counters(KeyValueBase, MetadataStore):
         self._writers: set[tuple[str, int]] = set()
 
     def usage(self, largest: int) -> Usage:
-        """Return the store's total usage, and the usage of its biggest buckets. `largest` is how many to list at most.
+        """Return the store's total usage, and the usage of its biggest buckets.
 
-        Buckets are read one at a time, so the totals are not a consistent snapshot.
+        The result lists at most `largest` buckets. Buckets are read one at a time, so the totals are not a consistent
+        snapshot.
         """
         found = [each for bucket_id in self._scope_ids() if (each := self._usage_of(bucket_id)) is not None]
         buckets = sorted((each for each, _ in found), key=lambda each: (-each.size_bytes, each.bucket))

@@ -30,9 +30,10 @@ class SimpleWrites(Protocol):
 
 
 class Request:
-    """A request to change the database: a `Mutation` (the SQL statements of one atomic change) and their parameters.
+    """A request to change the database atomically.
 
-    `size_bytes` is the amount of object data that the request stores in the database itself.
+    It consists of a `Mutation`, which holds the SQL statements, and the parameters for those statements. `size_bytes`
+    is the amount of object data that the request stores in the database itself.
     """
 
     __slots__ = ("_params", "mutation", "op_id", "size_bytes")

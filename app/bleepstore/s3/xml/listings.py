@@ -86,7 +86,7 @@ def list_objects_result(
 
     `Marker` is always included. `NextMarker` is included only if the page is truncated and the request has a delimiter.
 
-    These parameters have the same meaning in the other object listings:
+    The other object listings share the following two parameters:
 
     * `owner_id`: the owner to show for all entries, or None to show each entry's own owner.
     * `with_restore_status`: adds a RestoreStatus element to restored objects. The entries must be `Version`s.

@@ -212,12 +212,13 @@ class BodyReader:
             return False
         if self.is_consumed:
             return True
+        # `fill_arrived` moves the remainder into the connection's buffer, where `drop_rest` expects it.
         return self._chunks is None and self._rest <= rest_max_bytes and self._transport.fill_arrived(self._rest)
 
     def drop_rest(self) -> None:
         """Discard the unread remainder of the request body.
 
-        Call `can_be_finished` first, which reads that remainder into the connection's buffer.
+        Call this only after `can_be_finished()` has returned True. The remainder is then in the connection's buffer.
         """
         self._transport.take(self._rest)
         self._rest = 0

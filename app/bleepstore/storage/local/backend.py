@@ -91,7 +91,8 @@ class LocalStorage(ObjectStorage):
     def open(self) -> None:
         """Open the storage directory, creating it if necessary.
 
-        If the directory is not writable at the moment, existing blobs can still be read, and each write tries again.
+        Opening succeeds even if the directory is not writable at the moment. Existing blobs can still be read, and
+        writes work as soon as the directory becomes writable.
 
         Raises: ServiceUnavailable if the directory is missing and cannot be created.
         """
