@@ -74,9 +74,9 @@ class MetadataStore(
     * `is_volatile`: the rows are lost when the process ends.
     * `keeps_notes`: the methods `note`, `put_note`, `progress` and `some_blobs` are implemented. The server needs them
       to check that the files in a storage backend belong to this metadata.
-    * `doubts_copies`: `move_blob` and `move_part` accept `sure_until_s`, the deadline after which the engine no longer
-      assumes that a copied blob still exists. With such an engine, moving a bucket to another backend copies a shared
-      blob only once. With other engines, the blob is copied once for each row that refers to it.
+    * `doubts_copies`: `move_blob` and `move_part` accept a deadline, `sure_until_s` (see `move_blob`). This makes it
+      safe for rows that share a blob to share one copy of it when their bucket moves to another backend. With other
+      engines, each row gets its own copy.
     * `locks`: the engine enforces Object Lock.
     * `is_remote`: the data is on a database server that may be temporarily unavailable. The method `migrate` needs that
       server to be available, but `open` does not.
@@ -223,8 +223,8 @@ class MetadataStore(
         The parameter `largest` is the number of buckets to report individually. The result includes every acknowledged
         commit.
 
-        The call can be slow, because some engines have to count rows. Callers should therefore cache the result. For
-        example, a result that took 5 seconds to compute should be reused for more than 5 seconds.
+        The call can be slow, because some engines have to count rows. Callers should therefore cache the result for
+        longer than it took to compute.
         """
 
     def file_bytes(self) -> Mapping[str, int]:
@@ -290,8 +290,8 @@ class MetadataStore(
     def lease(self, name: str, holder: str, now_ms: int, ttl_ms: int) -> bool:
         """Acquire or renew a lease for `holder`. Return False while another holder has a valid lease.
 
-        A `ttl_ms` of 0 releases the lease. An existing lease that expires after `now_ms + 2 * ttl_ms` is treated as
-        invalid, because its holder's clock must have been wrong.
+        A `ttl_ms` of 0 releases the lease. An existing lease is treated as invalid if its expiry time is more than
+        `2 * ttl_ms` in the future, because its holder's clock must have been wrong.
         """
 
 

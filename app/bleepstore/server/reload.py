@@ -41,7 +41,7 @@ class Reloading:
 class _HasSettings(Protocol):
     """A Gunicorn application that takes its settings from its `settings` attribute instead of a file.
 
-    The application in run.py is of this kind.
+    `bleepstore serve` creates such an application (see run.py).
     """
 
     settings: Mapping[str, Any]

@@ -61,8 +61,8 @@ def read_text(path: str, max_bytes: int = TEXT_MAX_BYTES) -> str:
 def read_secret(path: str, *, keeps_blanks: bool = False) -> str:
     """Return the secret in a file or pipe, without surrounding whitespace. Raises: ValueError.
 
-    Pass `keeps_blanks=True` for a secret that may begin or end with a space: " abc \\n" then yields " abc " instead of
-    "abc". In that mode, only blank lines and the final newline are removed.
+    Pass `keeps_blanks=True` for a secret that may begin or end with a space. Only blank lines and the final newline are
+    then removed.
     """
     text = read_text(path, SECRET_MAX_BYTES)
     if not text.strip():

@@ -184,8 +184,8 @@ def _change(
     def permitted(before: Sequence[str]) -> list[str]:
         """Authorise the change, and return the names of the policies that the user or group will have afterwards.
 
-        The client needs permission for each policy listed in the request, even one that is already attached. If the
-        change also detaches other policies, as `replace` can, the client needs permission for those too.
+        The client needs permission for each policy that the request lists, even one that is already attached. It also
+        needs permission for each policy that the change detaches, whether or not the request lists it.
         """
         after = dict.fromkeys(edit_names(before))
         touched = dict.fromkeys((*named, *(each for each in before if each not in after)))

@@ -13,11 +13,12 @@ from collections.abc import Callable
 class LocalClock:
     """One process's estimate of the time on the store's clock.
 
-    The store's clock is kept in the metadata, to guard against wrong wall clocks. The estimate is its last reading plus
-    the monotonic time that has elapsed since.
+    The store's clock is kept in the metadata, to guard against wrong wall clocks. The estimate is the last reading of
+    that clock plus the monotonic time that has elapsed since.
 
-    The estimate errs on the safe side. For example, a wrong wall clock can make an object's retention period last
-    longer, because its start or its end is dated too late. It cannot make either of them too early.
+    Two methods use the estimate to limit the effect of a wrong wall clock. `stamp_ms()` keeps new timestamps from being
+    too early, and `date_ms()` keeps expiry checks from running ahead. A wrong wall clock can therefore lengthen an
+    object's retention period, but cannot shorten it.
 
     If `is_trusted` is true, the operator vouches for the wall clock, and `date_ms()` simply returns the wall-clock
     time.
@@ -52,9 +53,10 @@ class LocalClock:
         return wall_ms if wall_ms >= floor_ms else int(floor_ms)
 
     def date_ms(self) -> int:
-        """Return the current time, erring on the early side. Return 0 if `set()` has not supplied a clock reading yet.
+        """Return the earlier of the wall-clock time and the store's estimated time, so that nothing expires too soon.
 
-        If the wall clock is trusted (`is_trusted`), always return the wall-clock time.
+        If the wall clock is trusted (`is_trusted`), always return the wall-clock time. Otherwise, return 0 until
+        `set()` has supplied a reading of the store's clock.
         """
         if self.is_trusted:
             return self.wall_ms()

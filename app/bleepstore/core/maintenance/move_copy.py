@@ -31,11 +31,11 @@ def copy_blob(
 ) -> tuple[BlobRef, float]:
     """Copy a blob durably to `target`, verifying it on the way. A failure leaves no copy behind.
 
-    Return the copy's reference and a `time.monotonic` deadline. Pass the deadline to `MetadataStore.move_blob` as
-    `sure_until_s`.
+    Return the copy's reference and the deadline for using the copy, as a `time.monotonic` value. Pass the deadline to
+    `MetadataStore.move_blob` as `sure_until_s`.
 
-    Garbage collection may delete the copy before a metadata row refers to it. `move_blob` can reliably detect such a
-    deletion only before the deadline.
+    After the deadline, `move_blob` rejects a copy that no metadata row refers to yet, because it can no longer tell
+    whether garbage collection has deleted that copy.
 
     Raises: WrongBytes, and any error from the backends.
     """

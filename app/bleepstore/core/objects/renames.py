@@ -80,8 +80,8 @@ def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str) 
 def _schedule_restore_rechecks(store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]]) -> None:
     """Make sure that a temporary restore (RestoreObject) still completes and expires after its object is renamed.
 
-    The lifecycle worker does both jobs during scheduled rechecks of the object's key. The existing rechecks are for the
-    old keys, so this function schedules rechecks for the new keys. Each pair holds an object and its new key.
+    The lifecycle worker completes or expires a restore when it rechecks the object's key. Rechecks are scheduled by
+    key, so this function schedules them again for the new keys. Each pair holds an object and its new key.
     """
     reminders = [
         Reminder(due_ms, key)

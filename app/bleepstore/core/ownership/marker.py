@@ -1,10 +1,10 @@
 """The documents that record which store owns a storage location.
 
 A storage location is where a backend keeps its blobs: a directory, a database file, a bucket and prefix, or a
-container. Field and property names call it a "place".
+container. In the stored documents, the word for a storage location is "place".
 
-One document is kept in the location itself, as identity.json. This is the `OwnershipMarker`, which says which store
-owns the blobs and how recent that store's metadata is. The other documents are named properties in the metadata:
+The ownership marker (`OwnershipMarker`) is kept in the location itself, as identity.json. It says which store owns the
+blobs and how recent that store's metadata is. The other documents are kept in the metadata, as system properties:
 
     Property                        Content
     "store"                         the store's id: 32 hexadecimal digits, created once
@@ -33,13 +33,13 @@ class UnreadableMark(ValueError):
 
 
 class OwnershipMarker(NamedTuple):
-    """A document, stored alongside the blobs, that records which installation and server own the storage location.
+    """A document, stored alongside the blobs, that records which store and server own the storage location.
 
     The fields are stored by name, so they must not be renamed.
     """
 
     place: str  # the id of the storage location
-    store: str  # the id of the installation that owns the location
+    store: str  # the id of the store that owns the location
     session: str  # the id of the session (one run of a server) that wrote the marker
     format: int = FORMAT
     # A copy of the counter `MetadataStore.progress`, taken when the marker was written. If the counter is later found
@@ -48,7 +48,7 @@ class OwnershipMarker(NamedTuple):
     # The number of periodic checks in a row that found no other session's marker here. Counting stops at
     # HEARTBEATS_MIN, which is enough to treat the server as the location's only user.
     beats: int = 0
-    metadata: str = ""  # for operators: where the installation keeps its metadata
+    metadata: str = ""  # for operators: where the store keeps its metadata
     seen: str = ""  # for operators: when the marker was written
     home: str = ""  # identifies the server's lock file (see `ServerRun`)
     is_volatile: bool = False  # the metadata is kept in memory

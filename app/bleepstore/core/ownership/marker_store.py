@@ -1,4 +1,4 @@
-"""Reads and writes the documents that record which BleepStore installation owns a directory or bucket of blobs.
+"""Reads and writes the documents that record which store owns a directory or bucket of blobs.
 
 One document, the ownership marker, is stored next to the blobs. The others are stored in the metadata database.
 marker.py defines all of them.
@@ -32,7 +32,7 @@ HEARTBEATS_MIN: Final = 3
 
 
 class MarkerStore:
-    """Reads and writes the documents that record which installation owns each storage location.
+    """Reads and writes the documents that record which store owns each storage location.
 
     A storage location is the directory, bucket or file in which a backend keeps its blobs. There are three documents:
 
@@ -47,7 +47,7 @@ class MarkerStore:
         self._metadata = metadata
         # Returns a string that identifies the server's lock file. `begin()` calls it for each new `ServerRun`.
         self._home = home
-        # Describes where this installation keeps its metadata. It is written into each marker, so that the operator of
+        # Describes where this store keeps its metadata. It is written into each marker, so that the operator of
         # another server can identify the owner.
         self._seen_as = seen_as
         self._now_ms = now_ms
@@ -119,7 +119,7 @@ class MarkerStore:
         is_disputed: bool = False,
         ticks: int = 0,
     ) -> None:
-        """Write the ownership marker, a document next to the blobs that names this installation as their owner.
+        """Write the ownership marker, a document next to the blobs that names this store as their owner.
 
         `beats`, `is_disputed` and `ticks` set the `OwnershipMarker` fields of the same names.
         """

@@ -18,10 +18,13 @@ NEWER_CHECKED_MAX = 50  # the most rows that `has_newer` makes the commit check,
 
 
 def heads(key: str) -> tuple[bytes, bytes, bytes]:
-    """Return the database keys of the three rows that most operations on the object `key` read first.
+    """Return the database keys of the three rows that most operations on an object key begin by reading.
 
-    The current version is stored in the first row if it is an object, and in the second if it is a delete marker. The
-    third row is the index entry for the version id "null".
+    In order, the rows hold:
+
+    * the current version, unless it is a delete marker;
+    * the current version, if it is a delete marker;
+    * the index entry for the version id "null".
     """
     end = layout.ended(key)
     return layout.CURRENT + end, layout.MARKER + end, layout.BY_ID + end + NULL_VERSION.encode()
@@ -62,10 +65,10 @@ class History:
         return load_version(value, self.row.bucket.name, is_current=False) if value else None
 
     def same(self, version_id: str) -> Version | None:
-        """Return the version that an earlier attempt of the same request has already added, or None.
+        """Return the version that was added with the proposed id `version_id`, or None.
 
-        `version_id` is the id that the request generated. The returned version's id may differ from it, because
-        `next_id()` can advance the timestamp in an id before the version is stored.
+        A retried write uses this to find the version that its earlier attempt added. The stored id may have a later
+        timestamp than the proposed one (see `next_id()`).
         """
         if self.head and is_same_version_id(self.head.version_id, version_id):
             return self.head

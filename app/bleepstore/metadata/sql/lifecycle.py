@@ -1,7 +1,7 @@
 """SQL that finds the object versions to which lifecycle rules may apply (see metadata/features/lifecycle.py).
 
 A scan reads a bucket's versions from oldest to newest. The `versions` table is already in that order, because sequence
-numbers grow with every commit. The table holds all buckets, so the scan has to read and skip the rows of other buckets.
+numbers grow with every commit. All buckets share that table, so the scan has to read and skip other buckets' rows.
 An index by bucket would avoid that, but would add another page to the write-ahead log for every write.
 
 The `reminders` table lists object keys that must be checked against the rules again at a given time.

@@ -81,11 +81,11 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile) -
 
 
 def _begin_epoch(connection: apsw.Connection, state: StateFile) -> None:
-    """Give the database a new random id (its epoch), so that wal_check.py can detect if the file is later replaced.
+    """Give the database a new random id (its epoch), which lets wal_check.py detect a replaced database file.
 
     The id is saved in `<database>.state`, along with the schema version and the number of the database's latest change.
-    If the disk is full or another program is reading the database, nothing is saved, and the server runs without this
-    protection.
+    If the disk is full or another program is reading the database, the state file is not updated, and the server runs
+    without this protection.
     """
     with suppress(apsw.FullError, apsw.BusyError):
         wal_check.begin_epoch(connection)

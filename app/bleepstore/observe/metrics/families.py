@@ -32,8 +32,8 @@ class Family(NamedTuple):
 
     `name` omits PREFIX, and a counter's name ends in `_total`. `buckets` holds a histogram's upper bounds.
 
-    `always` lists the series that appear in every scrape, each as a tuple of label values. They start at zero, because
-    Prometheus misses the first increase of a series that starts at 1.
+    The field `always` lists the series that appear in every scrape, each as a tuple of label values. These series start
+    at zero, because Prometheus misses the first increase of a series that starts at 1.
     """
 
     name: str

@@ -22,9 +22,9 @@ _DELIVERY: Final = "logging.s3.amazonaws.com"
 
 
 def permit(request: S3Request, target: Bucket, example: Version) -> None:
-    """Check that the caller may direct access logs to the bucket `target`. Raises: AccessDenied.
+    """Check that the caller may have access logs sent to the bucket `target`. Raises: AccessDenied.
 
-    `example` is a log object like those that would be written. The check passes in either of these cases:
+    Permissions are tested on a sample log object, `example`. The check passes in either of these cases:
 
     * The caller is allowed to write `example` to the target bucket.
     * The target bucket allows AWS's log delivery service to write, and the logging configuration gives the log objects
@@ -56,10 +56,11 @@ def permit(request: S3Request, target: Bucket, example: Version) -> None:
 
 
 def _allows_log_delivery(write: S3Request, source: Bucket) -> bool:
-    """Return whether AWS's log delivery service may perform `write`, which stores an access log of `source`.
+    """Return whether AWS's log delivery service may write the access logs of the bucket `source` to the target bucket.
 
-    The target bucket's policy or ACL must allow the service to write. In addition, the user who is configuring the
-    logging must not be explicitly denied s3:PutObject on the log object.
+    `write` is a simulated PutObject request for one log object, made in the name of the user who is configuring the
+    logging. The target bucket's policy or ACL must allow the service to write that object, and the user must not be
+    explicitly denied s3:PutObject on it.
     """
     caller, target, key = write.principal, write.bucket, write.key
     account = Principal(target.owner_id, "account")

@@ -183,12 +183,12 @@ class RemoteStorage(ObjectStorage):
     def _connection_before_open(self) -> tuple[Upstream, Calls]:
         """Create a connection to the service, for a read or a scan that happens before the backend has been opened.
 
-        Invalid settings raise ServiceUnavailable rather than ConfigError, so that one misconfigured backend does not
-        affect the others.
+        Raises: ServiceUnavailable if the settings are invalid.
         """
         try:
             return self._connection()
         except ConfigError as error:
+            # A scan of all backends carries on after a ServiceUnavailable, but a ConfigError would abort it.
             Calls(self.name, lambda _: None).refuse("connect", Trouble(Kind.REFUSED, describe(error), str(error)), 1)
 
     @contextmanager
