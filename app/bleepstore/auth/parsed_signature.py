@@ -84,9 +84,9 @@ class SignatureTemplate:
     ) -> None:
         """Create a template from a request that `Authenticator.proof()` has parsed and accepted.
 
-        The template never calls `is_timed`, but exposes it as an attribute. Code that uses the template must call it
-        for each request. If it returns True, the request has been picked for timing and must go through
-        `Authenticator.authenticate()` instead.
+        The server measures how long authentication takes for a sample of requests. Before using the template for a
+        request, call `is_timed()` to find out whether the request is in that sample. If it is, pass the request to
+        `Authenticator.authenticate()` instead, which takes the measurement.
         """
         self.is_timed = is_timed
         self._method = method

@@ -1,8 +1,8 @@
 """Drops root privileges when a command starts as root in the container image.
 
-The image starts as root because container engines create volume directories with root as their owner. It sets the
-environment variable BLEEPSTORE_RUN_AS to an unprivileged user. Before opening the store, every command switches to that
-user or to the owner of the data. See specs/decisions/0048.
+The image starts as root because container engines create volume directories with root as their owner. Before opening
+the store, every command switches to an unprivileged user or to the owner of the data. The image names that unprivileged
+user in the environment variable BLEEPSTORE_RUN_AS. See specs/decisions/0048.
 """
 
 from __future__ import annotations
@@ -167,10 +167,10 @@ def _become(account: Account) -> None:
 def _restart_as(wanted: Account, folder: str, arguments: Sequence[str], *, uses_data: bool) -> None:
     """Re-execute the command as the account `wanted`, through the set-user-ID program SETPRIV.
 
-    This works even in a container without Linux capabilities. On success, the function does not return.
+    This works even in a container without Linux capabilities. On success, the function does not return. If it cannot
+    switch users, it returns and the command keeps running as root.
 
-    If the command cannot switch users, the function returns and the command keeps running as root. However, if the
-    command uses data that belongs to a user other than root, the function raises ConfigError.
+    Raises: ConfigError if it cannot switch users and the command uses data that belongs to a user other than root.
     """
     setpriv = [SETPRIV, f"--reuid={wanted.uid}", f"--regid={wanted.gid}", "--keep-groups"]
     if not _was_served_by_root(folder) and _succeeds([*setpriv, "true"]):
@@ -252,13 +252,14 @@ def _with_readable_certificate(config: Config) -> Config:
 
 
 def _was_served_by_root(folder: str) -> bool:
-    """Return whether a server has run as root in this directory, judging by its lock file.
+    """Return whether a server has run as root in this directory.
 
-    The lock file must be owned by root, and its content must be what a server writes. Ownership alone is not proof,
-    because an unprivileged user could rename any root-owned file in the directory to the lock file's name.
+    The evidence is a lock file that root owns and that contains what a server writes.
     """
     try:
         with open(os.open(os.path.join(folder, LOCK_NAME), os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as lock:
+            # Checking the owner is not enough: an unprivileged user could give the lock file's name to any root-owned
+            # file in the directory, by renaming it.
             return os.fstat(lock.fileno()).st_uid == 0 and bool(
                 _SERVER_LOCK_START.match(lock.read(CONTENT_MAX_BYTES) or b"")
             )

@@ -54,10 +54,10 @@ class FastPath:
         return routed.rule.operation in HOT_OPERATIONS
 
     def prove(self, routed: Routed, headers: Headers) -> Routed | None:
-        """Parse a request's signature in advance, and return a copy of `routed` that includes the parsed signature.
+        """Return a copy of `routed` that includes the request's parsed signature. The signature is not verified here.
 
-        The server can cache the result and skip parsing when a byte-identical request arrives. The signature is still
-        verified for every request. Return None if this request is unsuitable for such reuse.
+        The server can cache the result and skip parsing when a byte-identical request arrives. It still verifies the
+        signature of every request. Return None if this request is unsuitable for such reuse.
         """
         return self._pipeline.prove(routed, headers)
 

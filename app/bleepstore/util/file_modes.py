@@ -48,8 +48,8 @@ def make_directory(path: str | os.PathLike[str], owned_like: str | None = None) 
     If the process runs as root, the new directory gets the same owner as the directory `owned_like`, which defaults to
     the parent.
 
-    If another thread may be creating the parent at the same time, pass a directory that already has the right owner.
-    The parent briefly belongs to root, between that thread's `mkdir` and `chown`.
+    A parent that another thread is still creating belongs to root until that thread calls `chown`. If that can happen,
+    set `owned_like` to a directory that already has the right owner.
     """
     parent = os.path.dirname(os.path.abspath(path))
     os.mkdir(path, directory_mode(parent))

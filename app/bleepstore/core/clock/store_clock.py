@@ -94,7 +94,7 @@ class State(NamedTuple):
 
     @property
     def wall_ms(self) -> int:
-        """A lower bound for the timestamps that the store's machines write at this moment.
+        """The earliest timestamp that any of the store's machines could give to a row or file written now.
 
         This is the time on the wall clock that is furthest behind, minus a safety margin if there are several machines.
         """
@@ -105,8 +105,8 @@ class State(NamedTuple):
     def moment(self) -> Moment:
         """Return this state as a `Moment`, the form in which other modules use the current time.
 
-        `Moment.is_ahead` refers to the machine that took the latest reading. It is set if that machine's wall clock is
-        far ahead of another machine's.
+        The result's `is_ahead` flag is true if the wall clock of the machine that took the latest reading is far ahead
+        of another machine's.
         """
         is_ahead = self.machines[-1].reading.wall_ms - self.earliest_ms > DIFFERENCE_MAX_MS
         return Moment(self.steady_ms, self.wall_ms, self.spans, min(self.date_ms, self.earliest_ms), is_ahead)
@@ -234,11 +234,15 @@ def advanced(state: State | None, now: Reading) -> State:
 def _corrected(state: State, witnesses: Sequence[Machine], watched_ms: int) -> int:
     """Return the store's estimate of the real time (`state.date_ms`), corrected towards the machines' wall clocks.
 
-    A single wrong wall clock cannot make the estimate jump. If the store has one machine, the estimate moves only in
-    small steps. If it has several, the correction waits until there are `witnesses`. The estimate then moves straight
-    into the range spanned by their wall clocks and this machine's.
+    `witnesses` are the other machines that have saved a clock reading since this machine's previous reading.
+    `watched_ms` is the steady time that has passed since the previous state.
 
-    `witnesses` lists the other machines that have saved a clock reading since this machine's previous reading.
+    A single wrong wall clock cannot make the estimate jump:
+
+    * If there are witnesses, the estimate is clamped between the earliest and the latest wall clock, counting theirs
+      and this machine's.
+    * If the store has other machines but none is a witness, the estimate is not corrected.
+    * If this is the only machine, the estimate moves towards its wall clock by at most `watched_ms // SLEW`.
     """
     now = state.machines[-1].reading
     if witnesses:  # at least one clock is right, so the true date is within their range
@@ -252,10 +256,9 @@ def _corrected(state: State, witnesses: Sequence[Machine], watched_ms: int) -> i
 
 
 def _with_spans(previous: State, now: State, elapsed_ms: int) -> State:
-    """Return the clock state `now`. If the wall clock has jumped since `previous`, record the jump in the result.
+    """Return the state `now`, with any jump of the wall clock since the state `previous` added to its `spans`.
 
-    Jumps are recorded in the field `spans`, the history of the wall clock. The history is a list of periods, and a new
-    period begins after each jump.
+    The field `spans` is the history of the wall clock: a list of periods, with a new period after each jump.
     """
     last = previous.spans[-1]
     # If several machines use the store, `now.wall_ms` follows only the wall clock that is furthest behind.

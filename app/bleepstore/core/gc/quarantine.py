@@ -1,8 +1,8 @@
 """Delays the deletion of orphans (blobs that no metadata row refers to), and suspends it if too many appear at once.
 
-An orphan is usually left by a write that was killed. However, if metadata rows are lost, their blobs look like orphans
-too, and deleting them would destroy data. The garbage collector therefore keeps a list of each backend's orphans,
-called the quarantine. It deletes an orphan only after the orphan has been listed for `orphan_keep_s`.
+An orphan is usually left by a process that was killed during a write. However, if metadata rows are lost, their blobs
+look like orphans too, and deleting them would destroy data. The garbage collector therefore keeps a list of each
+backend's orphans, called the quarantine. It deletes an orphan only after it has been listed for `orphan_keep_s`.
 
 While a blob is in quarantine, it can still be recovered: a restored row, or a row created by `fsck --adopt`, may refer
 to it. Each complete scan of the backend rewrites the list, and leaves out the blobs that have a row again.
@@ -136,8 +136,8 @@ class Census:
 def suspension_threshold(blobs: int) -> int:
     """Return the limit on new orphans (unreferenced blobs) per scan. Above it, deletion of orphans is suspended.
 
-    A write that is killed can leave an orphan, so a few orphans are normal. A larger number suggests that metadata was
-    lost instead.
+    A few orphans are normal, because a process that is killed during a write can leave one behind. Many orphans suggest
+    that metadata was lost.
 
     `blobs` is the number of blobs on the backend, orphans included.
     """
@@ -173,11 +173,10 @@ def confirm(store: Store) -> int:
 
 
 def expect(metadata: MetadataStore, name: str, count: int, now: Moment) -> None:
-    """Record that garbage collection had to leave `count` unused blobs on a backend that is not configured.
+    """Record that `count` unused blobs could not be deleted, because their backend is no longer in the configuration.
 
-    If the backend is configured again, a scan will find that no metadata row refers to these blobs. That could look
-    like lost metadata, and suspend their deletion. To avoid this false alarm, the scan subtracts `count` from the
-    number of new unreferenced blobs that it finds.
+    If the backend is added back, a scan will find these blobs as orphans. It could take them for a sign of lost
+    metadata and suspend deletion. To avoid this false alarm, the scan subtracts `count` from the number of new orphans.
     """
     change(metadata, name, lambda old: old._replace(expected=old.expected + count, expected_ms=now.steady_ms))
 

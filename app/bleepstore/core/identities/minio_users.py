@@ -29,8 +29,8 @@ def put_account(
 ) -> None:
     """Create a MinIO-style user, whose access key id is the user's name. If the key exists, change its secret.
 
-    The caller must not gain access this way. If an existing key is less restricted than the caller's own credentials,
-    the caller may not change or reactivate it, and gets AccessDenied.
+    To prevent privilege escalation, the actor `by` may not change or reactivate a key that is less restricted than the
+    actor's own credentials. Such an attempt raises AccessDenied.
 
     Also raises: UnmodifiableEntity, EntityAlreadyExists (another user owns the key), LimitExceeded, ValidationError.
     """

@@ -74,14 +74,14 @@ def has_any(store: Store, version: Version) -> bool:
 
 
 def source_for_copy(store: Store, source: Version, old_key: bytes | None, new_key: bytes | None) -> Version:
-    """Prepare the annotations of `source` for an object copy, and return the version to copy them from.
+    """Return a version whose annotations are ready to be attached to a copy of `source`.
 
     Pass the result to `MetadataStore.publish_annotated`. `old_key` and `new_key` are the encryption keys of the source
     and the copy, or None for an unencrypted object.
 
-    If both objects are encrypted, or neither is, the result is `source` itself. Otherwise the annotations are encrypted
-    or decrypted to match the copy, and saved temporarily in the metadata until the copy is committed. The result is
-    then a placeholder version that refers to these converted annotations.
+    If both objects are encrypted, or neither is, the result is `source` itself. Otherwise it is a temporary version,
+    whose annotations have been encrypted or decrypted to match the copy. These annotations are kept in the metadata
+    until the copy is committed.
     """
     if (old_key is None) == (new_key is None):
         return source

@@ -1,7 +1,7 @@
 """Matches the wildcards `*` and `?` without backtracking, so that no pattern takes exponential time.
 
-A pattern (glob) is split at each `*` into "runs". For example, `ab*c?d` has the runs `("ab",)` and `("c", "", "d")`.
-Each run is a tuple of literal strings, with an empty string in place of each `?`.
+A pattern (glob) is split at each `*` into parts called runs. A run is stored as a tuple of literal strings, in which an
+empty string stands for a `?`. For example, `ab*c?d` has the runs `("ab",)` and `("c", "", "d")`.
 """
 
 from __future__ import annotations

@@ -221,13 +221,13 @@ class DynamoKeyspace(Keyspace):
             raise _unavailable(error) from error
 
     def _rewrite_bucket(self, scope: bytes, seen: int | str | None, token: str) -> None:
-        """Enable or pause the use of a bucket's guard items, unless the bucket's record has changed.
+        """Enable or pause the use of a bucket's guard items, by giving the bucket's record the version stamp `token`.
 
         A guard item is a stand-in for the bucket's record. Concurrent commits check the guards so that they do not all
-        contend for the record (see dynamodb_guards.py). Errors are ignored, because guards only improve throughput.
+        contend for the record (see dynamodb_guards.py).
 
-        `seen` is the record's expected version stamp, and `token` is its new one. Pass `guards.guarded_token()` to
-        enable the guards, or `guards.paused_token()` to pause them.
+        A stamp from `guards.guarded_token()` enables the guards, and one from `guards.paused_token()` pauses them. Do
+        nothing if the record's current stamp is not `seen`. Errors are ignored, because guards only improve throughput.
         """
         with suppress(Conflict, S3Error):
             record = self.get(scope, BUCKET)

@@ -104,8 +104,8 @@ class BlobMoves(KeyValueBase):
     def _has_parts(self, tx: Transaction, upload_id: str, *, is_deleted: bool) -> bool:
         """Return whether a multipart upload's parts are still needed.
 
-        A completed upload needs its parts. An open upload needs them only while its bucket exists. `is_deleted` says
-        whether the bucket has been deleted.
+        The parts of a completed upload are needed because they hold the object's data. The parts of an open upload are
+        needed only while its bucket exists. `is_deleted` says whether the bucket has been deleted.
         """
         # Reading the row in `tx` makes that transaction fail with a conflict if the upload is aborted concurrently.
         value = tx.get(layout.UPLOAD + upload_id.encode())
