@@ -57,8 +57,8 @@ class DualVersionAuthenticator(Authenticator):
     in presigned URLs and POST forms.
 
     `subresources` lists all the sub-resources (query parameters such as "acl") that the server supports. A Version 2
-    signature does not cover all of them. A Version 2 request that uses an unsigned sub-resource is rejected, because
-    anyone who has the signed URL could have appended it.
+    signature covers only some of them. A Version 2 request that uses any of the others is rejected, because anyone who
+    has the signed URL could have appended that parameter.
     """
 
     def __init__(

@@ -29,8 +29,8 @@ def load_config(
     """Load, validate and return the configuration. Raises: ConfigError.
 
     `overrides` holds the flags, keyed by setting path ("server.port") or "data_dir". `environ` defaults to os.environ.
-    `path` is the configuration file and defaults to BLEEPSTORE_CONFIG in `environ`. `current` is the server's working
-    directory, if it differs from that of this process.
+    `path` is the configuration file and defaults to BLEEPSTORE_CONFIG in `environ`. `current`, if given, replaces this
+    process's working directory when relative paths in that file are resolved.
     """
     return load_with_places(overrides, environ, path, current=current)[0]
 
@@ -44,10 +44,12 @@ def load_with_places(
     reads_data: bool = True,
     current: str | None = None,
 ) -> tuple[Config, dict[str, str]]:
-    """Load the configuration as `load_config` does, and also return where each setting was given.
+    """Load the configuration as `load_config` does, and also return the source of each setting.
 
-    The returned dictionary maps dotted setting names to their sources. It covers the settings that were given, and all
-    data paths. A command can supply its own default values in `defaults`.
+    The returned dictionary maps dotted setting names to their sources. It has an entry for every setting that was set
+    explicitly. The data paths (DATA_PATHS), which say where metadata and blobs are stored, always have an entry.
+
+    A command can supply its own default values in `defaults`.
 
     A relative data path is looked up in several directories. If more than one of them contains data at that path,
     loading fails because the path is ambiguous. A command that does not read the data can pass `reads_data=False` to

@@ -27,8 +27,8 @@ _METADATA_SERVICES: Final = {
 def places(config: Config) -> dict[str, str]:
     """Return the configured locations of the metadata and of each backend's blobs.
 
-    The keys of the result are "metadata", "storage", and "storage.NAME" for each named backend. Each value is an
-    absolute path, or a bucket and the prefix of its blobs.
+    The keys of the result are "metadata", "storage", and "storage.NAME" for each named backend. Each value
+    describes one location, such as an absolute path, a database server, or a cloud bucket with a key prefix.
     """
     found = {"metadata": _metadata(config.metadata), "storage": _location(config.storage)}
     for backend in config.storage.backends:

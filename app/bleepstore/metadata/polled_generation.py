@@ -42,10 +42,10 @@ class PolledGeneration:
         self._reading = Lock()
 
     def value(self) -> int:
-        """Return an even number that identifies the current generation, or UNKNOWN if the local copy has expired.
+        """Return a number that identifies the current generation, without blocking.
 
-        Callers treat any odd number, such as UNKNOWN, as "do not cache", so the counter is doubled to make it even.
-        This method never blocks.
+        Callers take an odd number to mean "do not cache". While the local copy of the counter is valid, the result is
+        twice its value, and so is even. Once the copy has expired, the result is the odd constant UNKNOWN.
         """
         now_s = self._used_s = self._monotonic()
         if not self._is_running:

@@ -91,9 +91,9 @@ def put_legal_hold(store: Store, version: Version, *, is_on: bool) -> None:
 def locked_error(now_ms: int, date_ms: int) -> ObjectLocked:
     """Build the ObjectLocked error to send to a client.
 
-    Retention is checked against `date_ms`, a conservative estimate of the time that can lag behind the server's clock
-    (`now_ms`). A client may therefore see a retention period enforced after it seems to have ended. To explain this,
-    the error message reports any significant lag.
+    Retention is checked against `date_ms`, a conservative estimate of the current time. This estimate can lag behind
+    the server's clock (`now_ms`), so a client may see a retention period enforced after it seems to have ended. To
+    explain this, the error message reports any significant lag.
     """
     lag_s = (now_ms - date_ms) // 1_000
     if not date_ms or lag_s < LAG_REPORTED_MIN_S:

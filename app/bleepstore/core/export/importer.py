@@ -75,8 +75,8 @@ class Report:
 
     * `kept` names the buckets that were skipped because the store already had them.
     * `left_out` counts access keys that were skipped because the file lacks their secrets.
-    * `aborted` counts multipart uploads in the file that could not be restored. These uploads were also open in the
-      store, and were aborted when the import replaced their bucket.
+    * `aborted` counts multipart uploads in the file that could not be restored. Replacing a bucket aborts its open
+      uploads, and an aborted upload cannot be restored even if the file lists it.
     * `identities_skipped` counts the users, keys and policies that were skipped because the store has its own
       identities.
     """
@@ -298,7 +298,8 @@ class Importer:
     def _limits(self, user: str, max_bytes: int | None, max_objects: int | None) -> None:
         """Set a user's quota to the one in the file.
 
-        The new quota cannot cause an imported version to be rejected, because the file lists versions before quotas.
+        The file lists versions before quotas. The versions have therefore been imported by now, and the new quota
+        cannot reject them.
         """
         self._metadata.limit_user(user, Limits(max_bytes, max_objects))
         # The import suspends existing quotas and restores them at the end. Remove this user from the list to restore,
@@ -306,7 +307,7 @@ class Importer:
         self._state = self._state._replace(quotas=tuple(each for each in self._state.quotas if each[0] != user))
 
     def _bucket(self, new: NewBucket) -> None:
-        """Create a bucket from the file.
+        """Create a bucket that is listed in the export file.
 
         If the store already has a bucket with that name, the file's bucket is skipped by default. With the option
         `replaces`, the existing bucket is deleted first.

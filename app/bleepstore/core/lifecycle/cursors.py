@@ -5,7 +5,7 @@ rule, and resumes there on its next run. The cost of a run therefore depends onl
 enough since the previous run.
 
 Each distinct age in the rules, such as 30 days or 90 days, has its own scan. Rules with no waiting period share one
-scan, for an age of 0 days. An example is a rule that removes a delete marker once it is its key's only version.
+scan, for an age of 0 days. An example is a rule that removes a delete marker when the key has no other versions.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ DISORDER_MAX_MS: Final = 600_000
 class Scan(NamedTuple):
     """A scan of a bucket for versions that are at least `days` old.
 
-    For a rule that takes effect on a fixed date, `from_ms` is that date, and the scan does not run before it.
+    The scan does not run before `from_ms`. For a rule that takes effect on a fixed date, `from_ms` is that date. For
+    any other rule it is 0.
     """
 
     days: int

@@ -23,8 +23,8 @@ class Exchange(Protocol):
     def __call__(self, new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
         """Update a metadata row to refer to `new`, a copy of its blob. Return whether that succeeded.
 
-        `sure_until_s` is the deadline that `copy_blob()` returned with the copy. See `MetadataStore.move_blob()` for
-        the rules.
+        `sure_until_s` is the deadline that `copy_blob()` returned with the copy. After the deadline, the copy is
+        accepted only if another row already refers to it. See `MetadataStore.move_blob()`.
         """
 
 
@@ -39,10 +39,13 @@ class Row(NamedTuple):
 
 
 class Rows:
-    """Finds the metadata rows of a bucket (versions and upload parts) that refer to blobs, for moving the bucket.
+    """Finds the metadata rows of a bucket (versions and upload parts) that refer to blobs.
 
-    A part that several objects share is returned only once. The parameter `own_classes` names the storage classes that
-    have their own backend. Objects in those classes are skipped, because they do not move with their bucket.
+    The caller uses the rows to move the blobs to another backend. A part that several objects share is returned only
+    once.
+
+    The parameter `own_classes` names the storage classes that have their own backend. Objects in those classes are
+    skipped, because they do not move with their bucket.
     """
 
     def __init__(self, metadata: MetadataStore, bucket: str, own_classes: Collection[str] = ()) -> None:
@@ -74,8 +77,8 @@ class Rows:
     def _rows_of_parts(self, upload_id: str, runs: Iterable[PartRun]) -> Iterator[Row]:
         """Yield a `Row` for each of the given parts of an upload. `runs` lists them as ranges of part numbers.
 
-        Parts that an earlier call yielded are skipped. The ranges of different calls can overlap, because the versions
-        created by appending to an object share one upload.
+        Appending to an object creates versions that share one upload, so several calls may ask for the same part. Parts
+        that an earlier call yielded are skipped.
         """
         for run in runs:
             seen = self._uploads.get(upload_id, 0)

@@ -154,8 +154,8 @@ class KeyValueBase:
     def _change_in(self, name: str, ahead: Sequence[bytes] = ()) -> tuple[Transaction, BucketRow]:
         """Begin a transaction on the rows of the bucket `name`. Return the transaction and the bucket's record.
 
-        The commit fails if another writer changes the bucket's record first. A successful commit in turn makes a
-        concurrent DeleteBucket conflict, so that it checks again whether the bucket is empty.
+        The commit fails if another writer changes the bucket's record first. If the commit succeeds while DeleteBucket
+        is checking that the bucket is empty, DeleteBucket has to repeat its check.
 
         The row keys in `ahead` are prefetched.
 
@@ -192,8 +192,8 @@ class KeyValueBase:
         Processes that share the database can issue numbers out of order, because each reserves its own block of them.
         For example, one process may issue 2 after another has issued 257.
 
-        Blocks expire, so this happens only between writes that are close in time: at most SEQUENCES_S seconds apart,
-        plus the time taken by database commits. Lifecycle rules rely on this limit (see lifecycle.py).
+        Blocks expire, so two numbers can be out of order only if they are issued close together: within SEQUENCES_S
+        seconds, plus the time taken by database commits. Lifecycle rules rely on this limit (see lifecycle.py).
 
         Raises: SlowDown.
         """
@@ -241,7 +241,7 @@ class KeyValueBase:
         Call this before committing a row that refers to the content. It adds the bucket to `ContentRow.holders`, the
         list of buckets that the garbage collector checks before it deletes the content.
 
-        When registering a new upload, pass the id of the bucket that stores its parts as `home`. Otherwise omit `home`.
+        `home` is the id of the bucket that stores an upload's parts. Pass it only when registering a new upload.
 
         Raises: BlobCondemned if the garbage collector has already marked the content for deletion.
         """
@@ -261,9 +261,10 @@ class KeyValueBase:
         self._retried(attempt)
 
     def _count(self, tx: Transaction, bucket: Bucket, deltas: Mapping[bytes, int], released_ms: int) -> None:
-        """Apply `deltas` to the bucket's reference counts. Queue data whose count drops to zero for garbage collection.
+        """Apply `deltas` to the bucket's reference counts.
 
-        `deltas` maps each blob or multipart upload to the change in its count.
+        `deltas` maps each blob or multipart upload to the change in its count. If a count drops to zero, the blob or
+        upload is queued for garbage collection.
 
         Raises: BlobCondemned on an attempt to refer to data that the garbage collector is about to delete; Conflict.
         """

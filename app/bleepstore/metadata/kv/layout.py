@@ -1,12 +1,19 @@
 """The row layout of the key-value engines, and the protocols for changes that involve several scopes.
 
-A *scope* is a group of rows that one commit can change atomically (keyspace.py). A *content* is a blob, or the set of
-an upload's parts. The table below lists each scope, followed by the keys of its rows and what they store. The protocols
-that use these rows follow the table.
+Terms:
 
-In the table, `key` is an escaped object key. Numbers are 8 bytes, big-endian, and `~n` is 2^64 - 1 - n. Most values are
-JSON (rows.py). Inline bytes, system properties, and the keys and ids in indexes are stored unencoded. Some values are
-empty.
+* A *scope* is a group of rows that one commit can change atomically (keyspace.py).
+* A *content item* is the stored data that a row refers to: either one blob, or all the parts of one upload.
+* The *sweep* is the garbage collector, and a *garbage item* is an entry in its queue.
+* A content item is *condemned* once the sweep has marked it for deletion.
+* A bucket's *outbox* is a queue of changes that are waiting to be moved to the log of the change feed.
+
+The table below lists each scope, with its row keys on the left and their values on the right.
+
+In a row key, `<key>` is an escaped object key. Numbers are 8 bytes, big-endian, and `~n` is 2^64 - 1 - n.
+
+Most values are JSON (rows.py), and some are empty. These values are stored unencoded: inline bytes, system properties,
+and the object key or id that an index row points to.
 
     "catalogue"                         one scope
       n <name>                          bucket name -> id, owner, region, creation time
@@ -21,7 +28,7 @@ empty.
 
     "b" <bucket id>                     one scope per bucket; outlives the bucket until its garbage is gone
       B                                 the bucket's record: its configuration and flags (BucketRow)
-      B <number>                        a guard that commits check instead of B (engines/dynamodb_guards.py only)
+      B <number>                        a guard, checked in place of B during a commit (engines/dynamodb_guards.py only)
       N                                 the next unreserved sequence number
       c <key>                           the current version, if it is an object; listings read these
       m <key>                           the current version, if it is a delete marker
@@ -33,7 +40,7 @@ empty.
       w <key> <created> <upload id>     open uploads in listing order
       t <created> <upload id>           open uploads by age
       p <upload id> <number>            a part
-      h <content>                       this bucket's reference count for a content, and its deletion state (RefCount)
+      h <content>                       a content item's reference count in this bucket, and deletion state (RefCount)
       g <garbage id>                    a garbage item
       a <created> <garbage id>          garbage by age
       x <garbage id> <blob>             a blob in the batch now being deleted, if a garbage item has several blobs
@@ -57,34 +64,33 @@ empty.
       l <user id>                       a user's limits
       w <user id> <bucket id>           present if the user may have written to this bucket
 
-    "c" <shard>                         content records, spread over SHARDS scopes
-      b <blob> | u <upload id>          the buckets that may refer to a content, and whether it is condemned
-      z <condemned> <content>           condemned contents by age
+    "c" <shard>                         the records of content items, spread over SHARDS scopes
+      b <blob> | u <upload id>          the buckets that may refer to the content item, and whether it is condemned
+      z <condemned> <content>           condemned content items by age
 
-Copied objects share a content, even across buckets. Rows in many scopes may therefore refer to one content, and no
-single commit can see them all. This protocol makes deletion safe:
+An object and its copies share one content item, even across buckets. Rows in many scopes may therefore refer to it, and
+no single commit can see them all. This protocol makes deletion safe:
 
-* Before a bucket refers to a content, it **registers** by adding its id to the content's record. A second commit, in
-  the bucket's scope, then adds the reference and increments the bucket's reference count. If that commit never happens,
-  the registration does no harm, because nothing has been counted.
-* The commit that deletes a bucket's last reference to a content leaves a count of 0 and a *garbage item*, which is an
-  entry in the queue of the garbage collector (the *sweep*).
-* Before the sweep deletes a content, it **condemns** the content, after which no bucket can register. The steps are:
-  1. Read the content's record and keep its token, T, which changes with every write.
-  2. Read the reference count in every registered bucket. If a row refers to the content, or a newer garbage item exists
-     for it, discard the current garbage item and stop.
+* Before a bucket refers to a content item, it **registers** by adding its id to the content item's record. A second
+  commit, in the bucket's scope, then adds the reference and increments the bucket's reference count. If that commit
+  never happens, the registration does no harm, because nothing has been counted.
+* The commit that deletes a bucket's last reference to a content item leaves a count of 0 and a garbage item.
+* The sweep **condemns** a content item before deleting it. From then on, no bucket can register. The steps are:
+  1. Read the content item's record and keep the record's token, T, which changes with every write.
+  2. Read the reference count in every registered bucket. If the content item is still in use, or has a newer garbage
+     item, discard the current garbage item and stop.
   3. *Fence* each reference count: set a flag that makes the bucket reject new references.
   4. Mark the record as condemned, provided that its token is still T. This proves that no other bucket has registered.
 * An interrupted sweep leaves its fences and its garbage item, and the next sweep continues from there. If the content
-  turns out to be in use, the sweep rewrites the record before it lifts the fences. The token is then no longer T, so a
-  concurrent sweep that relies on those fences cannot condemn the content.
+  item turns out to be in use, the sweep rewrites the record before it lifts the fences. The token is then no longer T,
+  so a concurrent sweep that relies on those fences cannot condemn the content item.
 * The fences and the record remain after the blob is deleted, until `expire_condemned` removes them.
 
 Other decisions that depend on a range of keys or on several scopes:
 
-* *Is the bucket empty?* DeleteBucket first sets a fence (a flag) in the bucket's record, which every commit in the
-  scope checks. It then scans for a version, and deletes the bucket only if the fence is still in place. A writer that
-  finds the fence lifts it in its own commit, which makes the deletion conflict.
+* *Is the bucket empty?* Every commit in a bucket's scope checks the bucket's record. DeleteBucket sets a flag in that
+  record (`BucketRow.is_fenced`), scans for a version, and deletes the bucket only if the flag is still set. A writer
+  that finds the flag clears it in its own commit, so DeleteBucket has to start again.
 * *Who owns a bucket name?* CreateBucket writes the bucket's scope first and its name last. A name that still points to
   a deleted bucket counts as free.
 * *Are an upload's parts final?* Each new part increments the revision in the upload's row. CompleteMultipartUpload
@@ -93,9 +99,9 @@ Other decisions that depend on a range of keys or on several scopes:
   its commit checks that no newer version has appeared. The versions of a key are therefore in commit order, even though
   the blocks of different processes interleave.
 * *The change feed.* While there are consumers, `feeds` is set in every bucket's record, and each commit adds a change
-  to a queue in its bucket, the *outbox*. This serialises the commits of a bucket. Reading the feed moves changes from
-  the outboxes to the log, and the same commit records the position reached in each outbox. The order is exact within a
-  bucket. Across buckets, changes that are moved together are ordered by timestamp.
+  to its bucket's outbox. This serialises the commits of a bucket. Reading the feed moves changes from the outboxes to
+  the log, and the same commit records the position reached in each outbox. The order is exact within a bucket. Across
+  buckets, changes that are moved together are ordered by timestamp.
 """
 
 from __future__ import annotations

@@ -2,11 +2,11 @@
 
 The writer thread runs the check before each transaction, and again before it reports the writes as committed.
 `FileWatch` (util/sqlite_files.py) detects deleted and replaced files by their inodes. An overwritten database file
-keeps its inode, so wal_check.py detects it by the identifying numbers that are stored inside it.
+keeps its inode, so wal_check.py checks its contents instead: the file's epoch, sequence and schema number.
 
-All processes that use a database hold a shared lock on the state file, `<database>.state`. The first process records
-there which files it has opened. A later process can then notice that it has opened different files, for example because
-the `-shm` file was deleted.
+All processes that use a database hold a shared lock on the state file, `<database>.state`. The first process lists the
+files that it has opened in the state file. A later process compares its own files with that list. They can differ, for
+example, if the `-shm` file was deleted in between.
 """
 
 from __future__ import annotations
@@ -122,16 +122,16 @@ class OpenFiles:
         """Return whether the write-ahead log has been deleted, but its commits can still be saved.
 
         A process can still read a deleted log that it has open, and can copy the commits into the database file. That
-        is safe only if nothing but SQLite's log files was deleted, and no file was replaced.
+        is unsafe if any file was replaced, or if a file other than `-wal` and `-shm` was deleted.
         """
         return self._watch.is_log_deleted() and self._watch.can_save_log()
 
     def leave(self) -> None:
         """Release this process's lock on the state file. Call this before closing the database.
 
-        The order matters because SQLite deletes the write-ahead log when the last connection closes. If the lock were
-        still held then, a starting process would trust the list of files in the state file, and expect the deleted log.
-        If nobody holds the lock, it writes a new list instead.
+        The state file lists the database's files. A starting process trusts that list if any process holds the lock,
+        and otherwise writes a new list. Closing the last connection makes the list out of date, because SQLite then
+        deletes the write-ahead log. The lock must therefore be released first.
         """
         fcntl.flock(self.state.fd, fcntl.LOCK_UN)
 

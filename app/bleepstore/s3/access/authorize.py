@@ -132,8 +132,8 @@ def authorise(request: S3Request) -> None:
 def _is_owner(expected: str, bucket: Bucket) -> bool:
     """Return whether `expected`, the value of an expected-bucket-owner header, identifies the bucket's owner.
 
-    The value may be the owner's canonical id or ACCOUNT_ID. The server has only that one AWS account id, which STS
-    reports to all users as their own, so it matches the owner of any bucket.
+    Two values match: the owner's canonical id, and the constant ACCOUNT_ID. ACCOUNT_ID matches for every bucket,
+    because all users share this AWS account id, and STS reports it to each of them.
     """
     return expected in (bucket.owner_id, ACCOUNT_ID)
 
@@ -414,8 +414,8 @@ def may_on_keys(request: S3Request, action: str, late: tuple[str, ...] = ()) -> 
     For many objects this is faster than `may()`, because the parts of a policy that do not depend on the object are
     evaluated only once.
 
-    `late` names the policy condition keys that must be evaluated for each object, such as "s3:versionid". Each name
-    also covers any condition key that starts with it. See `access.permits_on_keys()`.
+    Some policy condition keys, such as "s3:versionid", must be evaluated again for each object. Pass their names, or
+    prefixes of their names, in `late`. See `access.permits_on_keys()`.
     """
     if not request.enforces_access:
         return lambda _key, _values: True
