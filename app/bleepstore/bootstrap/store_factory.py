@@ -86,7 +86,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
 
 
 def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True, records: bool = True) -> None:
-    """Check that each name in `encryption.keys` still has the same master key as when the store used it before.
+    """Check that no master key in `encryption.keys` differs from the key that the store has used under the same name.
 
     The store's metadata must be open. Raises: S3Error.
     """

@@ -183,10 +183,6 @@ class AccessKey(IdentityRecord):
 
     `policy`, if not empty, restricts what the user may do with this key. It is either a policy document or the name of
     a managed policy. `inherited` holds further restrictions, which come from the credentials that created the key.
-
-    `inherited` is not stored as a field of its own, because release 0.2 cannot load a record with an unknown field.
-    Instead, a key with inherited restrictions stores all its restrictions in `policy`, as a JSON list. Release 0.2
-    reads that list as the name of a policy that does not exist, and so denies the key all access.
     """
 
     kind = Kind.KEY
@@ -207,6 +203,9 @@ class AccessKey(IdentityRecord):
     def dump(self) -> str:
         if not self.inherited:
             return IdentityRecord.dump(self)
+        # Release 0.2 cannot load a record with an unknown field such as `inherited`, so store all restrictions in
+        # `policy`, as a JSON list. That release reads the list as the name of a policy that does not exist, and so
+        # denies the key all access.
         return IdentityRecord.dump(replace(self, policy=json.dumps([*self.inherited, self.policy]), inherited=()))
 
     @classmethod
@@ -221,8 +220,10 @@ class AccessKey(IdentityRecord):
 class UserSessions(IdentityRecord):
     """A per-user record that determines whether the user's sessions (temporary credentials) are still valid.
 
-    Most users have no such record. It is needed only after a user's sessions are revoked or the user is renamed. `name`
-    is the user's unique id. `renamed_to` is the user's current name, if the user has been renamed.
+    Most users have no such record. It is needed only after a user's sessions are revoked or the user is renamed.
+
+    The record is stored under the user's unique id, so its `name` field holds that id. If the user has been renamed,
+    `renamed_to` holds the current user name.
 
     A session is valid only while `revocation` has the same value as when the session started, so revoking does not
     depend on a clock. Each revocation sets a new random string. A counter would not be safe, because it could repeat a

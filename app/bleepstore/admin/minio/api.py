@@ -1,4 +1,4 @@
-"""Routes requests to MinIO's admin API and renders its errors. See specs/minio-admin.md.
+"""Serves the MinIO-compatible admin API: routes its requests and renders its errors. See specs/minio-admin.md.
 
 The clients are `mc admin`, `mc quota` and minio-py's MinioAdmin. A request looks like this:
 

@@ -44,7 +44,8 @@ def _covers(statement: Statement, action: str, values: Values) -> bool:
     """Return whether a statement applies to an admin action, given that its Action or NotAction element matches.
 
     That match alone is not enough, because a wildcard in a statement written for S3 can match an admin action by
-    accident. To be safe, the test is stricter for an Allow statement than for a Deny statement.
+    accident. The result therefore also depends on the statement's resources, and on whether it names the action with
+    the `admin:` prefix. To be safe, an Allow statement applies in fewer cases than a Deny statement.
     """
     actions, resources = statement.actions, statement.resources
     is_named = not actions.negated and any(

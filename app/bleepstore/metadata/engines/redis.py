@@ -1,16 +1,17 @@
 """The metadata engine for Redis 6.2 and newer, Valkey, and compatible services.
 
-The metadata is divided into *scopes*, which are groups of keys that one commit can change atomically. A commit is one
-Lua script. Each scope uses these Redis keys:
+The metadata consists of named entries. A *scope* is a group of entries that one commit can change atomically. A commit
+is one Lua script. Each scope uses these Redis keys:
 
-    <prefix>{<scope>}k        a sorted set of the scope's keys; all scores are equal, so they sort by bytes
-    <prefix>{<scope>}v        a hash that maps each key to its version number and its value
+    <prefix>{<scope>}k        a sorted set of the entries' names; all scores are equal, so the names sort by bytes
+    <prefix>{<scope>}v        a hash that maps each entry's name to its version number and its value
     <prefix>{<scope>}n        the counter that numbers the scope's commits
     <prefix>{<scope>}m<id>    a *commit token*, which records one commit's outcome: "begun", "done" or "never"
 
-A key's version number (`Entry.token`) is the number of the commit that last wrote it.
-
 If the reply to a commit is lost, the engine reads the commit token to find out whether the commit was applied.
+
+An entry's version number is the number of the commit that last wrote the entry. It is returned as `Entry.token`, which
+is not a commit token.
 """
 
 from __future__ import annotations

@@ -75,9 +75,9 @@ def walk_current(columns: Sequence[str]) -> str:
 
     The statement returns objects and common prefixes in separate arrays.
 
-    It reads the objects at the start of the page with a range scan of the index. From the first common prefix onwards,
-    it seeks from entry to entry, so that it can skip all keys under a prefix. The scan is more than twice as fast as
-    seeking, and covers the whole page in the many folders that have no subfolders.
+    It begins with a range scan of the index, which is more than twice as fast as seeking each entry. At the first
+    common prefix it switches to seeking, so that it can skip all keys under a prefix. Many folders have no subfolders,
+    so the scan is often all that is needed.
     """
     shown = ("version.key", *columns)
     # `run` is the range scan, and `stop` is its first key under a common prefix. `walk` holds the rest of the page.
@@ -162,8 +162,8 @@ def _page(is_common: str | None, shown: str, columns: Sequence[str], source: str
 def _named(columns: Sequence[str]) -> str:
     """Return a SELECT clause with numbered aliases, such as "SELECT key AS c0, etag AS c1".
 
-    The clause begins the subquery that selects a page's rows. An outer query aggregates those rows into JSON arrays.
-    The rows reach it in order, because SQLite does not flatten a subquery that has the page's ORDER BY and LIMIT.
+    Use it in the subquery that selects a page's rows, so that the outer query can aggregate each column into a JSON
+    array. The arrays keep the order of the rows, because ORDER BY and LIMIT stop SQLite from flattening the subquery.
     """
     return "SELECT " + ", ".join(f"{column} AS c{number}" for number, column in enumerate(columns))
 

@@ -1,8 +1,10 @@
 """Builds the Prometheus request metrics at scrape time, from the counters that each worker keeps (requests.py).
 
-A worker may have thousands of counter records, because it counts requests by operation, method and path, and also by S3
-bucket, status and size. Each record holds a whole histogram, so reporting the records separately would make a scrape
-expensive. The histograms are therefore first summed by operation, method and path alone, which have few combinations.
+A worker counts requests by operation, method, path template (such as "/{bucket}/{key}"), S3 bucket, status and size. It
+may therefore have thousands of counter records, each with a whole histogram.
+
+Reporting every record separately would make a scrape expensive, so the histograms are first summed by operation, method
+and path template. These three labels have few combinations.
 """
 
 from __future__ import annotations
@@ -40,7 +42,7 @@ _SLOW_DOWN: Final = SlowDown.code
 
 
 class Histograms:
-    """The duration and size histograms for one combination of operation, method and path.
+    """The duration and size histograms for one combination of operation, method and path template.
 
     Each histogram is stored as a list of counts, one for each histogram bucket, and the sum of all observed values.
     """

@@ -78,7 +78,7 @@ class GcpSession:
     def reachable(self, url: str) -> str:
         """Rewrite a URL that the service returned, so that it points to the configured endpoint (if there is one).
 
-        The service may put a different host name in its URLs than the one under which this server reaches it.
+        The host name in the service's own URLs may differ from the one that this server uses to reach the service.
         """
         parts = urlsplit(url)
         return f"{self._endpoint}{parts.path}?{parts.query}" if self._endpoint else url

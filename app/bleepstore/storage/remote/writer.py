@@ -256,8 +256,8 @@ class RemoteWriter(RoomWriter):
     def _take_small_buffer(self) -> None:
         """Allocate a small buffer that collects bytes on their way to a temporary file.
 
-        This buffer does not count towards the memory pool's limit, because it is released as soon as the uploading
-        client stops sending data.
+        The buffer does not count towards the memory pool's limit. An idle client cannot tie up this memory, because
+        `pause()` releases the buffer.
         """
         self._buffer, self._is_pooled, self._buffered_bytes = mapped(ROOM_BYTES), False, 0
 
@@ -274,8 +274,8 @@ class RemoteWriter(RoomWriter):
     def _send_from_files(self, spilled: SpilledParts) -> None:
         """Send the parts that are waiting in temporary files, except the last part, which may still grow.
 
-        Sending a part needs memory and a free upload slot. If more than SPILLED_MAX parts are in files, wait for both.
-        Otherwise, send only the parts that can go at once, and leave the rest for a later call.
+        Sending a part needs memory and a free upload slot. If either is unavailable, the remaining parts are left for a
+        later call. However, while more than SPILLED_MAX parts are in files, this method waits for memory and a slot.
         """
         while len(spilled) > 1:
             must_wait = len(spilled) > SPILLED_MAX
