@@ -59,9 +59,9 @@ def uri_without_log(database: str) -> str:
 def foreign_log_message(database: str, state_file: str, difference: Callable[[], str | None]) -> str | None:
     """Return an error message if the write-ahead log belongs to another database file, or None if it is safe to replay.
 
-    `state_file` describes the database file as of its last complete checkpoint. If the database file does not match
-    that description, it has been replaced. The callback `difference` makes the comparison, and returns a description of
-    the mismatch or None.
+    `state_file` is the path of a file that records what the database file looked like at its last complete checkpoint.
+    The callback `difference` compares the database file with that record, and returns a description of the mismatch or
+    None. A mismatch means that the database file has been replaced.
     """
     found = difference() if has_log(database) else None
     if found is None:

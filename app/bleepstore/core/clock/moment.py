@@ -40,11 +40,11 @@ class Moment(NamedTuple):
     """A point in time, with the clock readings that are needed to compute ages even if the wall clock has jumped.
 
     * `steady_ms`: the value of a counter that is driven by monotonic clocks and never goes back ("steady time").
-    * `wall_ms`: the time on the wall clock that is furthest behind, less a safety margin if there are several machines.
-      A timestamp written now is never earlier than this.
+    * `wall_ms`: the wall-clock time. If the store runs on several machines, this is the earliest time that any of
+      their clocks shows, minus a safety margin. A timestamp written now is never earlier than this.
     * `spans`: the history of the wall clock up to this point.
-    * `date_ms`: the date that decides when object locks end and lifecycle rules apply. Wall clocks can be wrong, so the
-      store keeps this estimate itself. It is never later than the true time.
+    * `date_ms`: the store's own estimate of the current date, which is never later than the true date. Object locks
+      and lifecycle rules use this estimate, because wall clocks can be wrong.
     * `is_ahead`: True if this machine's wall clock is far ahead of another machine's.
     """
 
@@ -81,9 +81,9 @@ class Moment(NamedTuple):
         return max(reached_ms, default=0) > self.wall_ms + JUMP_MIN_MS
 
     def is_past(self, stamp_ms: int, age_s: float) -> bool:
-        """Return whether a row written before the wall clock was set back is at least `age_s` seconds old.
+        """Return whether a row with a future timestamp (`stamp_ms`) is in fact at least `age_s` seconds old.
 
-        The timestamp of such a row, `stamp_ms`, can appear to be in the future. This method finds the row's real age
+        Setting the wall clock back can leave existing rows with such timestamps. This method finds the row's real age
         from the history of the wall clock.
 
         If `stamp_ms` is not in the future, the result is always False. Use `before()` in that case.
@@ -101,10 +101,9 @@ class Moment(NamedTuple):
         return is_to_come and latest_ms is not None and latest_ms <= self.steady_ms - age_s * 1_000
 
     def _ended(self) -> Iterator[tuple[Span, int]]:
-        """Yield each period in the wall clock's history (`spans`), paired with the time at which the period ended.
+        """Yield each period in the wall clock's history (`spans`), paired with its end time on the monotonic counter.
 
-        End times use the same monotonic scale as `steady_ms`. A period ends when the next one starts, and the last
-        period ends at `steady_ms`.
+        A period ends when the next one starts. The last period ends now, at `steady_ms`.
         """
         return zip(self.spans, [*(span.start_ms for span in self.spans[1:]), self.steady_ms], strict=True)
 

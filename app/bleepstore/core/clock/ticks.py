@@ -1,12 +1,13 @@
 """The progress counter, which detects that the metadata was rolled back to an older state.
 
-The counter is stored in the metadata and only ever increases. Its value is also copied to two places that a rollback
-does not affect: each process's memory, and the ownership marker (a small document alongside the blobs, which survives
-restarts). If the marker says 120 but the metadata says 100, the metadata was rolled back.
+The counter is stored in the metadata, and holds one count for each session (one run of a server). A count only ever
+increases. It is also copied to two places that a rollback does not affect: each process's memory, and the ownership
+marker (a small document alongside the blobs, which survives restarts). If the marker says that a session reached 120
+but the metadata says 100, the metadata was rolled back.
 
-Each session (one run of a server) has its own count. With a single shared count, a server that started on the restored
-metadata could count from 100 back up to 120 and hide the rollback. With separate counts, the old session's count stays
-at 100, so the rollback can still be detected.
+A single count for all sessions would not be enough. A server that started on the restored metadata could count from 100
+back up to 120 and hide the rollback. With separate counts, the old session's count stays at 100, so the rollback can
+still be detected.
 
 The counts of the last SESSIONS_MAX sessions are stored in ascending order under the name "ticks" (see
 `MetadataStore.note`). Engines that implement `MetadataStore.progress` do not need this counter.
@@ -63,7 +64,7 @@ class Ticks:
         return 0
 
     def advance(self, session: str) -> None:
-        """Increment the rollback-detection counter, unless it has changed since the previous call to `advance()`.
+        """Increment the rollback-detection counter, unless another worker has done so since this worker's last call.
 
         With a remote metadata engine, every worker calls this once per TICK_S. The first worker increments the counter,
         and the others see the change and skip their write. This results in about one write per TICK_S in total.

@@ -35,8 +35,8 @@ _TIES: Final = "Ties"
 class Ties(NamedTuple):
     """Identifies the user, role and access key from which a session (a set of temporary credentials) was created.
 
-    Fields without a comment have the same meaning as in `Origin`. Session tokens issued by release 0.2 do not contain
-    this record.
+    The fields `user`, `user_id`, `revocation`, `expires_ms` and `may_call_iam` have the same meaning as in `Origin`.
+    Session tokens issued by release 0.2 do not contain this record.
     """
 
     user: str

@@ -4,10 +4,10 @@ DynamoDB cancels a transaction if another running transaction uses one of its it
 Nearly every commit checks that the bucket's record is unchanged, so concurrent commits would keep cancelling each
 other.
 
-To avoid this, a commit checks one of several *guards* instead of the record. A guard is an empty item that is written
-and deleted together with the record. Each write stores a new random *token* in the record and in all its guards, so an
-unchanged guard implies an unchanged record. GUARDS lists the guards' keys (the rows "B <number>" in
-metadata/kv/layout.py).
+To avoid this, a commit checks one of several *guards* instead of the record. A guard is an item that holds only a copy
+of the record's *token*, a random string that changes whenever the record is written. The guards are written and deleted
+together with the record, so an unchanged guard implies an unchanged record. GUARDS lists the guards' keys (the rows
+"B <number>" in metadata/kv/layout.py).
 
 The format of the record's token shows whether the guards may be used:
 
@@ -61,9 +61,9 @@ def is_of_earlier_release(token: int | str) -> bool:
 def with_guards(batch: Batch) -> Batch:
     """Return the batch, rewritten so that concurrent commits do not all conflict on the bucket's record.
 
-    The record has several guards, which are empty items that change whenever the record does. A batch that writes the
-    record is extended to write all the guards. A batch that only checks the record checks one guard instead, provided
-    that the guards are enabled.
+    The record has several guards, which are items that hold a copy of its version token. A batch that writes the record
+    is extended to write all the guards. A batch that only checks the record checks one guard instead, provided that the
+    guards are enabled.
     """
     if BUCKET in batch.writes:
         return Batch(batch.checks, batch.writes | dict.fromkeys(GUARDS, None if batch.writes[BUCKET] is None else b""))
@@ -78,8 +78,8 @@ def with_guards(batch: Batch) -> Batch:
 def next_token(batch: Batch, busy: set[bytes], changed: set[bytes]) -> str | None:
     """Decide whether to pause or enable a bucket's guards after DynamoDB has cancelled `batch`.
 
-    Guards are items that commits check instead of the bucket's record, to avoid conflicting with each other. A string
-    in the record, its token, says whether they are paused or enabled. Return the token to store, or None to change
+    While the guards are enabled, a commit avoids conflicts by checking a guard item instead of the bucket's record. The
+    guards are paused or enabled by storing a new token in that record. Return the token to store, or None to change
     nothing.
 
     `busy` contains the batch's keys that another transaction was using. `changed` contains the keys whose check failed.

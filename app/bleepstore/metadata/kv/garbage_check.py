@@ -48,18 +48,18 @@ class GarbageCheck(SharedBlobs):
     _positions: dict[tuple[int, bytes], bytes] = {}
 
     def _spare_content(self, content: bytes, bucket_id: int) -> bool:
-        """Protect data that is about to be garbage-collected but is still in use, by correcting its reference count.
+        """Keep data that is still in use from being garbage-collected, by correcting its reference counts.
 
-        Return whether any count was too low and has been increased. `content` identifies the data: a blob, or the parts
-        of an upload. For an upload, the reference count of each part's blob is checked too.
+        `content` identifies a blob or an upload in the garbage queue of the bucket `bucket_id`. Return whether any
+        reference count was too low and has been raised.
 
-        `bucket_id` is the bucket that queued the data as garbage. References are looked for in that bucket and in every
-        other bucket that may use the data, but only in a sample of each bucket's rows.
+        Only a sample of each bucket's rows is searched, so a reference can be missed.
         """
+        # Look for references in this bucket and in every other bucket that may use the data.
         samples = {holder: self._sample(holder) for holder in {bucket_id, *self._content(content).holders}}
         suspects = [(holder, content) for holder, rows in samples.items() if content in rows]
         if content.startswith(layout.UPLOAD):
-            # A part's blob is at risk if another row also refers to it.
+            # Check the blobs of the upload's parts too. A part's blob is at risk if another row also refers to it.
             parts = layout.PART + layout.ended(content[1:].decode())
             suspects += [
                 (holder, blob)
@@ -99,11 +99,11 @@ class GarbageCheck(SharedBlobs):
         return True
 
     def _uses_unlisted(self, upload_id: str, home: int, listed: frozenset[int]) -> bool:
-        """Return whether some version still uses a part of the upload that is missing from `listed`.
+        """Return whether any version uses one of the upload's parts other than the part numbers in `listed`.
 
-        `listed` holds part numbers. For example, if it is {1, 2} and a version uses parts 1 to 3, the result is true.
+        For example, if `listed` is {1, 2} and a version uses parts 1 to 3, the result is True.
 
-        Only some versions are inspected, so the search can miss such a version.
+        Not every version is inspected, so a result of False can be wrong.
         """
         scope, content = layout.bucket_scope(home), layout.upload_content(upload_id)
         # Inspect the versions in the cached samples of rows.

@@ -12,8 +12,8 @@ CHALLENGE = ("WWW-Authenticate", 'Bearer realm="metrics"')
 def guard(token: str, knows: Callable[[str], bool] = lambda _: False) -> Callable[[str], bool]:
     """Return a function that checks whether an Authorization header ("" if absent) grants access to the metrics.
 
-    If `token` is empty, everyone is allowed. Otherwise the header must contain a bearer token. It is accepted if it
-    equals `token`, or if the callback `knows` returns True for it.
+    If `token` is empty, everyone is allowed. Otherwise the header must contain a bearer token that either equals
+    `token` or is accepted by the callback `knows`.
     """
     wanted = token.encode()
 

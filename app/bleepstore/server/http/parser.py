@@ -104,7 +104,7 @@ def parse_head(block: bytes, limits: WireLimits) -> RequestHead:
 
 
 def check_arriving(received: bytes, limits: WireLimits) -> None:
-    """Reject a request whose headers are still arriving, if the bytes so far are already malformed or too many.
+    """Reject a request whose headers are still arriving, if the data received so far is malformed or too long.
 
     Without this check, the server would wait until its timeout for the rest of a request that cannot become valid.
     `received` does not yet contain the empty line that ends the headers. Raises the same errors as `parse_head`.
