@@ -3,8 +3,8 @@
 Earlier releases treated ${NAME} as literal text. Two rules keep stores that were created with those releases working:
 
  * A data path is not expanded if a file or directory exists under the unexpanded name.
- * The unexpanded text of an encryption key is kept as a fallback, because users' secrets may have been encrypted
-   with it.
+ * If an encryption key contains ${NAME}, those releases encrypted users' secrets with that literal text. The
+   literal text is therefore kept as a fallback key.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ class Expanded(NamedTuple):
 
     * `given`: the settings after expansion.
     * `kept_paths`: the data paths that were not expanded, because a file or directory exists under the literal name.
-    * `identity_keys`: the original text of each encryption key (`_IDENTITY_KEYS`) that the expansion changed. Earlier
-      releases used this text literally to encrypt users' secrets.
+    * `identity_keys`: the encryption keys (`_IDENTITY_KEYS`) that the expansion changed, in their unexpanded form.
+      Earlier releases did not expand ${NAME}, so they encrypted users' secrets with these literal strings.
     """
 
     given: dict[str, Given]

@@ -30,10 +30,10 @@ class Variables:
     def expand(self, value: object, key: str = "", keeps: Callable[[str, str], bool] = lambda *_: False) -> object:
         """Return `value` with ${NAME} expanded in all of its strings, including nested ones. Raises: ValueError.
 
-        A string is left unchanged if `keeps(name, string)` returns true. For example, {"region": "${R}"} leads to the
-        call `keeps("region", "${R}")`. A string that is not inside a mapping gets the argument `key` as its name.
+        Mapping keys are never expanded. The parameter `key` is the mapping key under which `value` itself appears.
 
-        In a mapping, only the values are expanded.
+        The callback `keeps` receives a string's mapping key and the string, and returns true to leave the string
+        unexpanded. For example, {"region": "${R}"} leads to the call `keeps("region", "${R}")`.
         """
         return _mapped(value, key, lambda key, text: text if keeps(key, text) else self.expand_text(text))
 

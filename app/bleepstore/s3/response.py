@@ -37,8 +37,9 @@ class SentBody:
 
     In two cases, an HTTP server may send the body directly instead of iterating:
 
-     * The body is in memory. The server calls `begin(len(whole))`, then sends the bytes in `whole` in one write.
-     * The body is a range of a file. The server calls `begin(None)`, then sends the range in `span`.
+     * The attribute `whole` holds the body in memory. The server calls `begin(len(whole))`, then sends the bytes in one
+       write.
+     * The attribute `span` holds a range of a file. The server calls `begin(None)`, then sends that range.
 
     In both cases, the server must set `sent` to the number of body bytes that it has sent.
     """
@@ -111,9 +112,10 @@ def finalise(response: S3Response, method: str, request_id: str) -> None:
 def describe(response: S3Response, place: int, *, has_document: bool = False) -> Described | None:
     """Serialise the headers of a 200 response, so that the response cache can send them again.
 
-    If `has_document` is true, the result also includes the response's XML body. The parameter `place` identifies the
-    metrics counter to increment each time the cached response is sent. It comes from `cached_offset()` in
-    observe/metrics/requests.py.
+    If `has_document` is true, the result also includes the response's XML body.
+
+    Each cache hit increments a metrics counter. The parameter `place` is that counter's offset, as returned by
+    `cached_offset()` in observe/metrics/requests.py.
 
     Return None if the response cannot be cached: the status is not 200, the length is unknown, a header has characters
     that cannot be sent, or the XML body is too long.

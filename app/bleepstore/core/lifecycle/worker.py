@@ -349,11 +349,12 @@ class _BucketWork:
     def _due(self, version: Version) -> Iterator[DueDeletion | DueMove]:
         """Return the lifecycle actions that are due for `version` and for the other versions of the same object.
 
-        A scan may come across several versions of one object. The first call returns the actions for all of them, so
-        later calls return nothing, unless `version` was written after the object was evaluated.
+        Return nothing if an earlier call has already covered `version`. This happens when a scan comes across several
+        versions of one object.
         """
         if self._bucket.versioning is Versioning.UNVERSIONED:
             return self._chosen(evaluate(self._rules, [version], self._day_ms))
+        # If the version was written after the object was evaluated, the object must be evaluated again.
         is_evaluated = version.sequence <= self._seen.get(version.key, 0)
         return iter(()) if is_evaluated else self._due_of_key(version.key)
 
@@ -422,8 +423,8 @@ class _BucketWork:
     def _removal(self, deletion: DueDeletion, generation: int) -> Removal:
         """Build a `Removal` that deletes a version only if the deletion is still due at commit time.
 
-        `generation` is the bucket's change counter (`Bucket.generation`). The commit fails if the counter has changed,
-        which prevents a deletion under outdated rules.
+        `generation` identifies the state of the bucket's configuration (`Bucket.generation`). The commit fails if the
+        generation has changed, which prevents a deletion under outdated rules.
         """
         verdict, version, newest = deletion
         newer_min = 1 + verdict.newer_noncurrent if verdict.action is Action.DELETE_VERSION else 0

@@ -248,21 +248,23 @@ class OwnershipCheck:
         return [BlobRef(blob.rpartition(":")[2]) for blob in self._metadata.some_blobs(location.name, SAMPLE)]
 
     def _has_only_known_blobs(self, location: StorageLocation) -> bool:
-        """Return whether the metadata refers to every blob in the location, judging by the first SCANNED blobs.
+        """Return whether the metadata refers to every blob in the location.
 
-        This is true, for example, of an empty or freshly restored location.
+        Only the start of the location's listing is checked (at most `SCANNED` blobs). An empty or freshly restored
+        location, for example, passes the check.
         """
         found = self._named(location, first_blobs(location.storage, SCANNED))
         return not found or not self._metadata.unreferenced(found)
 
     def _has_any_known_blob(self, location: StorageLocation) -> bool:
-        """Return whether the metadata refers to at least one blob in the location. The location must not be empty.
+        """Return whether the metadata refers to at least one blob in the location.
 
-        The check uses two samples. First it takes some blob references from the metadata, and looks for those blobs in
-        the location. If it finds none, it lists some blobs in the location, and looks them up in the metadata.
+        The answer is based on samples. Do not call this for an empty location.
         """
+        # Take some blob references from the metadata, and look for those blobs in the location.
         if any(blob_exists(location.storage, blob) for blob in self._expected_blobs(location)):
             return True
+        # Try the other direction: list some blobs in the location, and look them up in the metadata.
         found = first_blobs(location.storage, SCANNED)
         return len(self._metadata.unreferenced(self._named(location, found))) < len(found)
 

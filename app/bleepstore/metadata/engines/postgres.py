@@ -300,9 +300,10 @@ class PostgresKeyspace(Keyspace):
         raise failure
 
     def _was_applied(self, lost: Connection, error: Exception) -> bool:
-        """Return whether PostgreSQL applied the last commit on the connection `lost`, which failed before the reply.
+        """Return whether PostgreSQL applied a commit whose reply never arrived because the connection failed.
 
-        If the commit has not been applied, cancel it so that it cannot take effect later.
+        The parameter `lost` is the failed connection. If the commit has not been applied, cancel it so that it cannot
+        take effect later.
 
         Raises: OutcomeUnknown.
         """

@@ -9,8 +9,8 @@ after a crash at any point.
  2. It deletes the blob's bytes.
  3. It deletes the garbage entry or part row through which it found the blob (the FORGET statements).
 
-A blob can be scheduled for deletion twice: as a part of an upload, and through a separate garbage entry of kind "blob".
-The separate entry takes precedence, so the blob is kept until that entry's grace period has ended.
+Two garbage entries can cover the same blob: its own entry (of kind "blob"), and the entry of an upload whose part row
+refers to it. The blob's own entry takes precedence, so the blob is kept until that entry's grace period has ended.
 """
 
 from __future__ import annotations

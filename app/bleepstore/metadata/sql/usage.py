@@ -7,6 +7,9 @@ A write that adds or removes versions runs this module's statements before it ch
 exception is SQLite's faster path for unconditional, unversioned writes (metadata/sqlite/simple_writes.py). That path
 adds up its changes and updates each bucket's counters once per transaction.
 
+A write's first statement fills in a one-row table named `plan`, which identifies the versions that the write affects.
+For example, the column `doomed` holds the sequence number of the version to delete, or NULL if there is none.
+
 verify.py recounts the rows and compares the result with the counters.
 """
 
@@ -24,21 +27,22 @@ _OF_BUCKET: Final = "WHERE bucket_id = (SELECT bucket_id FROM plan)"
 
 
 def _if(which: str) -> str:
-    """Return a WHERE clause that matches the bucket's usage row only if `plan.<which>` is not NULL.
+    """Return a WHERE clause that updates the bucket's counters only if the write affects a certain kind of version.
 
-    For example, with `_if("doomed")` an UPDATE has no effect unless the write deletes a version. See `_row` for `plan`.
+    The argument names a column of the table `plan` (see the module docstring). The clause matches no row if that column
+    is NULL. For example, an UPDATE that ends in `_if("doomed")` takes effect only if the write deletes a version.
     """
     # Embedded SQLite skips steps that do not apply. Remote engines run every step, so the SQL needs the condition too.
     return f"{_OF_BUCKET} AND (SELECT {which} FROM plan) IS NOT NULL"  # noqa: S608 - called with constants
 
 
 def _row(which: str, what: str) -> str:
-    """Return a subquery that reads the SQL expression `what` from a version that the current write affects.
+    """Return a subquery that reads a value from one of the versions that the current write affects.
 
     For example, `_row("doomed", "size_bytes")` gives the size of the version that is about to be deleted.
 
-    `which` names a column of the one-row table `plan`, which the write's first statement fills in. That column holds
-    the version's sequence number, or NULL if there is no such version.
+    The first argument selects the version, by naming a column of the table `plan` (see the module docstring). The
+    second is the SQL expression to evaluate on that version's row.
     """
     return f"(SELECT {what} FROM versions WHERE sequence = (SELECT {which} FROM plan))"  # noqa: S608 - called with constants
 

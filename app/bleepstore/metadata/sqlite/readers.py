@@ -54,8 +54,8 @@ _BUCKET_STAMP: Final = "SELECT id, generation FROM buckets WHERE name = ?1"
 class Reader:
     """Runs the SQLite engine's reads, choosing a thread for each.
 
-    Point reads (one bucket or version) and short scans run in the calling thread. Other scans run in the thread pool
-    for scans. If a point read finds the database busy, it is retried in the thread pool for disk I/O.
+    Point reads (one bucket or version) and short scans run in the calling thread. Other scans run in a dedicated thread
+    pool, the scan pool. If a point read finds the database busy, it is retried in the disk I/O pool.
     """
 
     def __init__(self, path: str) -> None:
@@ -147,7 +147,7 @@ class Reader:
     # -- scans ---------------------------------------------------------------------------------------------------
 
     def scan_rows(self, sql: str, params: Params) -> Sequence[Any]:
-        """Run one statement in the thread pool for scans, and return its raw rows.
+        """Run one statement in a thread of the scan pool, and return its raw rows.
 
         The caller should convert the rows to objects in its own thread. Converting them in the pool would make the
         pool's thread compete with the event loop for the GIL.
@@ -158,8 +158,8 @@ class Reader:
     def listed_rows(self, sql: str, params: Params) -> Sequence[Any]:
         """Run the SQL query of a listing and return its raw rows.
 
-        The query is first tried in the calling thread. If it takes too long there, or did so recently, it runs in the
-        thread pool for scans instead.
+        The query is first tried in the calling thread. If it takes too long there, or did so recently, it runs in a
+        thread of the scan pool instead.
         """
         try:
             found = self._short_scans.rows(sql, params)
@@ -168,7 +168,7 @@ class Reader:
         return self.scan_rows(sql, params) if found is None else found
 
     def scan(self, function: Callable[..., R], *args: Any) -> R:
-        """Call `function(read, *args)` in the thread pool for scans, and return its result.
+        """Call `function(read, *args)` in a thread of the scan pool, and return its result.
 
         The function runs its statements through the callback `read(sql, params)`, which returns all rows of a
         statement.

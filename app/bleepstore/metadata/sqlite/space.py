@@ -34,7 +34,7 @@ class Bounds:
     * `wal_restart_bytes`: the WAL is restarted at this size.
     * `wal_limit_bytes`: writes are blocked when the WAL reaches this size.
 
-    With the default reserve, the WAL is limited to half of the reserve or less, except on disks smaller than 64 MiB.
+    The WAL limit is normally at most half of the reserve.
     """
 
     reserve_bytes: int
@@ -47,12 +47,14 @@ class Bounds:
 def bounds_for(disk_bytes: int, reserve_bytes: int | str) -> Bounds:
     """Return the space limits (`Bounds`) for a database on a disk of `disk_bytes` bytes.
 
-    `reserve_bytes` is the configured amount of space to keep free: a number, or "auto". "auto" means 5 % of the disk,
-    but at most 1 GiB and at least 64 MiB. On a disk smaller than 256 MiB, the minimum is a quarter of the disk instead.
+    `reserve_bytes` is the configured amount of space to keep free: a number, or "auto". The automatic reserve is 5 % of
+    the disk, within a lower and an upper limit.
     """
     if isinstance(reserve_bytes, str):
+        # Reserve between 64 MiB and 1 GiB, but never more than a quarter of the disk.
         least = min(_SMALL_RESERVE_BYTES, disk_bytes // 4)
         reserve_bytes = min(RESERVE_MAX_BYTES, max(disk_bytes // 20, least))
+    # The limit exceeds half of the reserve only if the reserve is tiny (with "auto", on a disk smaller than 64 MiB).
     limit = min(WAL_LIMIT_BYTES, max(reserve_bytes // 2, _WAL_LIMIT_MIN_BYTES))
     restart = min(WAL_RESTART_BYTES, limit // 2)
     return Bounds(

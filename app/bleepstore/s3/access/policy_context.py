@@ -196,7 +196,8 @@ def _creates_object(request: S3Request) -> tuple[str, ...]:
 def _if_none_match(request: S3Request) -> tuple[str, ...] | None:
     """Return the value of the condition key s3:if-none-match: "*" if the header is "*", otherwise None.
 
-    A write with an ETag in If-None-Match can still overwrite an object, so policies treat that header as absent.
+    Policies use this key to prevent overwrites. Only "*" counts, because a write that sends an ETag in If-None-Match
+    can still overwrite an object.
     """
     return ANY if parse_etags(request.headers.get("if-none-match") or "") == ANY else None
 

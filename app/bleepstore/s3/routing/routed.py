@@ -41,8 +41,8 @@ class Routed(NamedTuple):
     * "GET tagging" for the object's tags
     * None for any other request, including a read with other options
 
-    The field `proof` is the request's parsed signature. It is None unless the server was able to reuse its work on an
-    earlier request.
+    The field `proof` is the request's parsed signature. It is set only if an earlier request could serve as a template
+    for parsing the signature.
 
     The field `services` is set only for APIs other than S3. It lists the service names that the signature may use.
     """
@@ -72,11 +72,10 @@ class TemplateRouter:
     ) -> None:
         """Create a router for requests that resemble an earlier GET or HEAD request.
 
-        * `signed` parses the signature of a new request by reusing the work done for the earlier request.
-        * `route` calls `Pipeline.route()`.
-        * `read_target` calls `parse_target()`.
+        `signed` is a template made from the earlier request. It speeds up parsing the signature of a new request.
 
-        Both callbacks take only a request target (path and query). They use the earlier request's method and headers.
+        The callbacks `route` and `read_target` wrap `Pipeline.route()` and `parse_target()`. Each takes only a request
+        target (path and query), and gets its other arguments from the earlier request.
         """
         self._signed = signed
         self._route = route
@@ -114,10 +113,10 @@ class TemplateRouter:
 
 
 def form_of(rule: Rule, query: Query, headers: Headers) -> str | None:
-    """Return the request's key in the per-object response cache, or None if the request is not cacheable.
+    """Return which of an object's cached responses the request needs, or None if the request is not cacheable.
 
-    Only reads of a whole object or of its tags, without any options, are cacheable. `Routed` lists the possible cache
-    keys, such as "GET" and "GET tagging".
+    Only reads of a whole object or of its tags, without any options, are cacheable. The result is a cache key such as
+    "GET" or "GET tagging". See `Routed` for the full list.
     """
     is_tag_read = rule.operation == "GetObjectTagging" and tuple(query) == ("tagging",)
     if not (is_tag_read or (rule.operation in _PLAIN_READS and query.is_plain)) or not headers.asks_for_all:
