@@ -53,10 +53,11 @@ _OPTIONAL = frozenset({"x-amz-acl", "x-amz-storage-class", "x-amz-tagging"})
 
 
 class HeaderNames(NamedTuple):
-    """A request's header names, in lower case and in the order received, with precomputed properties of those names.
+    """A request's header names, in lower case and in the order received.
 
-    Clients send the same names repeatedly with different values, so many requests share one instance. The field
-    `by_beginning` caches the results of `Headers.beginning_with`.
+    Clients send the same names repeatedly with different values, so many requests share one instance. The instance also
+    stores results that depend only on the names, such as whether they are unique. The field `by_beginning` caches the
+    results of `Headers.beginning_with`.
     """
 
     names: tuple[str, ...]

@@ -72,8 +72,9 @@ class GarbageCollector:
 
         Return whether more may remain.
 
-        If the store has only one backend, a failed delete raises its error immediately. If it has several, the garbage
-        on the working backends is deleted first, and a later call then raises the first error.
+        If the store has only one backend, a failed delete raises its error immediately. If the store has several, the
+        first error is saved. A later call to `run()` raises it, once the garbage on the working backends has been
+        deleted.
         """
         if is_pinned(self._store.metadata, self._store.now_ms()):
             return False  # a backup is running
@@ -103,8 +104,8 @@ class GarbageCollector:
     def _collect_some(self, rows: Sequence[Garbage], now: Moment) -> None:
         """Delete the unreferenced blobs that `rows` list, stopping at the batch's time limit or blob limit.
 
-        An error is normally raised immediately. If one of several storage backends fails, the error is saved instead,
-        so that deleting can continue on the others. `run()` raises the saved error later.
+        Errors are raised immediately, except for a backend's failure in a store that has several backends. That error
+        is saved for `run()` to raise later, so that deleting can continue on the other backends.
         """
         self._allowed.clear()
         deadline_s = self._monotonic() + BATCH_MAX_S
@@ -119,11 +120,10 @@ class GarbageCollector:
                 break
 
     def _collect(self, row: Garbage, now: Moment) -> int | Exception:
-        """Delete one batch of the unreferenced blobs that `row` lists.
+        """Delete one batch of the unreferenced blobs that `row` lists, and delete the row once it has no blobs left.
 
-        Return the number of blobs deleted. The row itself is deleted when it has no blobs left.
-
-        An exception that should stop the batch is returned instead of raised, and the caller must raise it.
+        Return either the number of blobs deleted or, if an error should stop the batch, the exception. The caller must
+        raise that exception.
         """
         names: set[str] = set()
         blobs: Sequence[BlobRef] = ()
@@ -216,12 +216,13 @@ def rows_older_than(read: Callable[[int, int], Sequence[Row]], now: Moment, age_
 
     The rows are fetched by calling `read(before_ms, limit)`.
 
-    If the wall clock has been set back, some rows may have timestamps in the future. Their real age is worked out from
-    the clock's recorded history. They are considered only when no correctly dated row is old enough.
+    A row can have a timestamp in the future if the wall clock has been set back. Such a row is returned only if its
+    real age is at least `age_s` and no correctly dated row is old enough.
     """
     rows = read(now.before(age_s), limit)
     if rows or not now.was_ahead():
         return rows
+    # `is_past` works out a row's real age from the history of wall-clock readings that `now` carries.
     return [row for row in read(FAR_FUTURE_MS, AHEAD_ROWS_MAX) if now.is_past(row.created_ms, age_s)][:limit]
 
 

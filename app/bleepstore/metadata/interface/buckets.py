@@ -14,8 +14,9 @@ class BucketMethods(ABC):
     def create_bucket(self, new: NewBucket, op_id: str) -> Bucket:
         """Create a bucket.
 
-        `new.versioning` is the initial versioning state, which is needed for buckets with Object Lock. An engine that
-        does not support Object Lock (see `locks`) may therefore ignore it.
+        `new.versioning` is the bucket's initial versioning state. An engine that supports Object Lock (see `locks`)
+        must apply this field, because a bucket with Object Lock is versioned from the start. Other engines may ignore
+        the field.
 
         Raises: BucketAlreadyOwnedByYou, BucketAlreadyExists (the bucket has another owner).
         """

@@ -41,7 +41,7 @@ class KeyValueStore(
     KeyedIdentities,
     MetadataStore,
 ):
-    """A complete metadata engine built on a key-value database (a `Keyspace`).
+    """A metadata engine that implements all of `MetadataStore` on a key-value database (a `Keyspace`).
 
     Each commit atomically changes one group of rows, such as the rows of one bucket. Concurrency control is optimistic:
     a change is retried after a conflict, and SlowDown is raised after ATTEMPTS_MAX attempts.

@@ -120,9 +120,11 @@ _HAS_QUOTA: Final = "EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = fo
 
 
 def is_new_version_counted(user_id: str = _WRITER) -> str:
-    """Return an SQL expression that is 1 if writing a new version needs quota checks and usage updates, or else NULL.
+    """Return the SQL expression that sets `plan.is_counted` when a new version is written.
 
-    Its value is stored in `plan.is_counted`. `user_id` is an SQL expression for the user who writes the new version.
+    The expression is 1 if the write must check quotas and update the usage counters. Otherwise it is NULL.
+
+    `user_id` is an SQL expression for the user who writes the new version.
     """
     # The write may replace existing versions that count towards a user's quota. `newest_writer` and `null_row` cover
     # those cases.

@@ -69,8 +69,8 @@ class PointCache:
     def stamp(self, bucket: str, key: str) -> Stamp:
         """Return the current change counters of a key and its bucket. Every write advances the corresponding counter.
 
-        Call this before reading the database, and pass the result to `keep()`. The cache uses the values to detect that
-        the entry has become stale.
+        Call this before looking up the key in the database, and pass the stamp to `keep()` with the lookup's result.
+        The cache uses the stamp to detect when that result has become stale.
         """
         key_slot, bucket_slot = slot_of_key(bucket, key), slot_of_bucket(bucket)
         return Stamp(key_slot, self._values[key_slot], bucket_slot, self._values[bucket_slot])

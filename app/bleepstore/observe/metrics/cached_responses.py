@@ -1,8 +1,9 @@
-"""Keeps the request metrics for responses served from the response cache, at the cost of one addition per response.
+"""Keeps the request metrics for responses served from the response cache.
 
-A cached response takes only about 20 us of CPU time, so even one addition to a counter in mapped memory (0.13 us) is
-noticeable. The request count and the total duration are therefore packed into one floating-point number. For example,
-three requests that took 0.001 seconds in total are stored as `3 + 0.001 * PACKED_PER_S`.
+A cached response takes only about 20 us of CPU time, so every addition to a counter in mapped memory (0.13 us) is
+noticeable. To need one addition per response instead of two, this module packs the request count and the total duration
+into one floating-point number. For example, three requests that took 0.001 seconds in total are stored as
+`3 + 0.001 * PACKED_PER_S`.
 
 There is one *record* of counters for each combination of metric labels and response size. Bytes need no counter,
 because their total is the record's request count times its response size.
@@ -50,13 +51,14 @@ class CachedResponseCounts:
         self._offsets: dict[Key, int] = {}
 
     def offset(self, *key: str | int) -> int | None:
-        """Return the offset in mapped memory of the counter for one kind of cached response.
+        """Return the offset in mapped memory of the counter for `key`.
 
-        `key` identifies the kind by its metric labels and response size. Return None if it is new and RECORDS_MAX kinds
-        are already being counted.
+        `key` is a combination of metric labels and response size. Return None if `key` has no counter yet and the limit
+        of RECORDS_MAX counters has been reached.
 
-        The counter holds both the number of responses and their total duration. Before sending a response, add
-        `1 + seconds * PACKED_PER_S` to the counter. Do this only for responses that took at most QUICK_S seconds.
+        The counter holds both the number of responses and their total duration. To count a response, add
+        `1 + seconds * PACKED_PER_S` before sending it, where `seconds` is the time taken to prepare the response. Use
+        the counter only if `seconds` is at most QUICK_S.
         """
         found = self._offsets.get(key)
         if found is None and len(self._offsets) < RECORDS_MAX:

@@ -186,9 +186,9 @@ class OrphanCollector:
 
 
 class ClockCollector:
-    """Reports how many seconds this machine's clock is ahead of the store's own clock.
+    """Reports how many seconds this machine's clock is ahead of the store's estimate of the real time.
 
-    The store keeps its own clock in the metadata, and uses it to decide when data expires.
+    The store saves that estimate in the metadata, and uses it to decide when data expires.
     """
 
     def __init__(self, read: Callable[[], float]) -> None:

@@ -38,7 +38,7 @@ def lock_in_headers(headers: Headers) -> Lock | None:
 def until_ms(text: str) -> int:
     """Parse a retain-until date into a timestamp in milliseconds. Raises: InvalidArgument.
 
-    The milliseconds are always set to 999, so a time of 12:00:05 becomes 12:00:05.999.
+    The time is moved to the end of its second, so 12:00:05 becomes 12:00:05.999.
     """
     moment_s = parse_date(text)
     if moment_s is None:

@@ -33,9 +33,9 @@ class Rule:
       without this flag.
     * `query`: the name and value of a query parameter that the request must have.
     * `parameters`: the query parameters that the operation accepts in addition to its sub-resource.
-    * `listing`: for a route that can either get one item or list all items. For example, the value
-      ("annotationName", "s3:ListObjectAnnotations") means that a request without the query parameter `annotationName`
-      is a listing, and needs s3:ListObjectAnnotations instead of `action`.
+    * `listing`: a (query parameter, IAM action) pair, for a route that can either get one item or list all items. A
+      request without that parameter is a listing, and needs that IAM action instead of `action`. An example is
+      ("annotationName", "s3:ListObjectAnnotations").
     * `judges`: if true, the view authorises the request itself, so the usual authorisation step is skipped.
     """
 

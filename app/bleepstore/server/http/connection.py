@@ -251,9 +251,9 @@ class Connection:
     ) -> bool:
         """Run the application and send its response. Return whether the connection can be reused.
 
-        `block` is the raw request line and headers, and `head` is their parsed form. If the request has already been
-        routed, the route is taken from the argument `read`. `cache_missed` is True if the caller has already checked
-        the response cache and found nothing.
+        `block` is the raw request line and headers, and `head` is their parsed form. The argument `read` is a
+        `CachedHead` that supplies the request's route, or None if the request still has to be routed. `cache_missed` is
+        True if the caller has already checked the response cache and found nothing.
         """
         response = Response(self._transport, head, wire, self._service.limits)
         body: Any = None
@@ -268,6 +268,7 @@ class Connection:
         except (Disconnected, TooSlow):
             raise
         except Exception as error:
+            # The S3 pipeline counts the request when a `SentBody` is closed.
             return self._send_failure(error, head, response, is_counted=isinstance(body, SentBody))
         finally:
             close = getattr(body, "close", None)
@@ -353,8 +354,8 @@ class Connection:
 
         Always return False, which tells the caller that the connection cannot be reused.
 
-        This method normally counts the failed request in the metrics. Pass `is_counted=True` if the S3 pipeline will
-        count it when the response body is closed, so that the request is not counted twice.
+        `is_counted` says whether the S3 pipeline is responsible for counting the request in the metrics. If so, this
+        method does not count the request a second time.
         """
         if not isinstance(error, S3Error):
             _log.error("request.failed", extra={"method": head.method}, exc_info=error)
@@ -394,10 +395,10 @@ class Connection:
                 return None
 
     def _await_request(self) -> bool:
-        """Wait for a request when the receive buffer is empty. Return whether one arrived.
+        """Return False, because a plain connection never waits for a request when its receive buffer is empty.
 
-        Only the TLS subclass waits. A plain connection starts serving only once a request's first bytes are in the
-        buffer, so an empty buffer means that there is no request to serve, and the result is always False.
+        A plain connection starts serving only once a request's first bytes are in the buffer, so an empty buffer means
+        that there is no request. The TLS subclass overrides this method to wait, and returns whether a request arrived.
         """
         return False
 

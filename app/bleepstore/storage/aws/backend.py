@@ -3,9 +3,9 @@
 Uploads carry a Content-MD5 header, because it is the only S3 checksum that even old services verify. Services silently
 ignore x-amz-checksum headers that they do not know.
 
-The ETag of each upload is also compared with the MD5. Some services use another algorithm for ETags, or encrypt with a
-customer-provided key, and their ETags never match. A mismatch therefore counts as an error only if the service has
-returned a matching ETag before.
+The ETag of each upload is also compared with the MD5. However, the ETag never equals the MD5 on a service that uses
+another algorithm for ETags or encrypts with a customer-provided key. A mismatch therefore counts as an error only if
+the service has returned a matching ETag before.
 
 The client is the same one that boto3.client would return, but it is created with botocore directly. Leaving out boto3
 and trimming botocore's description of the S3 API (model.py) halves the client's memory use.
