@@ -90,8 +90,9 @@ def resolve(settings: Mapping[str, Setting], given: dict[str, Given]) -> dict[st
     """Parse the raw values in `given`, and return them by setting name. Raises: ConfigError.
 
     This also reads secrets from their files. For example, if `auth.secret_key_file` is set, the content of that file
-    becomes the value of `auth.secret_key`. An entry for `auth.secret_key` is then added to `given`, to record where the
-    secret was configured.
+    becomes the value of `auth.secret_key`.
+
+    The function modifies `given`: it adds an entry for each such secret, to record where the secret was configured.
     """
     values = {name: _parse(settings[name], entry) for name, entry in given.items()}
     for name in [name for name in values if name in SECRET_FILES]:

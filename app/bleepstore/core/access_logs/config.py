@@ -105,7 +105,7 @@ def log_action(store: Store, bucket: Bucket, operation: str, key: str, version_i
 
 
 def source_of(bucket: Bucket, text: str) -> Source:
-    """Return the `Source` for a bucket. It identifies the bucket while its log records wait to be delivered.
+    """Return the bucket's details, which are stored with its log records until they are delivered.
 
     The parameter `text` is the bucket's logging configuration as JSON.
     """

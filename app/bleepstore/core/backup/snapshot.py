@@ -34,10 +34,10 @@ READ_BYTES: Final = 1 << 20
 
 
 class Origin(NamedTuple):
-    """Identifies where and when a backup snapshot was taken.
+    """The facts about a backup run that go into its snapshot's id and manifest.
 
-    The fields are the store's id, the name of its metadata engine, the time, and the last digits of the snapshot's id.
-    Those digits distinguish backups that run at the same time (see `RepositoryLock.suffix`).
+    `store` is the store's id, `engine` is the name of its metadata engine, and `now_ms` is the time of the backup.
+    `suffix` is added to the snapshot's id, so that concurrent backups get different ids (see `RepositoryLock.suffix`).
     """
 
     store: str
@@ -152,7 +152,7 @@ class _BlobList:
             pass
 
     def write(self, copy: MetadataCopy, without: Collection[str]) -> Iterator[RequiredBlob]:
-        """Write a line to the list file for each blob that the metadata snapshot (`copy`) refers to.
+        """Write one line to the file `self.path` for each blob that the copy of the metadata refers to.
 
         Each blob is yielded after its line has been written. Blobs whose names are in `without` are skipped.
         """

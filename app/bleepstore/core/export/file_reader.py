@@ -92,8 +92,10 @@ class CheckedFile:
 
      * `buckets` maps each bucket name to the number of the line that defines the bucket.
      * `writers` is the set of users whose quotas are charged for the file's versions.
-     * `shared` lets the importer find all parts of an upload as soon as it reaches the first version that uses the
-       upload. It maps upload ids to the parts of the later versions, by part number.
+     * `shared` holds parts by upload id and part number, for uploads that several versions share.
+
+    The importer completes an upload when it reaches the first version that uses it. `shared` tells it which parts to
+    keep for the versions further down the file.
     """
 
     def __init__(self, path: str, file: IO[bytes]) -> None:

@@ -1,8 +1,8 @@
 """Checks that a server owns its storage locations (the directories or remote buckets that hold its blobs).
 
 A server deletes blobs only in locations that it has verified and that no other server uses. Each location contains an
-*ownership marker*, a small document that names the store and the *session* (one run of a server) that last wrote it.
-The metadata has a matching *ownership record*.
+*ownership marker*, a small document that says which store the location belongs to. The marker also names the
+*session* (one run of a server) that last wrote it. The metadata has a matching *ownership record*.
 
 A *heartbeat* compares each marker with its record, and renews the marker. One worker, chosen by a lease, runs a
 heartbeat at startup and then every 20 s (every five minutes on a storage service). The heartbeat detects two problems:
@@ -15,7 +15,7 @@ In both cases the location is still served, but deletes are suspended until the 
 stored fields call such a location "unsettled".
 
 When a server takes over a location, the previous server may still be running and would then overwrite the marker. The
-new server therefore deletes nothing until its own marker has survived HEARTBEATS_MIN heartbeats.
+new server therefore deletes nothing until HEARTBEATS_MIN heartbeats have shown that its marker was not overwritten.
 
 Metadata in a database server can also be rolled back while BleepStore runs. Every worker checks for that in `tick()`.
 """
@@ -61,8 +61,9 @@ class OwnershipMonitor:
 
     The constructor's parameters include:
 
-    * `home`: a callback that identifies the server's lock file (see `ServerRun.home`).
-    * `seen_as`: a description of where this store's metadata is, so that other servers' operators can identify it.
+    * `home`: a callback that returns the id of the server's lock file (see `ServerRun.home`).
+    * `seen_as`: a description of where this store's metadata is. If another server finds that this store uses one of
+      its locations, it shows this text to its operator.
     * `adopt`: the token that the operator passed to `--storage.adopt` to accept a location, or "".
 
     The attribute `is_outdated` becomes True if the metadata is rolled back while this process runs. The process should
@@ -103,10 +104,10 @@ class OwnershipMonitor:
         self._locations[name] = StorageLocation(name, storage, location)
 
     def forbid_takeover(self) -> None:
-        """Prevent this process from recording this store as the owner of a storage location.
+        """Prevent this process from taking ownership of any storage location.
 
-        Commands that run alongside the server call this method. A command's configuration may differ from the server's,
-        and the command must not take ownership of a location that the server does not use.
+        Commands that run alongside the server call this method. Their configuration may differ from the server's, so
+        they could otherwise take over a location that the server does not use.
         """
         self._may_take_over = False
 
@@ -133,12 +134,12 @@ class OwnershipMonitor:
             return self._start()
 
     def _is_another_disk(self, location: StorageLocation, record: OwnershipRecord) -> bool:
-        """Return whether this server's local blob storage differs from the storage that the metadata has on record.
+        """Return whether this server lacks the local blob storage that the metadata has on record.
 
-        A difference is ignored, and the result is False, in two cases:
+        The server may have different storage, or its storage may be missing. The result is still False in two cases:
 
         * The operator has accepted the different storage with `--storage.adopt`.
-        * The storage is missing and belongs to an additional backend. Only the main backend is required at startup.
+        * The missing storage belongs to an additional backend. Only the main backend is required at startup.
         """
         if location.storage.threads is not runtime.DISK or self._adopt == token_of(record.place, record.session):
             return False
@@ -185,7 +186,7 @@ class OwnershipMonitor:
     def take_over(self, name: str) -> None:
         """Check that a backend's storage belongs to this store, and record that this server is now using it.
 
-        The id of this server run is written to the ownership marker, a small document that is kept with the blobs.
+        The server's session id is written to the ownership marker, a small document that is kept with the blobs.
 
         Raises: the same errors as `recognise()`.
         """
@@ -295,8 +296,8 @@ class OwnershipMonitor:
     def since_ms(self) -> int:
         """Return the time of the most recent server start.
 
-        Callers use it to rule out uploads in progress: if a blob was begun before that time, the process that was
-        writing it is no longer running.
+        Callers use it to rule out uploads in progress: if an upload started before that time, the process that was
+        writing its blob is no longer running.
         """
         return self._markers.run().since_ms
 
@@ -354,7 +355,7 @@ class OwnershipMonitor:
         self.is_outdated = True
 
     def _begin_again(self) -> None:
-        """After a rollback of the metadata, give this server run a new id and recheck the storage locations at once.
+        """After a rollback of the metadata, give the server a new session id and recheck the storage locations at once.
 
         The new id makes a second rollback detectable. If the operator restores an old database dump again, the restored
         metadata will lack the id, and that reveals the rollback.

@@ -20,8 +20,8 @@ class Appending:
         """Append data to an object, and return the resulting version.
 
         Appending is built on multipart uploads. Each call adds the data to an upload as one more part, and commits a
-        new version that consists of all the parts so far. The upload must be open, unless it was an earlier append that
-        completed it.
+        new version that consists of all the parts so far. The first append marks the upload as completed, but later
+        appends can still add parts to it.
 
         The new version takes the place of the current one, as with any other write (see `publish()`). It inherits the
         attributes, tags, ACL, lock and annotations that the current version has at commit time.

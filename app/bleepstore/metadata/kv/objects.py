@@ -112,9 +112,9 @@ class Objects(KeyedQuotas):
     def _refer(self, content: Content, bucket_id: int, counts: Counter[bytes]) -> None:
         """Record that the bucket refers to a version's blob or multipart upload, and count the new reference.
 
-        Each blob or upload has a record that lists the buckets that may refer to it (see layout.py). This method adds
-        the bucket to that list. It also increments the entry for the blob or upload in `counts`, which the caller then
-        stores. It does nothing if the version has neither a blob nor an upload.
+        Each blob or upload has a list of the buckets that the garbage collector must check for references (see
+        layout.py). This method adds the bucket to that list. It also increments the entry for the blob or upload in
+        `counts`, which the caller then stores. It does nothing if the version has neither a blob nor an upload.
 
         Raises: BlobCondemned if the garbage collector has already marked the data for deletion.
         """
@@ -160,7 +160,7 @@ class Objects(KeyedQuotas):
             tx.delete(key)
 
     def _has_unlisted(self, tx: Transaction, new: NewVersion) -> bool:
-        """Return whether a multipart upload may have extra parts, which the client omitted when completing it.
+        """Return whether the client may have uploaded parts that it did not list in CompleteMultipartUpload.
 
         If another part is uploaded between this check and the commit, the upload's row changes, and the transaction
         `tx` fails with a conflict. An outdated answer is therefore never committed.
@@ -254,9 +254,11 @@ class Objects(KeyedQuotas):
     def _check_newest(self, removal: Removal, history: History) -> None:
         """Raise PreconditionFailed if a concurrent change to the object has made the removal unsafe.
 
-        `removal.newest` is the sequence number of the newest version that the caller saw, or None to skip the check.
-        Suppose that it is 7. Deleting the current object is then allowed only if version 7 is still the newest.
-        Deleting a specific version is allowed as long as version 7 or a later one exists.
+        `removal.newest` is the sequence number of the newest version that the caller saw, or None to skip the check. A
+        removal without a version id requires that this version is still the newest.
+
+        A removal with a version id also accepts a higher sequence number. A lower one means that the newest versions
+        were deleted, so the version to be removed may have become current.
         """
         if removal.newest is None:
             return

@@ -1,11 +1,11 @@
 """Enforcement of bucket quotas and user quotas in the key-value engines.
 
 A write that is subject to a limit reads all the usage counters that the limit applies to (usage.py). Its commit fails
-if the counters in its own bucket have changed since. That makes bucket quotas exact.
+if the counters in its own bucket have changed since it read them. That makes bucket quotas exact.
 
 User quotas are harder, because a user can write to several buckets but a commit covers only one. Before it commits, a
-write therefore reserves part of the user's quota for its bucket. This reservation is called a *claim*, and the user's
-usage in the bucket may grow up to it. If two writes run concurrently, at least one of them sees the other, either as a
+write therefore reserves part of the user's quota for its bucket. This reservation is called a *claim*, and it sets how
+much the user may store in that bucket. If two writes run concurrently, at least one of them sees the other, either as a
 claim or in the counters. The comments in `_admits_for_user` explain the steps.
 
 Claims are slightly larger than needed, so most writes that are far from the limit can reuse an existing claim. Near the

@@ -74,11 +74,10 @@ def abort_headers(request: S3Request, upload: Upload) -> dict[str, str]:
 def limit_parameter(query: Query, name: str, maximum: int, *, minimum: int = 0, largest: int = _INTEGER_MAX) -> int:
     """Return the page size that the query parameter `name` requests, or `maximum` if the parameter is absent or empty.
 
-    A page size above `maximum` is reduced to it. For example, max-keys=5000 gives 1000 if `maximum` is 1000.
+    A client may send any integer from `minimum` to `largest`, but the result is capped at `maximum`. For example,
+    max-keys=5000 gives 1000 if `maximum` is 1000.
 
-    `minimum` and `largest` are used only for validation: they are the lowest and highest values that a client may send.
-
-    Raises: InvalidArgument if the value is outside that range, or is not an integer.
+    Raises: InvalidArgument if the value is not an integer from `minimum` to `largest`.
     """
     text = query.get(name)
     if not text:

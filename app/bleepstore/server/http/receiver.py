@@ -163,12 +163,12 @@ class Receiver:
     # -- receiving in threads (not available with TLS) -----------------------------------------------------------
 
     def wait_paced(self, pace: MinTransferRate, least_bytes: int) -> float:
-        """Wait on the gevent hub until there is input to read or the input has ended. Return the seconds waited.
+        """Wait on the gevent hub until there is input to read or the input has ended.
 
         The method tries to wait for `least_bytes`, but settles for fewer if the client is slow.
 
-        After reading the input, pass the returned seconds and the number of bytes read to `pace.note()`. The result
-        leaves out any waiting time that this method has already reported to `pace`.
+        Return the seconds of waiting that have not yet been reported to `pace`. After reading the input, pass those
+        seconds and the number of bytes read to `pace.note()`.
 
         Raises: TooSlow if the client falls below the minimum transfer rate that `pace` enforces.
         """
