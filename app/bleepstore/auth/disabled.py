@@ -41,10 +41,10 @@ class DisabledAuthenticator:
         return self._principal
 
     def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> ParsedSignature | None:
-        """Return a `ParsedSignature` that `verify` can use for identical requests, so that they need not be parsed.
+        """Return a `ParsedSignature`, which lets `verify` accept identical requests without parsing them.
 
-        Authentication is disabled, so it holds no actual signature, only the body's encoding and whether the URL is
-        presigned. Return None if the body has signed chunks, because only `authenticate` sets up their decoding.
+        Authentication is disabled, so the result holds no actual signature, only the body's encoding and whether the
+        URL is presigned. Return None if the body has signed chunks, because only `authenticate` sets up their decoding.
 
         Raises: the same errors as `authenticate()`.
         """
@@ -54,7 +54,8 @@ class DisabledAuthenticator:
     def alike(self, _method: str, _headers: Mapping[str, str], _proof: ParsedSignature) -> None:
         """Return None, because this authenticator parses no signatures.
 
-        One that does returns a `SignatureTemplate`, which speeds up parsing for later requests with similar headers.
+        With authentication enabled, `alike()` returns a `SignatureTemplate`, which speeds up parsing for later requests
+        with similar headers.
         """
 
     def verify(self, proof: ParsedSignature) -> Authenticated:

@@ -30,7 +30,7 @@ def config_of(config: Config, backend: Backend) -> Config:
 def check(config: Config, place: str) -> None:
     """Check that the named backends (`storage.backends`) do not conflict. Raises: ConfigError.
 
-    The parameter `place` says where that setting was given, and is quoted in error messages.
+    Error messages quote `place`, which says where `storage.backends` was set.
     """
     backends = config.storage.backends
     defaults = [each.name for each in backends if each.is_default]

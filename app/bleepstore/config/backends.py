@@ -52,8 +52,8 @@ class Backend:
 class Backends:
     """Parses `storage.backends` from a YAML mapping or a JSON string. Error messages never show secrets.
 
-    The field `settings` is a callback that tells the parser which settings a backend's entry may contain. Its result
-    has the format of `settings_of_entries()`.
+    The callback `settings` returns the settings that a backend's entry may contain, keyed by names such as
+    "aws.bucket".
     """
 
     settings: Callable[[], Mapping[str, Setting]]

@@ -105,7 +105,8 @@ def _user(place: str, entry: object) -> User:
 def _user_text(place: str, value: object) -> str:
     """Return the value of one field of an `auth.users` entry as a string, exactly as it was written.
 
-    An unquoted number is accepted only from a YAML file, because only the YAML loader preserves its original text.
+    An unquoted number is accepted in a YAML file, whose loader preserves the number's original text. In a JSON string,
+    that text is lost, so the number must be quoted.
     """
     value = str(value) if isinstance(value, TypedNumber) else value
     if not isinstance(value, str):

@@ -251,7 +251,7 @@ def _session_without_role(call: Call) -> str:
 
 
 def _session_from_claim(call: Call, identity: openid.WebIdentity) -> SessionSpec:
-    """Return the specification of a session for a web identity that does not assume a role.
+    """Return the session specification for an AssumeRoleWithWebIdentity request that names no role.
 
     The session gets the policies whose names are listed in a claim of the identity provider's token.
 

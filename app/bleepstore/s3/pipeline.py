@@ -195,10 +195,10 @@ class Pipeline:
         return routed._replace(proof=proof)
 
     def alike(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
-        """Return a `TemplateRouter`, which reuses this request's routing to speed up later GET or HEAD requests.
+        """Return a `TemplateRouter`, which quickly routes later GET or HEAD requests that resemble this one.
 
-        The later requests must have nearly the same headers as this one. Return None if this request is not signed in
-        the Authorization header.
+        They may differ from this request only in their path, query, x-amz-date header, SDK invocation id and signature.
+        Return None if this request is not signed in the Authorization header.
         """
         method = routed.rule.method
         try:
@@ -426,8 +426,8 @@ class Pipeline:
     ) -> None:
         """Cache the headers of a response, so that `repeat()` can serve later reads of the same object or its tags.
 
-        `form` is the cache key, or None if the request cannot be cached. The headers are stored with the object's
-        metadata, so they are cached only if the metadata engine already has that object in memory.
+        The headers are attached to the object's entry in the metadata engine's in-memory cache, under the key `form`.
+        Nothing is cached if the object has no such entry, or if `form` is None, which marks an uncacheable request.
         """
         found = request.looked_up
         if form is None or found is None or (found.described is not None and form in found.described):
@@ -460,7 +460,8 @@ class Pipeline:
     ) -> Authenticated:
         """Authenticate the caller, using the already parsed signature `proof` if there is one.
 
-        If `proof` fails verification, the request is parsed and checked in full, which raises the specific error.
+        A failed check of `proof` gives no reason, so the request is then authenticated from scratch to raise the right
+        error.
         """
         authenticated = None if proof is None else self._authenticator.verify(proof)
         if authenticated is not None:

@@ -191,10 +191,11 @@ def _share_modules(server: Any, config: Config) -> None:
 
 
 def _setup_keeping_listeners(server: Any, setup: Callable[[Any], None], app: Any) -> None:
-    """Run Gunicorn's `setup()` for a reload, but keep the old list of listen addresses if only part of it has changed.
+    """Run Gunicorn's `setup()` for a reload, but ignore new listen addresses if they overlap with the old ones.
 
-    For example, a change from [:9000] to [:9000, :9001] is ignored. Gunicorn would bind both addresses, although the
-    workers still listen on :9000. That bind would fail and stop the master.
+    For example, after a change from [:9000] to [:9000, :9001], the server still listens only on :9000. Without this
+    function, Gunicorn would try to bind :9000 again while the workers are using it, and the failure would stop the
+    master.
     """
     bound = list(server.cfg.bind)
     setup(app)

@@ -66,10 +66,8 @@ class Identities:
     """Looks up users, groups, roles and policies, and keeps a per-process cache of credentials.
 
     Most users are stored in the metadata. The others, including the root user (`root`), are defined in the server's
-    configuration. The constructor receives their credentials in two mappings:
-
-    * `fixed` is keyed by user name, and excludes root.
-    * `configured` is keyed by access key, and includes root.
+    configuration. `configured` holds their credentials by access key. `fixed` holds the same credentials by user name,
+    but leaves out the root user.
     """
 
     def __init__(

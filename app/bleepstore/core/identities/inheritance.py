@@ -49,8 +49,7 @@ def changed(before: AccessKey, after: AccessKey, by: Actor) -> AccessKey:
     """Check that the caller `by` may change an access key from `before` to `after`, and return the key to store.
 
     Disabling or relabelling a key is always allowed. Any other change could give the caller more privileges, so it is
-    rejected if the key is less restricted than the caller's credentials. Adding the caller's restrictions to such a key
-    would also be secure, but would break the clients that already use it.
+    rejected if the key is less restricted than the caller's credentials.
 
     Raises: AccessDenied, LimitExceeded.
     """
@@ -58,6 +57,7 @@ def changed(before: AccessKey, after: AccessKey, by: Actor) -> AccessKey:
     if is_unchanged and (before.is_enabled or not after.is_enabled):
         return after
     if _is_less_restricted(before, by):
+        # Restricting the key instead of rejecting the change would be secure too, but would break the key's clients.
         raise AccessDenied(
             f"These credentials have a policy or an expiry that the access key {before.name} lacks, so they can only "
             "disable, relabel or delete it. Sign with a key that has neither."

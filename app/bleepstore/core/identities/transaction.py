@@ -124,8 +124,8 @@ class IdentityTransaction:
 def change(identities: Identities, by: Actor, action: str, target: str, edit: Callable[[IdentityTransaction], T]) -> T:
     """Run the callback `edit` in a transaction, and return its result. After a conflict, `edit` is called again.
 
-    The change is logged even if it is rejected. The log shows who made it (`by`), the operation's name in the IAM API
-    (`action`) and the affected entity (`target`).
+    A log message is written whether the change is committed or rejected. It names the caller (`by`), the operation in
+    the IAM API (`action`) and the affected entity (`target`).
 
     Raises: LimitExceeded, ConcurrentModification, and any error that `edit` raises.
     """

@@ -3,7 +3,7 @@
 The bucket's configuration is changed first, so that new writes go to the new backend. Each blob that is not yet on that
 backend is then copied, and verified against the metadata row that refers to it. One commit, invisible to clients,
 points the row at the copy. The garbage collector deletes the old blob after a grace period, which lets readers finish.
-If several objects share the parts of one upload, moving the parts moves them for all those objects.
+A multipart upload's parts are moved only once, even if several objects share them.
 
 The move keeps no state of its own. A second run sees from the rows which blobs were moved, and skips them. A killed run
 may leave copies that no row refers to, and the garbage collector deletes those too.

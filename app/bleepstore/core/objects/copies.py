@@ -51,7 +51,7 @@ def copy_object(
 
     * If the source's bytes are stored in the metadata database (inline), `source` must include them.
     * If the source is encrypted, `source_key` must be its data key.
-    * If the copy is encrypted too, it reuses that data key, so `new.data_key` must wrap `source_key`.
+    * If the copy is encrypted too, `new.data_key` must hold that same data key.
 
     Raises: InvalidRequest (over 5 GiB), InternalError (the source's bytes do not match its metadata), and any error of
     `MetadataStore.publish`.

@@ -26,7 +26,7 @@ class GarbageMethods(ABC):
         """
 
     def spare(self, piece: Garbage) -> bool:
-        """Return True if the garbage queue entry `piece` would delete a blob that is still in use.
+        """Stop the garbage queue entry `piece` from deleting a blob that is in use. Return whether that was necessary.
 
         The garbage collector calls this as a safety check before `condemn()`. The check does a bounded amount of work,
         and normally returns False.
@@ -95,8 +95,9 @@ class MoveMethods(ABC):
         `version` is the row as the caller read it. If the row has since been deleted, or refers to neither the old blob
         nor the copy, nothing changes and the result is False.
 
-        `sure_until_s` is the deadline for using a new copy, as a `time.monotonic()` value. After the deadline, the copy
-        is accepted only if another row already refers to it. An engine may look for that row in the same bucket only.
+        After the deadline `sure_until_s` (a `time.monotonic()` value), an unreferenced copy may have been
+        garbage-collected without trace. The copy is then accepted only if another row refers to it, which proves that
+        it still exists. An engine need not search other buckets for such a row.
 
         Raises: BlobCondemned if the garbage collector has marked the copy for deletion, or if the deadline has passed
         and no other row refers to the copy.
@@ -111,10 +112,10 @@ class MoveMethods(ABC):
         """Update a part of a multipart upload to refer to the blob `new`, which is a copy of the part's current blob.
 
         Return whether the part refers to the copy afterwards. This method follows the same rules as `move_blob()`, and
-        also returns False if the upload was aborted.
+        also returns False if the upload was aborted. `part` is the part as the caller read it.
 
-        `part` is the part as the caller read it. The change applies to the upload and to every object that was
-        assembled from the upload. A concurrent CompleteMultipartUpload is not affected.
+        The upload may be in progress or completed. A completed upload's parts can be shared by several objects, and the
+        change applies to all of them. A concurrent CompleteMultipartUpload is not affected.
         """
 
     @abstractmethod

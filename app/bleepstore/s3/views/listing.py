@@ -1,6 +1,6 @@
 """ListObjectsV2, ListObjects, ListObjectVersions.
 
-A page has at most 1,000 entries, so rendering it takes only a few milliseconds. Source: specs/listing.md.
+Each response is one page of at most 1,000 entries, and takes a few milliseconds to render. Source: specs/listing.md.
 """
 
 from __future__ import annotations
