@@ -149,10 +149,10 @@ class Permissions:
         self.as_iam("AddUserToGroup" if is_enabled else "RemoveUserFromGroup", Group, name)
 
     def put_account(self, name: str, *, is_enabled: bool) -> None:
-        """Check that the caller may perform MinIO's add-user operation for the user `name`.
+        """Check that no policy denies the caller the IAM actions that correspond to MinIO's add-user operation.
 
-        If the user does not exist, the operation creates the user with an access key. Otherwise it replaces the secret
-        of the user's access key.
+        The operation creates the user `name` with an access key or, if the user exists, replaces the key's secret.
+        CreateAccessKey is therefore always checked, along with the actions for creating or updating the user.
         """
         user = self._identities.find(User, name)
         if user is None:

@@ -16,7 +16,7 @@ class Append(NamedTuple):
     * `manifest` lists all parts of the object after the append, ending with `part`.
     * `size_bytes`, `etag` and `checksum` describe the whole object after the append.
     * `retention` is the bucket's default Object Lock retention for new versions.
-    * `writer`, if set, is the user to charge. After the append, the whole object counts towards that user's quota.
+    * `writer`, if set, is the user whose quota the whole object counts towards after the append.
     """
 
     bucket: str

@@ -20,8 +20,8 @@ class CallerIdentity(Protocol):
     def account(self) -> Principal:
         """The principal of the account to which the caller belongs.
 
-        For an IAM user or a role session, this is the root user. A user who is defined in the server's configuration
-        is a separate account, so for any credentials of such a user, this is that user's own principal.
+        IAM users and role sessions belong to the root user's account. Each user who is defined in the server's
+        configuration has a separate account, and all of that user's credentials belong to it.
         """
 
     @property
@@ -64,14 +64,14 @@ class Origin(NamedTuple):
       caller signed in through an identity provider.
     * `revocation`: a random string that changes whenever that user's sessions are revoked.
 
-    These fields hold the restrictions:
+    Every new access key and session inherits these restrictions:
 
-    * `limits`: the policies that restrict the caller's credentials. Every new access key and session inherits them.
-    * `packed_limits`: the same policies as `limits`, in the form that is stored in a session token.
-    * `expires_ms`: the expiry time of the caller's credentials. Every new access key and session inherits it.
-    * `role_limits`: the session policies of a caller who assumed a role or signed in through an identity provider. A
-      new access key inherits them. If the caller assumes another role, the new session does not inherit them, which
-      matches AWS.
+    * `limits`: the policies that restrict the caller's credentials.
+    * `packed_limits`: the same policies, in the form that is stored in a session token.
+    * `expires_ms`: the expiry time of the caller's credentials.
+
+    `role_limits` holds the session policies of a caller who assumed a role or signed in through an identity provider. A
+    new access key inherits them. As on AWS, a session for another role does not.
     """
 
     user: str = ""
@@ -93,8 +93,8 @@ class Principal:
     * `id`: the canonical user id. All IAM users share the root user's id, because the resources that they create belong
       to the account.
     * `member`: the caller's IAM identity, if any.
-    * `values`: if the caller has temporary credentials but no IAM identity, the values of the policy condition keys for
-      those credentials.
+    * `values`: the values of the policy condition keys for temporary credentials. It is used if the caller has no IAM
+      identity.
     * `origin`: where the credentials came from. It is empty for access keys that are defined in the server's
       configuration.
     """

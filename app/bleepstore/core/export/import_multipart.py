@@ -36,9 +36,9 @@ def publish_version(
 ) -> None:
     """Import an object version that consists of uploaded parts. Create and complete its upload first, if necessary.
 
-    Several versions can share one upload, for example after a copy or an append. If more versions of this upload are
-    still to be imported, pass their parts in `shared`, keyed by part number, so that those parts are kept. Otherwise
-    pass None.
+    Several versions can use the same upload, for example after a copy or an append. `shared` holds the parts of this
+    upload that are needed by versions still to be imported, keyed by part number. Those parts are kept. Pass None if
+    there are no such versions.
 
     If `salt` is not empty, the upload gets a new id derived from the salt, to avoid a collision with an existing
     upload.

@@ -1,7 +1,7 @@
 """Records the progress of `bleepstore import` in the metadata store.
 
-During an import, the blobs already exist, but some of the metadata rows that refer to them do not. Those blobs look
-unreferenced, although the exported store still needs them. Until the import has finished, servers therefore refuse to
+An import adds only metadata, which refers to blobs that are already in the storage. A blob whose metadata has not been
+imported yet looks unreferenced, although it is still needed. Until the import has finished, servers therefore refuse to
 start, and garbage collection deletes nothing.
 """
 
@@ -26,7 +26,7 @@ class ImportProgress(NamedTuple):
      * `line` is the number of lines of the file that have been imported.
      * `digest` is the digest of those lines, or empty if no import is in progress.
      * `bucket` is the bucket that is being imported.
-     * `kept` lists the buckets that the store already had. The import keeps them and skips their copies in the file.
+     * `kept` lists the buckets that the import skips, because the store already had buckets with those names.
 
     This record is stored by field name, so the fields must not be renamed.
     """

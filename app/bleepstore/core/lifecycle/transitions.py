@@ -5,7 +5,7 @@ verified, and the metadata is pointed at the copy. The object's storage class ch
 moved. If a transition is interrupted, it is run again and skips the blobs that were already moved.
 
 Small objects that are stored inline in the metadata stay there, and only their class changes. If several objects share
-the parts of one upload, moving the parts moves them for all those objects.
+the parts of one upload, a transition of one object also moves the data that the others share with it.
 """
 
 from __future__ import annotations
@@ -48,8 +48,8 @@ def move(store: Store, version: Version, storage_class: str) -> None:
 def follow_restore(store: Store, version: Version, date_ms: int) -> None:
     """Move a version's blobs to carry out a temporary restore (RestoreObject), or to end an expired restore.
 
-    If the restore is pending, the blobs move to the bucket's backend. If the restore has expired, they move back to the
-    backend of the version's storage class.
+    A pending restore moves the blobs from the dedicated backend of the version's storage class to the bucket's ordinary
+    backend. When the restore has expired, they are moved back.
 
     Raises: the same errors as `move`.
     """
@@ -91,8 +91,7 @@ def restore(store: Store, version: Version, days: int) -> bool:
 def _move(store: Store, version: Version, target: ObjectStorage, attributes: Attributes) -> None:
     """Move a version's blobs to the backend `target`, and then store `attributes` as the version's attributes.
 
-    Raises: VersionChanged if the version has changed since the lifecycle rules were evaluated. Once one blob has moved,
-    the rest follow without that check, because stopping halfway would leave the object split across two backends.
+    Raises: VersionChanged if the version has changed since the lifecycle rules were evaluated.
     """
     has_begun = False
     for row in Rows(store.metadata, version.bucket).of(version):
@@ -100,7 +99,8 @@ def _move(store: Store, version: Version, target: ObjectStorage, attributes: Att
         if source is target:
             continue
         copy, sure_until_s = target.threads.offload(copy_blob, source, row.blob, row.expected, target)
-        # Read the version again just before the metadata is pointed at the first copy.
+        # Check that the version is unchanged just before the metadata is pointed at the first copy. Do not check again
+        # for the other blobs, because stopping halfway would leave the object split across two backends.
         has_begun = has_begun or _is_unchanged(store, version)
         if not (has_begun and row.exchange(copy, store.now_ms(), sure_until_s)):
             target.threads.offload(target.delete, copy)  # the commit definitely failed, so no row refers to the copy

@@ -83,8 +83,9 @@ def create_upload(
 ) -> Upload:
     """Start a multipart upload.
 
-    `key_name` is the client's name for the SSE-KMS master key, which may be an alias. An empty string means that the
-    client named no key. With None, no name is stored.
+    `key_name` is the name that the client gave for the SSE-KMS master key, such as an alias. It is stored with the
+    upload for later policy checks. Pass an empty string to record that the client gave no name, or None to record
+    nothing.
 
     Raises: NoSuchBucket, InvalidRequest (the checksum algorithm does not support the checksum type).
     """

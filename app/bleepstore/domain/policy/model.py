@@ -49,8 +49,8 @@ class Principals:
     def cover(self, principal: Principal, *, with_account: bool = False) -> bool:
         """Return whether these principals include the caller.
 
-        If the principals name an account, that includes its root user. It includes the account's other users only if
-        `with_account` is true. Otherwise those users need permission from their own policies.
+        Naming an account always includes the account's root user. The account's other users are included only if
+        `with_account` is true. Otherwise they need permission from their own policies.
         """
         if self.everybody:
             return True
@@ -173,8 +173,8 @@ class PolicyEvaluator:
     def __init__(self, statements: Sequence[Statement], values: Values, late: tuple[str, ...] = ()) -> None:
         """Prepare the statements for one request.
 
-        The callback `values` returns the request's value for a condition key. A condition key whose name starts with
-        one of the strings in `late` is not looked up there: its value is passed to `verdict` later.
+        The callback `values` returns the request's value for a condition key. `late` lists the prefixes of the
+        condition keys whose values are not known yet. Those values are passed to `verdict` instead.
         """
         self._statements = [
             _LateBoundStatement(statement, values, late)
@@ -186,8 +186,9 @@ class PolicyEvaluator:
     def verdict(self, resource: str, late_values: Values | None = None) -> Verdict:
         """Return whether the policy allows, denies or does not cover `resource`, which is "bucket" or "bucket/key".
 
-        `late_values` returns the value of any condition key for this resource. If it is omitted, the "late" keys (those
-        that were unknown when the evaluator was created) are assumed to have the values that most favour the caller.
+        A condition key is "late" if its value was unknown when the evaluator was created. The callback `late_values`
+        must return this resource's values for both late and ordinary keys. Without the callback, the late keys are
+        assumed to have the values that most favour the caller.
         """
         verdict = Verdict.SILENT
         for statement in self._statements:

@@ -3,8 +3,9 @@
 rqlite treats a string that looks like an SQL blob literal, such as x'ab', as a binary value. An object key that was
 stored this way appears in no listing, and no lookup finds it.
 
-The key's original case and surrounding whitespace were never stored, so it is restored as x'ab' in lower case. If
-another object already has that key, a suffix is added. Nothing is deleted or overwritten.
+The key's original case and surrounding whitespace were never stored, so the repaired key is in lower case and has no
+whitespace. For example, X'AB' becomes x'ab'. If another object already has the repaired key, a suffix is added. Nothing
+is deleted or overwritten.
 """
 
 from __future__ import annotations
@@ -52,8 +53,8 @@ def recover_keys(client: RqliteClient) -> None:
 
     Each key is converted in its own commit, and several servers may do this concurrently.
 
-    A call converts each key at most once. If a server with an older release stores the key as binary again in the
-    meantime, the key stays binary until the next start-up.
+    While this function runs, a server with an older release may store a converted key as binary again. That key is not
+    converted a second time until the next start-up.
 
     Raises: the errors of `RqliteClient.execute`.
     """

@@ -107,8 +107,8 @@ class ObjectMethods(ABC):
 
         Depending on its feature flags, an engine also checks the following:
 
-         * `ages` (support for lifecycle rules): the newest version that the caller saw, `removal.newest`, is still the
-           key's newest. When a specific version is deleted, a later one is accepted too (see `Removal`).
+         * `ages` (support for lifecycle rules): the key's highest sequence number is still `removal.newest`, the number
+           that the caller saw. With a version id, the check also passes if the number has increased (see `Removal`).
          * `checks_premises`: the facts on which a lifecycle rule based the deletion are still true (see `Premise`).
          * `locks` (Object Lock): the version is not protected at the time `removal.locks_at_ms`. Likewise,
            `publish()` does not replace a version that is protected at the time `new.created_ms`.
@@ -156,8 +156,8 @@ class ObjectMethods(ABC):
     def list_versions(self, query: VersionQuery, *, brief: bool = False) -> Page[Version] | Page[ListedVersion]:
         """Return a page of versions and delete markers: keys ascending, newest first within a key.
 
-        The page's `last_id` is a version id, which the caller passes as `query.after_version_id` to get the next page.
-        If that version has been deleted in the meantime, the page starts with the next older one; see specs/listing.md.
+        To get the next page, pass this page's `last_id`, a version id, as `query.after_version_id`. If that version has
+        been deleted in the meantime, the listing resumes at the next older version; see specs/listing.md.
 
         Raises: NoSuchBucket.
         """

@@ -21,12 +21,12 @@ _BATCH_ROWS: Final = 2_000  # rows per read, so that no single read takes long
 
 
 def _has_newer(where: str) -> str:
-    """Return an SQL condition that is true if a version has a newer one, of the same bucket and key, matching `where`.
+    """Return an SQL condition that is true if the row `version` has a newer version with the same bucket and key.
 
-    The enclosing statement must provide the version to check, under the alias `version`.
+    The enclosing statement must define the alias `version`.
 
-    `where` is one of two SQL conditions: LISTED matches current versions that are not delete markers, and HIDDEN
-    matches the rest.
+    `where` selects which newer versions count. Pass LISTED for current versions that are not delete markers, or HIDDEN
+    for all other versions.
     """
     return f"""
     EXISTS (SELECT 1 FROM versions WHERE bucket_id = version.bucket_id AND key = version.key AND {where}

@@ -47,8 +47,8 @@ def require(
     set. `check` finds the headers in `request.described`, and must raise AccessDenied to reject them. On return,
     `request.described` holds the accepted set.
 
-    With `or_none=True`, the write is first checked without any of these headers. Use this option for the user who
-    initiated the upload, whose real headers were authorised when the upload was created.
+    With `or_none=True`, the write is also allowed if `check` accepts it without any of these headers. Use this option
+    for the user who initiated the upload, whose real headers were authorised when the upload was created.
 
     Raises: AccessDenied if `check` rejects every set.
     """
@@ -124,9 +124,11 @@ def _encryptions(request: S3Request, stored: Version | Upload) -> list[Items]:
 def _retentions(request: S3Request, stored: Version | Upload) -> list[Items]:
     """Return each set of PutObject headers that would give a new object the same Object Lock retention as `stored`.
 
-    * If `stored` has no retention, or its retention has expired, no headers are needed. The only set is the empty set.
-    * Otherwise, one set states the retention's mode and end date. The empty set is returned as well if the bucket's
-      default retention has the same mode and lasts at least as long.
+    The result has one or both of these alternatives:
+
+    * No headers, if `stored` has no active retention, or if the bucket's default retention has the same mode and lasts
+      at least as long.
+    * Headers that state the mode and the end date, if `stored` has an active retention.
     """
     lock, now_ms = stored.lock or Lock(), request.store.now_ms()
     if lock.mode is None or lock.until_ms is None or not lock.retains(now_ms):

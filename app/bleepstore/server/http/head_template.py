@@ -130,11 +130,11 @@ class TemplateMatcher:
     def learn(
         self, block: bytes, head: RequestHead, routed: Routed, alike: Callable[[Routed, Headers], TemplateRouter | None]
     ) -> None:
-        """Consider a request as the new template. Call this for a request that had to be parsed in full.
+        """Report a request that had to be parsed in full. It may become the new template.
 
         Only the 1st, 2nd, 4th, 8th … such request replaces the template.
 
-        A template also routes the requests that match it. Pass `FastPath.alike` as `alike` to build its router.
+        The callback `alike` builds the router for requests that match the new template. Pass `FastPath.alike`.
         """
         if head.minor_version == 0 or "authorization" not in head.fields:
             return
