@@ -52,9 +52,9 @@ def fsck(config: Config, *, verify_bytes: bool, adopts: bool = False, renews_che
 
     Two optional steps run before the check:
 
-     * With `renews_checksums`, the database's page checksums are rewritten. This is needed after another program has
-       written to the database.
-     * With `adopts`, orphans (blobs that have no metadata) are turned into objects.
+     * If `renews_checksums` is true, the database's page checksums are rewritten. This is needed after another program
+       has written to the database.
+     * If `adopts` is true, orphans (blobs that have no metadata) are recovered as objects in the lost-and-found bucket.
     """
     from bleepstore.core.maintenance.fsck import fsck as run
 
@@ -115,8 +115,8 @@ def _adopt(config: Config, store: Store) -> bool:
 def sweep(config: Config, *, confirms_orphans: bool = False) -> int:
     """Run the sweep (garbage collection) once. Return 0 if it completed, or 1 if an error prevented part of it.
 
-    As a precaution, the deletion of orphans (blobs that have no metadata) is suspended when too many appear at once.
-    `confirms_orphans` is the operator's confirmation that they may be deleted. It ends the suspension before this run.
+    As a precaution, the deletion of orphans (blobs that have no metadata) is suspended when too many appear at once. If
+    `confirms_orphans` is true, the operator has confirmed that they may be deleted, so the suspension is lifted first.
     """
     from bleepstore.core.gc.quarantine import confirm
     from bleepstore.core.gc.sweep import Sweeper

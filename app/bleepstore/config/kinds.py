@@ -88,8 +88,8 @@ def setting(default: T, kind: Kind[T], help: str, *, is_secret: bool = False) ->
 def walk(section: object, prefix: str = "") -> Iterator[Setting]:
     """Yield a `Setting` for every field of a configuration section and its subsections, in declaration order.
 
-    Each field's value in `section` is reported as `Setting.default`. If `section` is a loaded configuration, that
-    attribute therefore holds the configured value instead of the built-in default.
+    Despite its name, `Setting.default` is simply the value that the field has in `section`. For a loaded configuration,
+    that is the configured value rather than the built-in default.
     """
     for each in dataclasses.fields(section):  # type: ignore[arg-type]  # an instance of a dataclass that we made
         value = getattr(section, each.name)
@@ -293,7 +293,7 @@ class TextList:
 
 
 def shown(value: object) -> str:
-    """Return the end of an error message, which shows the rejected value. A long value is truncated.
+    """Return a suffix for an error message, showing the rejected value. A long value is truncated.
 
     For example, `"must be a number" + shown("abc")` gives "must be a number, not 'abc'".
     """

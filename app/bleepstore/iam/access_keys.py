@@ -66,7 +66,9 @@ def get_access_key_last_used(call: Call) -> str:
 
 
 def _key(call: Call) -> str:
-    """Return the AccessKeyId parameter, after checking that the key belongs to the user and can be changed.
+    """Return the AccessKeyId parameter, after checking that the key can be changed.
+
+    The key must belong to the user named by the UserName parameter, which defaults to the caller.
 
     Raises: AccessDenied, NoSuchEntity, UnmodifiableEntity.
     """

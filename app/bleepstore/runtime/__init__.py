@@ -280,7 +280,9 @@ class SerialThread(QueueThread[T, R]):
                 ticket.lock.acquire()
 
     def _withdraw_late(self) -> bool:
-        """Remove overdue items from the queue if a greenlet submitted them. Those greenlets get SlowDown.
+        """Remove the overdue items that greenlets have queued, and fail them with SlowDown.
+
+        Items queued by threads are left alone, because each thread watches its own deadline.
 
         A timer on the gevent hub calls this method periodically. Return False, which stops the timer, if the queue is
         empty.

@@ -35,8 +35,8 @@ class DeleteGuard:
 
     `reasons` maps the name of each blocked backend to the latest reason for the block.
 
-    If the metadata is damaged, `reasons` also has an entry with the key METADATA. Orphans (blobs that no metadata row
-    refers to) then cannot be deleted on any backend. Other deletes are not affected.
+    If the metadata is damaged, `reasons` also has an entry with the key METADATA. That block applies to all backends,
+    but only to orphans (blobs that no metadata row refers to).
     """
 
     def __init__(self, store: Store) -> None:

@@ -52,9 +52,10 @@ class IdentityKeyUnknown(S3Error):
 
 
 class _Entry(NamedTuple):
-    """The stored, encrypted form of one identity key (a key that encrypts users' secrets), either current or replaced.
+    """The stored, encrypted form of one identity key (a key that encrypts users' secrets).
 
-    `id` is a hash of the key. It is empty if the entry was written by a release that does not store ids.
+    The current key has an entry, and so do retired keys. `id` is a hash of the key. It is empty if the entry was
+    written by a release that does not store ids.
     """
 
     salt: str
@@ -66,14 +67,14 @@ class _Entry(NamedTuple):
 class IdentityKey:
     """Encrypts and decrypts users' secrets with the identity key, a random key that is stored in the metadata.
 
-    The identity key is itself encrypted with the current passphrase (the parameter `configured`). If that passphrase
-    does not decrypt the key, these fallbacks are tried:
+    The identity key is itself encrypted with a passphrase. The constructor takes the passphrases to try, in this order:
 
-     * `former`: the passphrase that was configured previously.
-     * `literal`: the unexpanded text of each passphrase setting that contains a ${NAME} variable. Earlier releases used
-       that text itself as the passphrase.
+     * `configured`: the current passphrase.
+     * `former`: the previous passphrase.
+     * `literal`: passphrases as written in the configuration file, with their ${NAME} variables unexpanded. Earlier
+       releases used them in that form.
 
-    If one of them works, the key is encrypted again with the current passphrase.
+    If only an older passphrase works, the key is encrypted again with the current one.
     """
 
     def __init__(self, metadata: MetadataStore, configured: str, former: str = "", literal: Sequence[str] = ()) -> None:

@@ -77,8 +77,8 @@ def append_object(
 ) -> Stored:
     """Receive a request body, append it to an existing object, and commit the extended object.
 
-    `version` is the version to extend. If its content is stored in the metadata database (inline), it must include that
-    content. For an encrypted object, pass its `data_key`. `writer` is the user whose quota is charged for the whole
+    `version` is the version to extend. Load it together with any content that is stored in the metadata database
+    (inline). For an encrypted object, pass its `data_key`. `writer` is the user whose quota is charged for the whole
     object after the append.
 
     The extended object has a full-object checksum if the old checksum can be combined with the checksum of the new
@@ -182,10 +182,10 @@ def _next(
 
 
 def _free_number(store: Store, base: Base) -> int:
-    """Return the part number for the data being appended. Raises: TooManyParts.
+    """Return an unused part number for the data being appended. Raises: TooManyParts.
 
-    All versions of the object keep their parts in one internal multipart upload. Part numbers that other versions have
-    used are skipped, so this version's part numbers may have gaps.
+    Appended data is stored as a part of an internal multipart upload. Other versions of the object may have added parts
+    to the same upload. Their numbers are skipped, so this version's part numbers may have gaps.
     """
     number = base.runs[-1].first_number + base.runs[-1].count if base.runs else 1
     while number <= PART_NUMBER_MAX and (

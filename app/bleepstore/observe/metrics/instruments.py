@@ -145,7 +145,7 @@ class Vitals:
         """Create the sampler. It calls `queue_depth` and `settle` once per sample.
 
         * `queue_depth()` returns the number of writes that are waiting for the metadata engine.
-        * `settle()` does periodic upkeep that keeps the metrics of the response cache accurate.
+        * `settle()` keeps the counters for cached responses from losing precision.
         """
         self._values = cells.values
         self._lag = cells.offset((families.HUB_LAG.name,), HUB_LAG_WIDTH)

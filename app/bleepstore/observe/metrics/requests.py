@@ -119,10 +119,13 @@ class RequestCounts:
             self._count_object(request.object_bytes)
 
     def cached_offset(self, request: Request, sent_bytes: int) -> int:
-        """Return the offset of the hit counter for a cached 200 response. Store the offset with that response.
+        """Return the offset with which the caller can count later hits on a cached 200 response.
 
-        If the offset is positive and a hit takes at most QUICK_S seconds, count the hit by adding directly to
-        `values[offset]`, which is fastest (see cached_responses.py). Otherwise, pass the offset to `again()`.
+        The caller keeps the offset with the response. Any hit can be counted by passing the offset to `again()`.
+
+        It is faster to add directly to `values[offset]` (see cached_responses.py), but that is allowed only for hits
+        that take at most QUICK_S seconds. A negative offset means that no counter was free for direct use, so every hit
+        must go through `again()`.
         """
         offset = self._offset(request, 0, sent_bytes)
         quick = self._repeats.offset(*self._labels_of(request), sent_bytes)
@@ -139,8 +142,9 @@ class RequestCounts:
     def settle(self) -> None:
         """Keep the counters for cached responses from losing precision. Called a few times a second.
 
-        Each counter packs a request count and a total duration into one floating-point number. When that number grows
-        large, this method adds the count and the duration to separate totals, and resets it (cached_responses.py).
+        Each counter packs a request count and a total duration into one floating-point number (see
+        cached_responses.py). This method unpacks the counters that have grown large, adds their contents to separate
+        totals, and resets those counters to zero.
         """
         if self._is_open:
             self._repeats.settle()
@@ -179,10 +183,11 @@ class RequestCounts:
         return self._find_record(request, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes), received)
 
     def _find_record(self, request: Request, sent_class: int, received_class: int) -> int:
-        """Return the offset in `values` of the counters for this request's labels and sizes, allocating them if new.
+        """Return the offset in `values` of the record that counts this request. Create the record if necessary.
 
-        `sent_class` and `received_class` are the indexes of the histogram buckets into which the sizes of the response
-        body and the request body fall. `sent_class` is -1 for a streamed response.
+        There is one record for each combination of labels and size classes. A size class is the index of a histogram
+        bucket. `received_class` is for the request body. `sent_class` is for the response body, and is -1 if the
+        response is streamed.
         """
         key: RecordKey = (*self._labels_of(request), received_class, sent_class)
         found = self._offsets.get(key)

@@ -287,7 +287,7 @@ class Response:
     def _begin_gathered(self, head: bytes, whole: bytes) -> None:
         """Send the headers and the whole body in one system call, as two separate buffers.
 
-        Joining the buffers would copy the body, which would flush the CPU cache.
+        Joining the buffers would copy the body, and the copy would evict other data from the CPU cache.
         """
         self.is_begun = True
         sent = self._transport.send_now(head, whole)
@@ -298,10 +298,9 @@ class Response:
             self._transport.send(memoryview(whole)[sent - len(head) :], self._paced())
 
     def _send(self, data: bytes, *, more: bool = False) -> None:
-        """Send all of `data`.
+        """Send all of `data`. If the kernel does not accept it all at once, which is unusual, wait for the client.
 
-        The kernel usually accepts everything at once. Otherwise, wait for the client to read the rest, and raise
-        TooSlow if the client falls below the minimum transfer rate.
+        Raises: TooSlow if the client reads more slowly than the minimum transfer rate.
         """
         sent = self._transport.send_now(data, more=more)
         if sent < len(data):

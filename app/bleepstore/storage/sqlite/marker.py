@@ -23,10 +23,10 @@ def read_mark(database: Database) -> bytes | None:
 
 
 def write_mark(database: Database, mark: bytes) -> None:
-    """Write the ownership marker into the SQLite file. It records which metadata database owns the blobs.
+    """Write the ownership marker, which records which metadata database owns the blobs, into the SQLite file.
 
-    If the file has been replaced since `database` was opened, the marker is written to the new file, not to the one
-    that is still open. If `database` is not open and the file is missing, the file is created.
+    The marker goes into the file that is now at `database.path`, even if `database` still has a replaced file open. A
+    missing file is created, provided that `database` is not open.
 
     Raises: ServiceUnavailable, SlowDown, InternalError.
     """

@@ -62,8 +62,8 @@ class WalGuard:
     def begin(self) -> None:
         """Check that the write-ahead log belongs to the database file. Call this before opening the file for writing.
 
-        If there is no log, any database file is accepted, even one that has replaced the original. Later checks then
-        expect that file.
+        Replacing the database file is harmless if there is no log. In that case the replacement is accepted, and later
+        checks expect it instead of the original.
 
         Raises: the same errors as `require()`.
         """
@@ -99,7 +99,7 @@ class WalGuard:
             return None
 
     def _write_state(self, position: Position | None) -> None:
-        """Save the database's random id and checkpoint count (`position`) in the file `<database>.state`.
+        """Save `position`, the pair (random database id, checkpoint count), in the file `<database>.state`.
 
         These values are used later to detect that the database file has been replaced. If `position` is None or the
         disk is full, the state file is deleted instead, which disables that check.
