@@ -162,7 +162,7 @@ def main(words: list[str]) -> int:
     try:
         groups = {name: group_of(name) for name in names}
     except KeyError as unknown:
-        parser.error(f"unknown group, backend or engine {unknown}. Available groups: {' '.join(FULL | OTHERS)}")
+        parser.error(f"unknown group, backend or engine {unknown}. The groups: {' '.join(FULL | OTHERS)}")
 
     if "endpoint" in groups:
         if any(re.match(r"(\./)?tests(?!/s3\b)(/|$)", each) for each in arguments):
