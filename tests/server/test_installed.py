@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+import sysconfig
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -130,7 +131,7 @@ def test_a_backend_of_others_may_use_the_packages_former_name(site: Path, tmp_pa
 
 def test_without_one_the_package_itself_does_not_take_the_former_name(site: Path, tmp_path: Path) -> None:
     code = "import importlib.util, bleepstore.cli; print(importlib.util.find_spec('app'))"
-    said = subprocess.run(
-        [sys.executable, "-c", code], env=environ_of(site), cwd=tmp_path, capture_output=True, text=True
-    )
+    # -S skips .pth files. After `make run`, the test environment has the one that provides `app`.
+    environ = environ_of(site, Path(sysconfig.get_path("purelib")))
+    said = subprocess.run([sys.executable, "-S", "-c", code], env=environ, cwd=tmp_path, capture_output=True, text=True)
     assert said.stdout == "None\n"

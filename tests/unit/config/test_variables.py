@@ -12,6 +12,12 @@ from bleepstore.config import Config, ConfigError, load_config
 from bleepstore.core.identities import sealing_key
 
 
+@pytest.fixture(autouse=True)
+def empty_working_directory(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Relative data paths follow a store in the working directory, and `make run` leaves one in the checkout."""
+    monkeypatch.chdir(tmp_path_factory.mktemp("cwd"))
+
+
 def loaded(folder: Path, text: str, **environ: str) -> Config:
     (folder / "b.yaml").write_text(text)
     return load_config({}, environ, str(folder / "b.yaml"))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -64,7 +65,9 @@ def test_a_checkout_and_an_installation_describe_the_same_interface(installed: P
 
 
 def test_nothing_but_the_package_and_its_former_name_is_in_the_wheel(installed: Path) -> None:
-    top = {path.name for path in installed.iterdir() if not path.name.endswith(".dist-info")}
+    (wheel,) = installed.parent.glob("*.whl")  # other tests leave bytecode in the unpacked copy
+    with zipfile.ZipFile(wheel) as archive:
+        top = {name.partition("/")[0] for name in archive.namelist() if ".dist-info/" not in name}
     assert top == {"bleepstore", "bleepstore-former-name.pth", "_bleepstore_former_name.py"}
     assert not list(installed.rglob("test_*.py"))
 
