@@ -71,7 +71,7 @@ class RemoteContract:
 
     def make_through(self, url: str, place: Path) -> RemoteStorage:
         """Return an unopened backend that connects to `url`. Backends with the same `place` share their data."""
-        raise AssertionError("a contract test says how its back end is made")
+        raise AssertionError("a contract test says how its backend is made")
 
     def make_impatient(self, monkeypatch: pytest.MonkeyPatch) -> None:
         """Make backends created after this call time out after SILENCE_S instead of READ_TIMEOUT_S."""

@@ -34,11 +34,11 @@ class StorageContract:
 
     def make(self, place: Path) -> ObjectStorage:
         """Return an unopened backend that stores its data at `place`. Backends with the same `place` share data."""
-        raise AssertionError("a contract test says how its back end is made")
+        raise AssertionError("a contract test says how its backend is made")
 
     def make_full(self, place: Path) -> ObjectStorage:
         """Return an open backend with less than 4 MiB of free space."""
-        pytest.skip("this back end was not made small: give its tests a make_full")
+        pytest.skip("this backend was not made small: give its tests a make_full")
 
     @pytest.fixture
     def storage(self, tmp_path: Path) -> Iterator[ObjectStorage]:
@@ -225,7 +225,7 @@ class StorageContract:
     @pytest.mark.parametrize("content", [b"", SHORT, LONG], ids=["empty", "short", "long"])
     def test_a_blob_from_a_backup_gets_its_old_reference(self, storage: ObjectStorage, content: bytes) -> None:
         if type(storage).restore is ObjectStorage.restore:
-            pytest.skip("this back end takes no blobs from a backup: give it a `restore`")
+            pytest.skip("this backend takes no blobs from a backup: give it a `restore`")
         ref = put(storage, content)
         storage.delete(ref)
         with storage.restore(ref, len(content)) as writer:
@@ -421,7 +421,7 @@ class LastingStorageContract(StorageContract):
 
     def take_away(self, place: Path) -> Callable[[], object]:
         """Make the storage location vanish, as if a disk were unmounted. Return a function that restores it."""
-        pytest.skip("this back end's place cannot vanish: else give its tests a take_away")
+        pytest.skip("this backend's place cannot vanish: else give its tests a take_away")
 
     def test_a_place_that_has_vanished_is_not_an_empty_one(self, storage: ObjectStorage, tmp_path: Path) -> None:
         storage.write_mark(b"mine")
@@ -467,7 +467,7 @@ class LastingStorageContract(StorageContract):
         storage.delete(gone := put(storage, SHORT))
         other = self.make(tmp_path)
         if not other.keeps_mark:
-            pytest.skip("this back end keeps no mark")
+            pytest.skip("this backend keeps no mark")
         before = sorted(tmp_path.rglob("*"))
         assert other.read_mark() == b"the first"
         assert [(blob.ref, blob.size_bytes) for blob in other.scan(FAR_FUTURE_MS)] == [(ref, len(LONG))]

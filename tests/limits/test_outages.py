@@ -117,7 +117,7 @@ def test_the_main_backend_serves_while_another_hangs(start_server: StartServer, 
     for _ in for_about(2):
         with stopwatch():
             hanging_back_end.use_the_main_back_end(case)
-    figure("PUT, GET and listing while another back end hangs", stopwatch.longest_s, "s", at_most=1)
+    figure("PUT, GET and listing while another backend hangs", stopwatch.longest_s, "s", at_most=1)
 
 
 def test_a_stopped_command_keeps_nobody_waiting(start_server: StartServer, tmp_path: Path, figure: Figure) -> None:
@@ -135,4 +135,4 @@ def test_writes_work_again_soon_after_a_full_disk(
     """R-11."""
     recovery = Stopwatch()
     full_disk.fill_again_and_again(disk, start_server, backend, (0, 2), recovery)
-    figure(f"first write after a full disk, {backend} back end", recovery.longest_s, "s", at_most=5)
+    figure(f"first write after a full disk, {backend} backend", recovery.longest_s, "s", at_most=5)

@@ -21,7 +21,7 @@ from typing import Any
 from urllib.parse import unquote, unquote_to_bytes
 
 from bleepstore import runtime
-from bleepstore.auth import chunked, signature_parser, signer_cache, sigv4
+from bleepstore.auth import chunked, presigned_parser, signature_parser, signer_cache, sigv4
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.payload_mode import HEADER, read_mode
 from bleepstore.core.objects import ingest, write as objects
@@ -88,10 +88,12 @@ def origins_are_reflected() -> None:
 def scopes_are_not_compared() -> None:
     """Accept any region, service and date in the credential scope, as long as the signature matches them."""
     _put(signature_parser, check_scope=lambda *_: None)
+    _put(presigned_parser, check_scope=lambda *_: None)
 
 
 def signatures_never_expire() -> None:
-    _put(signature_parser, SKEW_MAX_S=1 << 40, _check_validity=lambda *_: None)
+    _put(signature_parser, SKEW_MAX_S=1 << 40)
+    _put(presigned_parser, _check_validity=lambda *_: None)
 
 
 def unsigned_headers_count() -> None:

@@ -21,7 +21,7 @@ from tests.support.waiting import PATIENCE_S
 
 pytestmark = [
     pytest.mark.any_storage,
-    pytest.mark.skipif(storages.VARIABLE in os.environ, reason="these servers have back ends of their own"),
+    pytest.mark.skipif(storages.VARIABLE in os.environ, reason="these servers have backends of their own"),
 ]
 
 

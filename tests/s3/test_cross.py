@@ -29,7 +29,7 @@ pytestmark = [
     pytest.mark.any_storage,
     pytest.mark.skipif(
         storages.VARIABLE in os.environ or engines.VARIABLE in os.environ,
-        reason="these servers have engines and back ends of their own",
+        reason="these servers have engines and backends of their own",
     ),
 ]
 

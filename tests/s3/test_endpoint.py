@@ -25,7 +25,7 @@ pytestmark = [
     pytest.mark.needs_sqlite,
     pytest.mark.skipif(
         storages.VARIABLE in os.environ or engines.VARIABLE in os.environ,
-        reason="the same on every back end and engine",
+        reason="the same on every backend and engine",
     ),
 ]
 

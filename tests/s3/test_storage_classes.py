@@ -22,7 +22,7 @@ WAIT_MAX_S = 120.0  # for the server's next pass over the rules
 
 pytestmark = [
     pytest.mark.any_storage,
-    pytest.mark.skipif(storages.VARIABLE in os.environ, reason="this server has back ends of its own"),
+    pytest.mark.skipif(storages.VARIABLE in os.environ, reason="this server has backends of its own"),
 ]
 
 MIB = 1 << 20

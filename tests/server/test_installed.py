@@ -106,7 +106,7 @@ assert NoSuchBucket is bleepstore.domain.errors.NoSuchBucket
 
 
 class Example(MemoryStorage):
-    """A back end that was written for a release whose package was `app`."""
+    """A backend that was written for a release whose package was `app`."""
 '''
 
 

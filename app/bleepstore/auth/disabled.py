@@ -9,7 +9,7 @@ from bleepstore.auth.canonical import query_pairs
 from bleepstore.auth.chunked import UncheckedSigner
 from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature
 from bleepstore.auth.payload_mode import HEADER, UNSIGNED_PAYLOAD, read_mode
-from bleepstore.auth.signature_parser import presigned_version
+from bleepstore.auth.presigned_parser import presigned_version
 from bleepstore.domain.principals import Principal
 
 

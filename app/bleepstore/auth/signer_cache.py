@@ -16,13 +16,8 @@ from typing import Any
 from bleepstore.auth import payload_mode
 from bleepstore.auth.canonical import ALGORITHM, canonical_query, query_pairs
 from bleepstore.auth.credentials import Scope
-from bleepstore.auth.signature_parser import (
-    SIGNATURE_CHARS,
-    check_scope,
-    presigned_version,
-    read_authorization,
-    split_signature,
-)
+from bleepstore.auth.presigned_parser import SIGNATURE_CHARS, presigned_version, split_signature
+from bleepstore.auth.signature_parser import check_scope, read_authorization
 from bleepstore.domain.errors import AccessDenied, S3Error
 
 TOKEN = "x-amz-security-token"

@@ -24,7 +24,7 @@ from bleepstore.auth.canonical import (
 )
 from bleepstore.auth.chunked import ChunkSigner
 from bleepstore.auth.credentials import Credential, Scope, scope_of, write_timestamp
-from bleepstore.auth.signature_parser import EXPIRES_MAX_S
+from bleepstore.auth.presigned_parser import EXPIRES_MAX_S
 
 Pairs = Sequence[tuple[str, str]]
 

@@ -30,17 +30,19 @@ from bleepstore.auth.chunked import ChunkSigner
 from bleepstore.auth.credentials import Credential, read_timestamp
 from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature, SignatureTemplate
 from bleepstore.auth.payload_mode import PayloadHashMissing, read_mode
+from bleepstore.auth.presigned_parser import (
+    cached_presigned_claim,
+    cached_presigned_query,
+    presigned_claim,
+    presigned_version,
+)
 from bleepstore.auth.signature_parser import (
     SKEW_MAX_S,
     Claim,
     Pairs,
-    cached_presigned_claim,
-    cached_presigned_query,
     form_claim,
     header_claim,
     header_time,
-    presigned_claim,
-    presigned_version,
     signature_v2,
 )
 from bleepstore.auth.signer_cache import TOKEN, known_signer, query_signed_in_header, unsigned_headers

@@ -17,7 +17,7 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.ownership.monitor import OwnershipMonitor
-from bleepstore.domain.errors import S3Error
+from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.metadata.base import STORE_NOTE
 
 if TYPE_CHECKING:
@@ -150,7 +150,8 @@ def move_bucket(config: Config, bucket: str, backend: str, *, is_dry: bool) -> i
             mover.run(Progress())
         except S3Error as error:
             print_error(error, bucket)
-            print(f"move-bucket: stopped: {_counts(mover.report)}; run it again to continue", file=sys.stderr)
+            if not isinstance(error, NoSuchBucket):
+                print(f"move-bucket: stopped: {_counts(mover.report)}; run it again to continue", file=sys.stderr)
             return 1
     for problem in mover.report.problems:
         print(problem if problem.isprintable() else ascii(problem))

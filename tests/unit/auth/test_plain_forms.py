@@ -6,7 +6,7 @@ import pytest
 from hypothesis import example, given, settings, strategies as st
 
 from bleepstore.auth.canonical import query_pairs
-from bleepstore.auth.signature_parser import (
+from bleepstore.auth.presigned_parser import (
     _PLAIN_QUERY,
     SIGNATURE_CHARS,
     PresignedQuery,

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from bleepstore.auth.authz.resource import ACTIONS, Requirement
+from bleepstore.auth.authz.requirements import ACTIONS, Requirement
 from bleepstore.domain.digests import CHECKSUM_ALGORITHMS
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.access.authorize import SIGNED_ONLY

@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 
 from bleepstore.auth.authz import resource
 from bleepstore.auth.authz.identity_policies import S3_ARN, IdentityPolicies
+from bleepstore.auth.authz.requirements import ALSO_NEEDS
 from bleepstore.auth.authz.resource import RequestContext
 from bleepstore.domain.policy.model import Verdict
 from bleepstore.domain.policy.patterns import Values, no_values
@@ -52,7 +53,7 @@ class IamIdentity:
         context: RequestContext | None,
     ) -> bool:
         """Return whether this identity may perform `action`. See `resource.permits` for the arguments."""
-        also = resource.ALSO_NEEDS.get(action)
+        also = ALSO_NEEDS.get(action)
         if also is not None and not self.permits(principal, also, bucket, version, key, context):
             return False
         own = self._verdict(principal, action, bucket, version, key, context)

@@ -13,14 +13,22 @@ specs/policies.md, specs/public-access.md.
 
 from __future__ import annotations
 
-import enum
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import lru_cache
 from typing import TYPE_CHECKING, Protocol
 
+from bleepstore.auth.authz.requirements import (
+    ACTIONS,
+    ALSO_NEEDS,
+    BUCKET_PERMISSION,
+    OBJECT_PERMISSION,
+    OBJECT_REQUIREMENTS,
+    OWNER_ONLY,
+    Requirement,
+)
 from bleepstore.domain import acl
-from bleepstore.domain.acl import Acl, Permission
+from bleepstore.domain.acl import Acl
 from bleepstore.domain.config.public_access import DOCUMENT as BLOCK_DOCUMENT, block_of
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Version
@@ -58,88 +66,6 @@ class RequestContext(Protocol):
         """Return the bucket name in the request, whether or not the bucket exists, or "" if there is none."""
 
 
-class Requirement(enum.IntEnum):
-    """The kinds of ownership or ACL permission that an action can require.
-
-    The requirement is checked only if the bucket policy neither allows nor denies the action. The bucket owner meets
-    all BUCKET_* requirements, regardless of the bucket's ACL.
-    """
-
-    SIGNED_IN = enum.auto()  # any authenticated caller
-    BUCKET_OWNER = enum.auto()  # only the bucket owner
-    BUCKET_READ = enum.auto()
-    BUCKET_WRITE = enum.auto()
-    BUCKET_READ_ACP = enum.auto()
-    BUCKET_WRITE_ACP = enum.auto()
-    OBJECT_READ = enum.auto()
-    OBJECT_READ_ACP = enum.auto()
-    OBJECT_WRITE_ACP = enum.auto()
-    OBJECT_OWNER = enum.auto()
-
-
-# Actions that are not listed require Requirement.BUCKET_OWNER.
-ACTIONS: dict[str, Requirement] = {
-    "s3:ListAllMyBuckets": Requirement.SIGNED_IN,
-    "s3:CreateBucket": Requirement.SIGNED_IN,
-    "s3:ListBucket": Requirement.BUCKET_READ,
-    "s3:ListBucketVersions": Requirement.BUCKET_READ,
-    "s3:ListBucketMultipartUploads": Requirement.BUCKET_READ,
-    "s3:PutObject": Requirement.BUCKET_WRITE,
-    "s3:DeleteObject": Requirement.BUCKET_WRITE,
-    "s3:GetBucketAcl": Requirement.BUCKET_READ_ACP,
-    "s3:PutBucketAcl": Requirement.BUCKET_WRITE_ACP,
-    "s3:GetObject": Requirement.OBJECT_READ,
-    "s3:GetObjectVersion": Requirement.OBJECT_READ,
-    "s3:GetObjectAttributes": Requirement.OBJECT_READ,
-    "s3:GetObjectVersionAttributes": Requirement.OBJECT_READ,
-    "s3:GetObjectAcl": Requirement.OBJECT_READ_ACP,
-    "s3:GetObjectVersionAcl": Requirement.OBJECT_READ_ACP,
-    "s3:PutObjectAcl": Requirement.OBJECT_WRITE_ACP,
-    "s3:PutObjectVersionAcl": Requirement.OBJECT_WRITE_ACP,
-    "s3:GetObjectTagging": Requirement.OBJECT_OWNER,
-    "s3:GetObjectVersionTagging": Requirement.OBJECT_OWNER,
-    "s3:PutObjectTagging": Requirement.OBJECT_OWNER,
-    "s3:PutObjectVersionTagging": Requirement.OBJECT_OWNER,
-    "s3:DeleteObjectTagging": Requirement.OBJECT_OWNER,
-    "s3:DeleteObjectVersionTagging": Requirement.OBJECT_OWNER,
-    "s3:GetObjectTorrent": Requirement.OBJECT_READ,
-    "s3:GetObjectRetention": Requirement.OBJECT_OWNER,
-    "s3:PutObjectRetention": Requirement.OBJECT_OWNER,
-    "s3:GetObjectLegalHold": Requirement.OBJECT_OWNER,
-    "s3:PutObjectLegalHold": Requirement.OBJECT_OWNER,
-    "s3:GetObjectAnnotation": Requirement.OBJECT_OWNER,
-    "s3:ListObjectAnnotations": Requirement.OBJECT_OWNER,
-    "s3:PutObjectAnnotation": Requirement.OBJECT_OWNER,
-    "s3:DeleteObjectAnnotation": Requirement.OBJECT_OWNER,
-    "s3:UpdateObjectEncryption": Requirement.OBJECT_OWNER,
-}
-
-_BUCKET_PERMISSION = {
-    Requirement.BUCKET_READ: Permission.READ,
-    Requirement.BUCKET_WRITE: Permission.WRITE,
-    Requirement.BUCKET_READ_ACP: Permission.READ_ACP,
-    Requirement.BUCKET_WRITE_ACP: Permission.WRITE_ACP,
-}
-_OBJECT_PERMISSION = {
-    Requirement.OBJECT_READ: Permission.READ,
-    Requirement.OBJECT_READ_ACP: Permission.READ_ACP,
-    Requirement.OBJECT_WRITE_ACP: Permission.WRITE_ACP,
-}
-_OBJECT_REQUIREMENTS = frozenset({*_OBJECT_PERMISSION, Requirement.OBJECT_OWNER})
-
-
-# Anyone who can replace a bucket's policy controls the bucket. A bucket policy can therefore neither grant these
-# actions to other accounts nor deny them to the owner. It can still grant or deny them to the owner's IAM users and
-# roles.
-OWNER_ONLY = frozenset({"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"})
-# Maps an action to a second action that the caller must also be allowed, because the first action reveals part of the
-# data that the second one returns.
-ALSO_NEEDS = {
-    "s3:GetObjectAttributes": "s3:GetObject",
-    "s3:GetObjectVersionAttributes": "s3:GetObjectVersion",
-}
-
-
 def permits(
     principal: Principal,
     action: str,
@@ -171,7 +97,7 @@ def permits(
         decision = by_policy(principal, action, bucket, version, key, context)
         if decision is not None:
             return decision
-    if requirement in _OBJECT_REQUIREMENTS:
+    if requirement in OBJECT_REQUIREMENTS:
         if version is None:
             return False
         # A caller who owns both the bucket and the object is allowed under any ownership controls.
@@ -180,7 +106,7 @@ def permits(
         )
     if owns_bucket:
         return True
-    permission = _BUCKET_PERMISSION.get(requirement)
+    permission = BUCKET_PERMISSION.get(requirement)
     if permission is None or is_enforced(bucket):
         return False
     return applied_acl(bucket, bucket_acl(bucket)).allows(principal.id, permission)
@@ -220,7 +146,7 @@ def policy_on_keys(
         return lambda _key, _values: False
     from bleepstore.domain.policy.model import Verdict
 
-    needs_version = ACTIONS.get(action) in _OBJECT_REQUIREMENTS
+    needs_version = ACTIONS.get(action) in OBJECT_REQUIREMENTS
     decisions = {Verdict.DENIED: False, Verdict.ALLOWED: not needs_version, Verdict.SILENT: None}
     ruling = policy.ruling(principal, action, values_of(bucket, None, context), late)
     return lambda key, values: decisions[ruling.verdict(f"{bucket.name}/{key}", values)]
@@ -396,7 +322,7 @@ def by_policy(
         return False
     if verdict is Verdict.SILENT:
         return None
-    if ACTIONS.get(action) in _OBJECT_REQUIREMENTS:
+    if ACTIONS.get(action) in OBJECT_REQUIREMENTS:
         # A bucket policy cannot grant access to objects that the bucket owner does not own.
         return None if version is None or not (is_enforced(bucket) or version.owner_id == bucket.owner_id) else True
     return True
@@ -483,7 +409,7 @@ def _permits_object(principal: Principal, requirement: Requirement, bucket: Buck
         return True
     if requirement is Requirement.OBJECT_OWNER or version.acl is None:
         return False
-    return applied_acl(bucket, version.acl).allows(principal.id, _OBJECT_PERMISSION[requirement])
+    return applied_acl(bucket, version.acl).allows(principal.id, OBJECT_PERMISSION[requirement])
 
 
 def ownership(bucket: Bucket) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from bleepstore.auth.authz import resource as access
+from bleepstore.auth.authz.requirements import OWNER_ONLY
 from bleepstore.core import lookup
 from bleepstore.domain.errors import (
     AccessDenied,
@@ -159,9 +160,7 @@ def _denial(request: S3Request, action: str, bucket: Bucket | None) -> S3Error:
     if request.target.key is None:
         # Only the bucket owner may read or change the bucket policy. If the policy grants this to another caller, that
         # caller gets MethodNotAllowed, as on AWS.
-        if action in access.OWNER_ONLY and access.allows(
-            request.principal, action, bucket, None, PolicyContext(request)
-        ):
+        if action in OWNER_ONLY and access.allows(request.principal, action, bucket, None, PolicyContext(request)):
             return MethodNotAllowed(Method=request.method, ResourceType="BUCKETPOLICY")
         return AccessDenied()
     is_absent = request.rule.needs in _NEEDS_VERSION and request.version is None

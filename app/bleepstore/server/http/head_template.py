@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable
 
 from bleepstore.auth.parsed_signature import INVOCATION_ID
-from bleepstore.auth.signature_parser import SIGNATURE_CHARS
+from bleepstore.auth.presigned_parser import SIGNATURE_CHARS
 from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.routed import Routed, TemplateRouter
 from bleepstore.server.http.head_cache import CachedHead

@@ -23,7 +23,7 @@ def read_mark(database: Database) -> bytes | None:
 
 
 def write_mark(database: Database, mark: bytes) -> None:
-    """Write the ownership marker, which records which metadata database owns the blobs, into the SQLite file.
+    """Write the ownership marker into the SQLite file. The marker names the metadata database that owns the blobs.
 
     The marker goes into the file that is now at `database.path`, even if `database` still has a replaced file open. A
     missing file is created, provided that `database` is not open.
