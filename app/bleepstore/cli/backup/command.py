@@ -55,7 +55,7 @@ def add_commands(add: Add) -> None:
 
 
 def _add_repository_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("place", metavar="PLACE", help="the backup repository: a directory, or s3://bucket/prefix")
+    parser.add_argument("repository", metavar="PLACE", help="the backup repository: a directory, or s3://bucket/prefix")
     parser.add_argument(
         "--endpoint-url",
         default="",
@@ -106,20 +106,20 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
 
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
-        reject_data_directory(options.place, config)
+        reject_data_directory(options.repository, config)
         needed_bytes = sum(store.metadata.file_bytes().values())
-        folder = stack.enter_context(scratch(options.scratch or config.data_dir or ".", needed_bytes))
-        target = stack.enter_context(open_repository(options.place, options.endpoint_url, makes=True))
+        directory = stack.enter_context(scratch(options.scratch or config.data_dir or ".", needed_bytes))
+        target = stack.enter_context(open_repository(options.repository, options.endpoint_url, makes=True))
         display = stack.enter_context(Display())
         os.nice(NICE)
-        run = Backup(store, target, folder, display)
+        run = Backup(store, target, directory, display)
         try:
             manifest = run.run(has_objects=not options.metadata_only, skips_damaged=options.skips_damaged)
             display.end()
             copied = run.report.copied_bytes + run.report.metadata_bytes
             print(
                 f"backup: {_described(manifest)}; {run.report.copied} blobs and {size(copied)} were "
-                f"new to {target.place}"
+                f"new to {target.location}"
             )
             if options.keep and not manifest.damaged:
                 run.report.begin("removing old snapshots")
@@ -139,7 +139,7 @@ def _list(options: argparse.Namespace) -> int:
     from bleepstore.core.backup import format as backup_format
     from bleepstore.core.backup.repository import BackupError
 
-    with open_repository(options.place, options.endpoint_url, makes=False) as target:
+    with open_repository(options.repository, options.endpoint_url, makes=False) as target:
         snapshots = backup_format.complete(backup_format.snapshot_files(target))
         for snapshot in snapshots:
             try:
@@ -147,7 +147,7 @@ def _list(options: argparse.Namespace) -> int:
             except BackupError as error:
                 print(f"{snapshot}: {error}")
     if not snapshots:
-        print(f"there is no complete backup in {options.place}", file=sys.stderr)
+        print(f"there is no complete backup in {options.repository}", file=sys.stderr)
     return 0 if snapshots else 1
 
 
@@ -158,11 +158,11 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
 
     with ExitStack() as stack:
         display = stack.enter_context(Display())
-        target = stack.enter_context(open_repository(options.place, options.endpoint_url, makes=False))
+        target = stack.enter_context(open_repository(options.repository, options.endpoint_url, makes=False))
         renew = stack.enter_context(locked_for_reading(target))
         manifest = find(target, options.snapshot)
-        folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="bleepstore-", dir=options.scratch))
-        sqlite = replace(config.metadata.sqlite, path=os.path.join(folder, "metadata.db"))
+        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="bleepstore-", dir=options.scratch))
+        sqlite = replace(config.metadata.sqlite, path=os.path.join(directory, "metadata.db"))
         trial = replace(config, metadata=replace(config.metadata, engine=manifest.engine, sqlite=sqlite))
         reader = SnapshotReader(target, manifest, _progress_callback(display, renew))
         try:
@@ -186,14 +186,14 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
     if config.metadata.engine == "memory" or directory is None:
         raise ConfigError("metadata.engine: memory keeps no data on disk, so nothing can be restored to it")
     metadata, storage = registry.metadata_store(config.metadata.engine, config), registry.object_storages(config)
-    in_memory = [name for name, member in storage.members().items() if not member.shared]
+    in_memory = [name for name, backend in storage.members().items() if not backend.shared]
     if in_memory and not options.metadata_only:
         raise ConfigError(
             f"storage: {', '.join(in_memory)} keeps its data in the server's memory, so nothing can be restored to it"
         )
     with ExitStack() as stack:
         display = stack.enter_context(Display())
-        target = stack.enter_context(open_repository(options.place, options.endpoint_url, makes=False))
+        target = stack.enter_context(open_repository(options.repository, options.endpoint_url, makes=False))
         renew = stack.enter_context(locked_for_reading(target))
         manifest = find(target, options.snapshot)
         file_modes.make_directories(directory)

@@ -23,28 +23,28 @@ SCRATCH: Final = "backup.tmp"
 
 
 @contextmanager
-def open_repository(place: str, endpoint_url: str, *, makes: bool) -> Iterator[Repository]:
-    """Open the backup repository at `place`, which is a directory or an s3:// URL.
+def open_repository(repository: str, endpoint_url: str, *, makes: bool) -> Iterator[Repository]:
+    """Open the backup repository at `repository`, which is a directory or an s3:// URL.
 
     If `makes` is true, a missing directory is created. Raises: ConfigError, RepositoryError.
     """
-    scheme, separator, rest = place.partition("://")
+    scheme, separator, rest = repository.partition("://")
     target: Repository
     if separator and scheme != "s3":
-        raise ConfigError(f"{place}: expected a directory, or s3://bucket/prefix")
+        raise ConfigError(f"{repository}: expected a directory, or s3://bucket/prefix")
     if separator:
         bucket, _, prefix = rest.partition("/")
         if not bucket:
-            raise ConfigError(f"{place}: expected s3://bucket/prefix")
+            raise ConfigError(f"{repository}: expected s3://bucket/prefix")
         try:
             from bleepstore.cli.backup.repo_s3 import S3Repository
         except ImportError as error:
-            raise ConfigError(f"{place} needs the package {error.name}: pip install 'bleepstore[aws]'") from None
+            raise ConfigError(f"{repository} needs the package {error.name}: pip install 'bleepstore[aws]'") from None
         target = S3Repository(bucket, prefix.strip("/"), endpoint_url)
     else:
         from bleepstore.cli.backup.repo_folder import DirectoryRepository
 
-        target = DirectoryRepository(place, makes=makes)
+        target = DirectoryRepository(repository, makes=makes)
     try:
         yield target
     finally:
@@ -79,10 +79,10 @@ def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
     Raises: BackupError if using `needed_bytes` would leave less free disk space than the safety margin that
     `default_reserve_bytes()` returns.
     """
-    place = os.path.join(parent, SCRATCH)
-    file_modes.make_directories(place)
-    temp_dir.remove_dead(place)
-    status = os.statvfs(place)
+    directory = os.path.join(parent, SCRATCH)
+    file_modes.make_directories(directory)
+    temp_dir.remove_dead(directory)
+    status = os.statvfs(directory)
     free_bytes = status.f_bavail * status.f_frsize
     least_bytes = needed_bytes + local_files.default_reserve_bytes(status.f_blocks * status.f_frsize)
     if free_bytes < least_bytes:
@@ -91,19 +91,19 @@ def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
             f"but a temporary copy of the metadata needs {size(least_bytes)} there. "
             "Choose another directory with --scratch."
         )
-    own = temp_dir.LockedDirectory(place)
+    own = temp_dir.LockedDirectory(directory)
     try:
         yield own.path
     finally:
         own.close()
         with suppress(OSError):  # another backup still uses it
-            os.rmdir(place)
+            os.rmdir(directory)
 
 
-def reject_data_directory(place: str, config: Config) -> None:
+def reject_data_directory(repository: str, config: Config) -> None:
     """Reject a backup repository that is the store's own data or objects directory. Raises: ConfigError."""
     own = {config.data_dir, config.storage.local.root_dir if config.storage.backend == "local" else None} - {None}
-    if any(os.path.realpath(place) == os.path.realpath(str(each)) for each in own):
+    if any(os.path.realpath(repository) == os.path.realpath(str(each)) for each in own):
         raise ConfigError(
-            f"{place} is where the store keeps its data: choose another directory, preferably on another disk"
+            f"{repository} is where the store keeps its data: choose another directory, preferably on another disk"
         )

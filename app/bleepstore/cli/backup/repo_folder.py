@@ -20,7 +20,7 @@ from bleepstore.util import file_modes
 
 READ_BYTES: Final = 1 << 20
 _PARTIAL = re.compile(r"[0-9a-f]{16}\.partial", re.ASCII)
-_OWN_FOLDERS: Final = ("metadata", "objects", "running", "snapshots")
+_OWN_DIRECTORIES: Final = ("metadata", "objects", "running", "snapshots")
 
 
 class DirectoryRepository(Repository):
@@ -29,32 +29,32 @@ class DirectoryRepository(Repository):
 
         Raises: RepositoryError.
         """
-        self.place = path
+        self.location = path
         self._known: set[str] = set()  # directories known to exist
         self._unsynced: set[str] = set()  # directories that still need an fsync
         with self._translating_errors(path):
             if makes and not os.path.isdir(path):
                 file_modes.make_directory(path)
             self._mode = file_modes.file_mode(path)
-            self._folder_mode = file_modes.directory_mode(path)
+            self._directory_mode = file_modes.directory_mode(path)
             status = os.stat(path)
             # When running as root, give new files to the directory's owner, who may run the next backup.
             self._owner = (status.st_uid, status.st_gid) if os.geteuid() == 0 else None
             self._root = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
 
-    def put(self, name: str, pieces: Iterable[bytes], size_bytes: int) -> None:
-        folder = os.path.dirname(name)
+    def put(self, name: str, chunks: Iterable[bytes], size_bytes: int) -> None:
+        directory = os.path.dirname(name)
         temporary = f"running/{secrets.token_hex(8)}.partial"
         with self._translating_errors(name):
-            self._make_folder("running")
-            self._make_folder(folder)
+            self._make_directory("running")
+            self._make_directory(directory)
             file = os.open(
                 temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, self._mode, dir_fd=self._root
             )
         try:
             try:
                 self._set_owner(file)
-                for chunk in pieces:
+                for chunk in chunks:
                     with self._translating_errors(name):
                         _write(file, chunk)
                 with self._translating_errors(name):
@@ -67,7 +67,7 @@ class DirectoryRepository(Repository):
             with suppress(OSError):
                 os.unlink(temporary, dir_fd=self._root)
             raise
-        self._unsynced.add(folder)
+        self._unsynced.add(directory)
 
     def get(self, name: str) -> Iterator[bytes]:
         with self._translating_errors(name):
@@ -87,16 +87,16 @@ class DirectoryRepository(Repository):
         assert prefix.endswith("/"), "a directory"
         with self._translating_errors(prefix):
             try:
-                folder = os.open(prefix, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC, dir_fd=self._root)
+                directory = os.open(prefix, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC, dir_fd=self._root)
             except FileNotFoundError:
                 return
             try:
-                with os.scandir(folder) as entries:
+                with os.scandir(directory) as entries:
                     found = sorted(
                         f"{each.name}/" if each.is_dir(follow_symlinks=False) else each.name for each in entries
                     )
             finally:
-                os.close(folder)
+                os.close(directory)
         for name in found:
             if name.endswith("/"):
                 yield from self.list(prefix + name)
@@ -108,20 +108,20 @@ class DirectoryRepository(Repository):
     def delete(self, name: str) -> None:
         with self._translating_errors(name), suppress(FileNotFoundError):
             os.unlink(name, dir_fd=self._root)
-        folder = os.path.dirname(name)
-        self._unsynced.add(folder)
-        if folder != "running":
+        directory = os.path.dirname(name)
+        self._unsynced.add(directory)
+        if directory != "running":
             with suppress(OSError):  # the directory is not empty
-                os.rmdir(folder, dir_fd=self._root)
-                self._known.discard(folder)
-                self._unsynced.discard(folder)
-                self._unsynced.add(os.path.dirname(folder))
+                os.rmdir(directory, dir_fd=self._root)
+                self._known.discard(directory)
+                self._unsynced.discard(directory)
+                self._unsynced.add(os.path.dirname(directory))
 
     def sync(self) -> None:
         while self._unsynced:
-            folder = self._unsynced.pop()
-            with self._translating_errors(folder), suppress(FileNotFoundError):
-                opened = os.open(folder or ".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC, dir_fd=self._root)
+            directory = self._unsynced.pop()
+            with self._translating_errors(directory), suppress(FileNotFoundError):
+                opened = os.open(directory or ".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC, dir_fd=self._root)
                 try:
                     os.fsync(opened)
                 finally:
@@ -135,16 +135,16 @@ class DirectoryRepository(Repository):
     def close(self) -> None:
         os.close(self._root)
 
-    def _make_folder(self, folder: str) -> None:
-        if folder in self._known or not folder:
+    def _make_directory(self, directory: str) -> None:
+        if directory in self._known or not directory:
             return
-        parent = os.path.dirname(folder)
-        self._make_folder(parent)
+        parent = os.path.dirname(directory)
+        self._make_directory(parent)
         with suppress(FileExistsError):
-            os.mkdir(folder, self._folder_mode, dir_fd=self._root)
-            self._set_owner(folder)
+            os.mkdir(directory, self._directory_mode, dir_fd=self._root)
+            self._set_owner(directory)
             self._unsynced.add(parent)
-        self._known.add(folder)
+        self._known.add(directory)
 
     def _set_owner(self, entry: int | str) -> None:
         if self._owner is not None:
@@ -156,13 +156,13 @@ class DirectoryRepository(Repository):
         try:
             yield
         except FileNotFoundError as error:
-            if name == self.place:
-                raise RepositoryError(f"{self.place} does not exist. Is its disk mounted?") from error
-            raise FileMissing(f"{name} is missing in {self.place}") from error
+            if name == self.location:
+                raise RepositoryError(f"{self.location} does not exist. Is its disk mounted?") from error
+            raise FileMissing(f"{name} is missing in {self.location}") from error
         except OSError as error:
             may_pass = error.errno in (errno.EAGAIN, errno.EINTR, errno.ETIMEDOUT, errno.ESTALE)
             raise RepositoryError(
-                f"{self.place}: {name}: {os.strerror(error.errno or 0)}", may_pass=may_pass
+                f"{self.location}: {name}: {os.strerror(error.errno or 0)}", may_pass=may_pass
             ) from error
 
 

@@ -26,7 +26,7 @@ ABANDONED_AFTER_S: Final = 86_400
 class S3Repository(Repository):
     def __init__(self, bucket: str, prefix: str, endpoint_url: str, region: str = "") -> None:
         """Create the client, with credentials from boto3's default chain. Raises: ConfigError."""
-        self.place = f"s3://{bucket}/{prefix}".rstrip("/")
+        self.location = f"s3://{bucket}/{prefix}".rstrip("/")
         self._prefix = f"{prefix.rstrip('/')}/" if prefix else ""
         self._bucket = bucket
         settings = Aws(bucket=bucket, endpoint_url=endpoint_url, region=region, use_path_style=bool(endpoint_url))
@@ -36,12 +36,12 @@ class S3Repository(Repository):
         # other's memory, however slow the service is.
         self._memory = PartMemory((1 + S3Upstream.flights_max) * AT_ONCE * CAPACITY_BYTES)
 
-    def put(self, name: str, pieces: Iterable[bytes], size_bytes: int) -> None:
+    def put(self, name: str, chunks: Iterable[bytes], size_bytes: int) -> None:
         with self._translating_errors(name):
             ref = BlobRef(name)
             writer = RemoteWriter(self._calls, self._upstream, self._memory, ref, self._prefix + name, size_bytes)
         with writer:
-            for chunk in pieces:
+            for chunk in chunks:
                 with self._translating_errors(name):
                     writer.write(chunk)
             with self._translating_errors(name):
@@ -75,7 +75,7 @@ class S3Repository(Repository):
             cursor = page.cursor
             if cursor is None:
                 return
-        raise RepositoryError(f"{self.place}: the listing of {prefix} has no end")
+        raise RepositoryError(f"{self.location}: the listing of {prefix} has no end")
 
     def delete(self, name: str) -> None:
         with self._translating_errors(name):
@@ -106,10 +106,10 @@ class S3Repository(Repository):
         try:
             yield
         except BlobMissing as error:
-            raise FileMissing(f"{name} is missing in {self.place}") from error
+            raise FileMissing(f"{name} is missing in {self.location}") from error
         except S3Error as error:
             may_pass = isinstance(error, _TransientError | SlowDown)
-            raise RepositoryError(f"{self.place}: {name}: {error.message}", may_pass=may_pass) from error
+            raise RepositoryError(f"{self.location}: {name}: {error.message}", may_pass=may_pass) from error
 
 
 class _TransientError(ServiceUnavailable):

@@ -84,7 +84,7 @@ class Backup:
             finally:
                 self._pin.end()
         raise BackupError(
-            f"No backup was made: objects were deleted before they could be copied to {self._repository.place}."
+            f"No backup was made: objects were deleted before they could be copied to {self._repository.location}."
         )
 
     def tick(self) -> None:

@@ -175,16 +175,16 @@ def read_small(repository: Repository, name: str) -> bytes:
     for chunk in repository.get(name):
         data += chunk
         if len(data) > SMALL_MAX_BYTES:
-            raise BackupError(f"{name} in {repository.place} is larger than any such file that BleepStore writes")
+            raise BackupError(f"{name} in {repository.location} is larger than any such file that BleepStore writes")
     return bytes(data)
 
 
 def read_manifest(repository: Repository, snapshot: str) -> Manifest:
     """Return a snapshot's manifest. Raises: BackupError."""
     name = in_snapshot(snapshot, MANIFEST)
-    manifest = Manifest.load(read_small(repository, name), f"{name} in {repository.place}")
+    manifest = Manifest.load(read_small(repository, name), f"{name} in {repository.location}")
     if manifest.id != snapshot:
-        raise BackupError(f"{name} in {repository.place} is the manifest of another snapshot, {manifest.id}")
+        raise BackupError(f"{name} in {repository.location} is the manifest of another snapshot, {manifest.id}")
     return manifest
 
 
@@ -193,7 +193,7 @@ def read_chunk_list(repository: Repository, manifest: Manifest) -> list[str]:
     name = in_snapshot(manifest.id, METADATA_LIST)
     text = read_small(repository, name)
     if hashlib.sha256(text).hexdigest() != manifest.metadata_sha256:
-        raise BackupError(f"{name} in {repository.place} is damaged")
+        raise BackupError(f"{name} in {repository.location} is damaged")
     return text.decode().split()
 
 
@@ -204,7 +204,7 @@ def read_required_blobs(repository: Repository, manifest: Manifest) -> Iterator[
     may be raised after all entries have been yielded.
     """
     name = in_snapshot(manifest.id, OBJECT_LIST)
-    damaged = BackupError(f"{name} in {repository.place} is damaged")
+    damaged = BackupError(f"{name} in {repository.location} is damaged")
     stream = _Hashed(repository.get(name))
     try:
         with gzip.open(io.BufferedReader(stream, 1 << 16)) as lines:
@@ -257,8 +257,8 @@ def claim(repository: Repository, store: str) -> bool:
         repository.put(OWNER, [text], len(text))
     elif owner != store:
         raise BackupError(
-            f"{repository.place} has the backups of another store ({owner}). Use a different directory or prefix for "
-            "this store."
+            f"{repository.location} has the backups of another store ({owner}). Use a different directory or prefix "
+            "for this store."
         )
     return owner is None
 
@@ -268,9 +268,9 @@ def owner_of(repository: Repository) -> str | None:
     try:
         found = json.loads(read_small(repository, OWNER))
         if found["format"] > FORMAT:
-            raise BackupError(f"{repository.place} is used by a newer version of BleepStore")
+            raise BackupError(f"{repository.location} is used by a newer version of BleepStore")
         return str(found["store"])
     except FileMissing:
         return None
     except (ValueError, KeyError, TypeError) as error:
-        raise BackupError(f"{OWNER} in {repository.place} is damaged") from error
+        raise BackupError(f"{OWNER} in {repository.location} is damaged") from error

@@ -37,7 +37,7 @@ class Entry(NamedTuple):
 class Repository(ABC):
     """A backup repository. All methods can block, are thread-safe, and raise RepositoryError on failure."""
 
-    place: str  # the repository's path or URL, as the operator gave it
+    location: str  # the repository's path or URL, as the operator gave it
 
     @abstractmethod
     def put(self, name: str, chunks: Iterable[bytes], size_bytes: int) -> None:

@@ -40,9 +40,11 @@ def find(repository: Repository, snapshot: str | None) -> Manifest:
     """Return the manifest of `snapshot`, or of the newest snapshot if that is None. Raises: BackupError."""
     known = backup_format.complete(backup_format.snapshot_files(repository))
     if not known:
-        raise BackupError(f"There is no complete backup in {repository.place}.")
+        raise BackupError(f"There is no complete backup in {repository.location}.")
     if snapshot is not None and snapshot not in known:
-        raise BackupError(f"There is no snapshot {snapshot} in {repository.place}; there are {', '.join(known[-10:])}.")
+        raise BackupError(
+            f"There is no snapshot {snapshot} in {repository.location}; there are {', '.join(known[-10:])}."
+        )
     return backup_format.read_manifest(repository, snapshot or known[-1])
 
 
@@ -97,7 +99,7 @@ class SnapshotReader:
         for sha256 in backup_format.read_chunk_list(self._repository, self._manifest):
             chunk = backup_format.read_small(self._repository, backup_format.name_of_chunk(sha256))
             if hashlib.sha256(chunk).hexdigest() != sha256:
-                raise BackupError(f"{backup_format.name_of_chunk(sha256)} in {self._repository.place} is damaged.")
+                raise BackupError(f"{backup_format.name_of_chunk(sha256)} in {self._repository.location} is damaged.")
             done_bytes += len(chunk)
             self.report.share = done_bytes / max(self._manifest.metadata_bytes, 1)
             self._progress(self.report)
@@ -123,7 +125,9 @@ class SnapshotReader:
             elif len(report.problems) < PROBLEMS_MAX:
                 report.problems.append(outcome)
             else:
-                raise BackupError(f"More than {PROBLEMS_MAX} files in {self._repository.place} are damaged or missing.")
+                raise BackupError(
+                    f"More than {PROBLEMS_MAX} files in {self._repository.location} are damaged or missing."
+                )
 
         with Workers(lambda: self._progress(report)) as workers:
             for blob in backup_format.read_required_blobs(self._repository, self._manifest):
@@ -133,7 +137,7 @@ class SnapshotReader:
     def _raise_if_damaged(self, sentence: str) -> None:
         if self.report.problems:
             raise BackupError(
-                f"{sentence}: {len(self.report.problems)} files in {self._repository.place} are damaged or missing."
+                f"{sentence}: {len(self.report.problems)} files in {self._repository.location} are damaged or missing."
             )
 
 
@@ -181,23 +185,23 @@ class Restore:
         self._marker.remove()
 
     def _check(self, *, has_objects: bool) -> None:
-        manifest, members = self._manifest, self._storage.members()
+        manifest, backends = self._manifest, self._storage.members()
         if manifest.engine != self._metadata.name:
             raise BackupError(
                 f"The backup was made with the metadata engine {manifest.engine}: set metadata.engine to that."
             )
         if has_objects and not manifest.has_objects:
             raise BackupError(f"The snapshot {manifest.id} contains only metadata: restore it with --metadata-only.")
-        unknown = sorted(set(manifest.backends) - {MAIN, *members})
+        unknown = sorted(set(manifest.backends) - {MAIN, *backends})
         if has_objects and unknown:
             raise BackupError(
                 f"The backup has objects on backends that are not configured in storage.backends: {', '.join(unknown)}."
             )
 
     def _require_empty(self) -> None:
-        for name, member in self._storage.members().items():
+        for name, backend in self._storage.members().items():
             try:
-                blob = next(member.scan(1 << 62), None)
+                blob = next(backend.scan(1 << 62), None)
             except S3Error as error:
                 raise BackupError(f"The storage backend {name} cannot be used: {error.message}") from error
             if blob is not None:
