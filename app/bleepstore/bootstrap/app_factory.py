@@ -157,10 +157,10 @@ def _health_checks(store: Store) -> HealthChecks:
     from bleepstore.storage.base import MAIN
 
     needed = MAIN if store.placement is None else store.placement.default
-    members = store.storage.members()
-    names = {name: "storage" if name == MAIN else f"storage.{name}" for name in members}
-    checks = {"metadata": store.metadata.check, **{names[name]: each.check for name, each in members.items()}}
-    return HealthChecks(checks, optional=[names[name] for name in members if name != needed])
+    backends = store.storage.members()
+    names = {name: "storage" if name == MAIN else f"storage.{name}" for name in backends}
+    checks = {"metadata": store.metadata.check, **{names[name]: each.check for name, each in backends.items()}}
+    return HealthChecks(checks, optional=[names[name] for name in backends if name != needed])
 
 
 def _traces(config: Config) -> Traces | None:

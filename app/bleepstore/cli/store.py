@@ -202,9 +202,9 @@ def _check_move(store: Store, backend: str) -> None:
     """Check that the target backend exists. Raises: ConfigError."""
     if store.placement is None:
         raise ConfigError("storage.backends: there is no other backend to move a bucket to")
-    members = store.storage.members()
-    if backend not in members:
-        raise ConfigError(f"there is no backend {backend}; the backends are {', '.join(members)}")
+    backends = store.storage.members()
+    if backend not in backends:
+        raise ConfigError(f"there is no backend {backend}; the backends are {', '.join(backends)}")
 
 
 @contextmanager
@@ -226,7 +226,7 @@ def opened(config: Config) -> Iterator[Store]:
     store = build_store(config)
     if isinstance(store.delete_gate, OwnershipMonitor):
         store.delete_gate.forbid_takeover()
-    in_memory = [name for name, member in store.storage.members().items() if not member.shared]
+    in_memory = [name for name, backend in store.storage.members().items() if not backend.shared]
     if in_memory:
         # This process sees the objects' rows but not their bytes, so all objects would seem damaged.
         raise ConfigError(

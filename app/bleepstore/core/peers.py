@@ -59,15 +59,15 @@ class Peers:
         return self._metadata.lease(LEASE, self._holder, self._now_ms(), ttl_ms)
 
 
-def unshared_storage_error(place: StorageLocation, theirs: str) -> PlaceForeign:
+def unshared_storage_error(location: StorageLocation, theirs: str) -> PlaceForeign:
     """Return the startup error for a server that shares other servers' metadata but not their storage.
 
-    `place` is this server's storage location. `theirs` describes the location that the other servers use.
+    `location` is this server's storage location. `theirs` describes the location that the other servers use.
     """
     return PlaceForeign(
         "The storage is not the one that the other servers use.",
         f"another server is running with this metadata, but its storage ({theirs}) is not what this server finds "
-        f"at {place}. Servers that share metadata must also share storage: with a local disk each, they could "
+        f"at {location}. Servers that share metadata must also share storage: with a local disk each, they could "
         "not read each other's objects. Nothing was changed. Mount the same directory on all of them, use a storage "
         "service (storage.backend: aws, gcp or azure), or run only one server.",
     )

@@ -42,7 +42,7 @@ class Rule:
 class Placement:
     def __init__(self, storage: ObjectStorage, rules: Sequence[Rule]) -> None:
         """Index the rules. Every backend that a rule names must be in `storage.members()`."""
-        self._members: Mapping[str, ObjectStorage] = storage.members()
+        self._backends: Mapping[str, ObjectStorage] = storage.members()
         self._patterns = [
             (re.compile(translate(pattern)).match, rule.name) for rule in rules for pattern in rule.patterns
         ]
@@ -53,7 +53,7 @@ class Placement:
 
     @property
     def names(self) -> list[str]:
-        return list(self._members)
+        return list(self._backends)
 
     def at_location(self, location: str) -> str | None:
         """Return the name of the backend that a location constraint selects, or None."""
@@ -78,7 +78,7 @@ class Placement:
         Raises: ServiceUnavailable if the bucket's backend is not configured.
         """
         name = self.classes.get(storage_class) or self.name_for(bucket)
-        storage = self._members.get(name)
+        storage = self._backends.get(name)
         if storage is None:
             raise ServiceUnavailable(f"This bucket's storage backend, {name}, is not configured.")
         return storage

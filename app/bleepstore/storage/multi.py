@@ -46,12 +46,12 @@ class MultiBackend(ObjectStorage):
         assert all(is_name(name) and name != MAIN for name in named)
         self._main = main
         self._named = {name: NamedBackend(name, below) for name, below in named.items()}
-        self._members = {MAIN: main, **self._named}
+        self._backends = {MAIN: main, **self._named}
         self.name = main.name
-        self.shared = all(each.shared for each in self._members.values())
-        self.garbage_grace_s = max(each.garbage_grace_s for each in self._members.values())
+        self.shared = all(each.shared for each in self._backends.values())
+        self.garbage_grace_s = max(each.garbage_grace_s for each in self._backends.values())
         self.threads = main.threads
-        self.verifies_reads = any(each.verifies_reads for each in self._members.values())
+        self.verifies_reads = any(each.verifies_reads for each in self._backends.values())
         self.keeps_mark = main.keeps_mark
 
     def open(self) -> None:
@@ -59,16 +59,16 @@ class MultiBackend(ObjectStorage):
 
         A named backend that fails to open is retried when it is needed.
         """
-        for each in self._members.values():
+        for each in self._backends.values():
             each.open()
 
     def close(self) -> None:
-        for each in self._members.values():
+        for each in self._backends.values():
             each.close()
 
     def check(self) -> Health:
         """Report whether every backend would accept a write."""
-        results = {name: each.check() for name, each in self._members.items()}
+        results = {name: each.check() for name, each in self._backends.items()}
         failed = [f"{name}: {health.detail}" for name, health in results.items() if not health.ok]
         return Health(ok=not failed, detail="; ".join(failed))
 
@@ -83,14 +83,14 @@ class MultiBackend(ObjectStorage):
         self._main.write_mark(mark)
 
     def settle(self, max_s: float) -> None:
-        for each in self._members.values():
+        for each in self._backends.values():
             each.settle(max_s)
 
     def is_current(self) -> bool:
-        return all(each.is_current() for each in self._members.values())
+        return all(each.is_current() for each in self._backends.values())
 
     def members(self) -> Mapping[str, ObjectStorage]:
-        return self._members
+        return self._backends
 
     def holder(self, ref: BlobRef) -> ObjectStorage:
         return self._main if ":" not in ref else self._named.get(name_in(ref)) or Absent(ref)
@@ -116,7 +116,7 @@ class MultiBackend(ObjectStorage):
         If one backend fails, scan the rest and then raise the first error.
         """
         failure: Exception | None = None
-        for each in self._members.values():
+        for each in self._backends.values():
             try:
                 yield from each.scan(before_ms)
             except _FAILURES as error:
@@ -130,7 +130,7 @@ class MultiBackend(ObjectStorage):
         If one backend fails, clean up the rest and then raise the first error.
         """
         count, failure = 0, None
-        for each in self._members.values():
+        for each in self._backends.values():
             try:
                 count += each.clean_up()
             except _FAILURES as error:

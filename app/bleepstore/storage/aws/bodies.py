@@ -10,7 +10,7 @@ from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Download
 
 BYTES_MAX = 1 << 16  # a body up to this size is copied and sent in one write
-PIECE_BYTES = 1 << 18  # chunk size: small enough to send within the connection's timeout, even on a slow link
+CHUNK_BYTES = 1 << 18  # chunk size: small enough to send within the connection's timeout, even on a slow link
 EXPECT_MIN_BYTES = 4 << 20  # from this size, `Expect: 100-continue` is worth its extra round trip
 
 _ETAG_DIFFERS = Trouble(Kind.WRONG, "ETagDiffers")
@@ -46,10 +46,10 @@ class PartBody:
         The chunk may therefore be longer than `count`. HTTP clients request only 16 KiB at a time, and sending each
         chunk costs a system call, so larger chunks are cheaper.
         """
-        end = len(self._content) if count < 0 else self._at + max(count, PIECE_BYTES)
-        piece = self._content[self._at : end]
-        self._at += len(piece)
-        return piece
+        end = len(self._content) if count < 0 else self._at + max(count, CHUNK_BYTES)
+        chunk = self._content[self._at : end]
+        self._at += len(chunk)
+        return chunk
 
     def seek(self, offset: int, whence: int = 0) -> int:
         self._at = offset + (0, self._at, len(self._content))[whence]
@@ -117,11 +117,11 @@ class AwsDownload(Download):
         Returning early lets the caller detect a service that is sending too slowly.
         """
         raw = self._body._raw_stream  # bypass botocore's wrapper, which blocks until it has `count` bytes
-        piece: bytes = raw.read1(count)
-        self._left_bytes -= len(piece)
-        if piece and not self._left_bytes:
+        chunk: bytes = raw.read1(count)
+        self._left_bytes -= len(chunk)
+        if chunk and not self._left_bytes:
             raw.read(1)  # consume the end of the stream, so that the connection can be reused
-        return piece
+        return chunk
 
     def close(self) -> None:
         self._body.close()

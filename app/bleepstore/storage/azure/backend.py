@@ -34,7 +34,7 @@ from bleepstore.domain.digests import checksum_of
 from bleepstore.storage.azure import errors
 from bleepstore.storage.azure.identity import ManagedIdentity
 from bleepstore.storage.remote.backend import GARBAGE_GRACE_S, RemoteStorage
-from bleepstore.storage.remote.http_pool import Pieces, ResponseDownload, prepare
+from bleepstore.storage.remote.http_pool import BodyChunks, ResponseDownload, prepare
 from bleepstore.storage.remote.retry import (
     CONNECT_TIMEOUT_S,
     JOIN_TIMEOUT_S,
@@ -172,7 +172,7 @@ class AzureUpstream(Upstream):
                 "Content-Type": "application/octet-stream",
                 "Content-MD5": md5,
             }
-        body: Any = Pieces((content,)) if content else None  # the library's type hints do not allow this iterable
+        body: Any = BodyChunks((content,)) if content else None  # the library's type hints do not allow this iterable
         query_string = "&".join(part for part in (query, self._signature) if part)
         request = HttpRequest(
             method, f"{self._url}/{quote(name, safe='/~')}{'?' if query_string else ''}{query_string}", headers=sent,

@@ -33,7 +33,7 @@ from bleepstore.storage.gcp import errors
 from bleepstore.storage.gcp.session import GcpSession
 from bleepstore.storage.gcp.upload import ResumableUpload, Stored
 from bleepstore.storage.remote.backend import GARBAGE_GRACE_S, RemoteStorage
-from bleepstore.storage.remote.http_pool import Pieces, ResponseDownload
+from bleepstore.storage.remote.http_pool import BodyChunks, ResponseDownload
 from bleepstore.storage.remote.part_memory import PART_BYTES
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Download, Entry, Page, Upload, Upstream
@@ -107,7 +107,7 @@ class GcpUpstream(Upstream):
             "POST",
             self._url("upload/", uploadType="multipart", fields="size,crc32c", **conditions),
             {"Content-Type": f"multipart/related; boundary={boundary}"},
-            Pieces((head.encode(), content, f"\r\n--{boundary}--".encode())),
+            BodyChunks((head.encode(), content, f"\r\n--{boundary}--".encode())),
         )
         self._require_bucket_in(response)
         self.require_same(self.stored(response.json()), wanted)

@@ -14,7 +14,7 @@ from google.cloud import storage as sdk
 from bleepstore.config.gcp_accounts import credentials_in
 from bleepstore.storage.gcp import errors
 from bleepstore.storage.remote.credentials import Source
-from bleepstore.storage.remote.http_pool import Pieces, prepare
+from bleepstore.storage.remote.http_pool import BodyChunks, prepare
 from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
 
 if TYPE_CHECKING:
@@ -64,7 +64,7 @@ class GcpSession:
         # `_http` is private, but Google itself recommends using it to enlarge the connection pool.
         session: requests.Session = client._http
         # urllib3 accepts an iterable of memoryviews, although the type hints of `requests` do not allow it.
-        data: Any = Pieces((body,)) if isinstance(body, memoryview) else body
+        data: Any = BodyChunks((body,)) if isinstance(body, memoryview) else body
         return session.request(
             method,
             f"{self._service_url}{url}" if url.startswith("/") else url,

@@ -63,18 +63,18 @@ class RemoteBody:
             raise StopIteration
         self._attempts.renew()
         until_s = self._calls.monotonic() + CHUNK_TIMEOUT_S
-        pieces: list[bytes] = []
+        chunks: list[bytes] = []
         while wanted:
             if self._calls.monotonic() > until_s:
                 self.close()
                 self._calls.refuse("get", _TOO_SLOW, 1)
-            piece = self._read(wanted)
-            pieces.append(piece)
-            wanted -= len(piece)
-            self._position += len(piece)
+            chunk = self._read(wanted)
+            chunks.append(chunk)
+            wanted -= len(chunk)
+            self._position += len(chunk)
         if not self.left_bytes:
             self._finish()
-        return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+        return chunks[0] if len(chunks) == 1 else b"".join(chunks)
 
     def close(self) -> None:
         stream, self._stream = self._stream, None
@@ -87,10 +87,10 @@ class RemoteBody:
             try:
                 if self._stream is None:
                     self._stream = self._calls.once("get", self._open_range, self._position, self._end)
-                piece = self._stream.read(count)
-                if not piece:
+                chunk = self._stream.read(count)
+                if not chunk:
                     raise UpstreamError(ENDS_EARLY)
-                return piece
+                return chunk
             except Exception as error:
                 self._drop()
                 self._attempts.after(error)

@@ -17,7 +17,7 @@ from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError, descri
 from bleepstore.storage.remote.upstream import CONNECTIONS_MAX, Download
 
 HOSTS_MAX = 4  # the storage service, plus the hosts that issue credentials
-PIECE_BYTES = 1 << 16
+CHUNK_BYTES = 1 << 16
 # Firewalls and load balancers may drop an idle connection without notifying either side.
 KEEPALIVE = (
     (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
@@ -47,7 +47,7 @@ def prepare(session: requests.Session, url: str) -> None:
     session.trust_env = False
 
 
-class Pieces:
+class BodyChunks:
     """A request body that is sent in small chunks, without copying or joining its buffers.
 
     The HTTP client applies its short connect timeout to each `sendall` call. A large body that was sent in one call
@@ -65,8 +65,8 @@ class Pieces:
         """Yield the chunks. Each call starts from the beginning, because a request may be retried."""
         for content in self._contents:
             view = memoryview(content)
-            for start in range(0, len(view), PIECE_BYTES):
-                yield view[start : start + PIECE_BYTES]
+            for start in range(0, len(view), CHUNK_BYTES):
+                yield view[start : start + CHUNK_BYTES]
 
 
 class ResponseDownload(Download):
