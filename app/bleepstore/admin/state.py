@@ -15,7 +15,7 @@ from bleepstore import runtime
 from bleepstore.admin.call import allowed, call, date
 from bleepstore.admin.errors import NotFound
 from bleepstore.config.display import shown
-from bleepstore.config.locations import places
+from bleepstore.config.locations import describe_locations
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.observe.metrics.process_collector import read_process, start_time_s
 from bleepstore.observe.metrics.registry import Metrics, live_workers
@@ -111,7 +111,7 @@ def _parts() -> dict[str, dict[str, Any]]:
     checks = json.loads(call().server.health.health()[1])["checks"]
     engines = {"metadata": config.metadata.engine, "storage": config.storage.backend}
     engines |= {f"storage.{each.name}": each.kind for each in config.storage.backends}
-    where = places(config)
+    where = describe_locations(config)
     return {name: {"engine": engines[name], "place": where[name], **checks[name]} for name in engines}
 
 

@@ -219,20 +219,20 @@ def _ownership_monitor(config: Config, metadata: MetadataStore) -> OwnershipMoni
     """
     import socket
 
-    from bleepstore.config.locations import places
+    from bleepstore.config.locations import describe_locations
     from bleepstore.core.ownership.marker_store import home_in
     from bleepstore.core.ownership.monitor import OwnershipMonitor
 
-    seen_as = f"{places(config)['metadata']} on {socket.gethostname()}"
+    seen_as = f"{describe_locations(config)['metadata']} on {socket.gethostname()}"
     return OwnershipMonitor(metadata, partial(home_in, config.data_dir), seen_as=seen_as, adopt=config.storage.adopt)
 
 
 def _guard(config: Config, monitor: OwnershipMonitor) -> Callable[[str, ObjectStorage], ObjectStorage]:
-    from bleepstore.config.locations import places
+    from bleepstore.config.locations import describe_locations
     from bleepstore.storage.base import MAIN
     from bleepstore.storage.guard import GuardedBackend
 
-    locations = places(config)
+    locations = describe_locations(config)
 
     def guard(name: str, storage: ObjectStorage) -> ObjectStorage:
         """Wrap a backend in a guard that checks that the backend's directory or bucket belongs to this store.

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, TypeAlias
 from bleepstore.cli import export_import
 from bleepstore.cli.backup import command as backup
 from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Invocation
-from bleepstore.config import ConfigError, all_settings, load_with_places, minio, minio_data
+from bleepstore.config import ConfigError, all_settings, load_with_sources, minio, minio_data
 from bleepstore.config.kinds import Setting, nearest
 from bleepstore.config.sources import data_dir
 from bleepstore.util.file_modes import with_user_advice
@@ -56,18 +56,18 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         defaults = options.defaults if "defaults" in options else {}
         overrides, uses_data = _overrides(options), "needs_no_data" not in options
-        read = partial(load_with_places, overrides, path=options.config, defaults=defaults, reads_data=uses_data)
+        read = partial(load_with_sources, overrides, path=options.config, defaults=defaults, reads_data=uses_data)
         if "certs_dir" in options and options.certs_dir is None and (warning := minio_data.certificate_warning()):
             print(f"bleepstore: {warning}", file=sys.stderr)  # before dropping privileges: only root can read /root
         if os.geteuid() == 0 and (run_as := os.environ.get("BLEEPSTORE_RUN_AS")):
             from bleepstore.cli.privileges import load_and_drop
 
-            folder = data_dir(overrides, os.environ) or "data"
-            config, places = load_and_drop(run_as, read, folder, arguments, uses_data=uses_data)
+            directory = data_dir(overrides, os.environ) or "data"
+            config, sources = load_and_drop(run_as, read, directory, arguments, uses_data=uses_data)
         else:
-            config, places = read()
+            config, sources = read()
         command: Command = options.command
-        return command(Invocation(options, config, places, lambda: read()[0]))
+        return command(Invocation(options, config, sources, lambda: read()[0]))
     except ConfigError as error:
         print(f"bleepstore: {with_user_advice(str(error))}", file=sys.stderr)
         return USAGE
@@ -92,12 +92,12 @@ def serve(invocation: Invocation) -> int:
 def server(invocation: Invocation) -> int:
     from bleepstore.server.run import serve as run
 
-    with_folders, reread = minio_data.with_folders, invocation.reread
+    with_directory_buckets, reread = minio_data.with_directory_buckets, invocation.reread
     # Check this first, so that MinIO's buckets are not reported as skipped directories.
     _check_for_minio_data(invocation.config)
     for line in minio_data.skipped_directory_warnings(invocation.config):
         print(f"bleepstore: {line}", file=sys.stderr)
-    return run(with_folders(invocation.config), lambda: with_folders(reread()))
+    return run(with_directory_buckets(invocation.config), lambda: with_directory_buckets(reread()))
 
 
 def fsck(invocation: Invocation) -> int:
@@ -191,7 +191,7 @@ def config_check(invocation: Invocation) -> int:
 def config_show(invocation: Invocation) -> int:
     from bleepstore.cli import config_show as shown_config
 
-    print(shown_config.rendered(invocation.config, invocation.places), end="")
+    print(shown_config.rendered(invocation.config, invocation.sources), end="")
     return OK
 
 

@@ -53,7 +53,7 @@ def check(invocation: Invocation) -> int:
         print(f"bleepstore: the server would not start: {problem}", file=sys.stderr)
     if not problems:
         print("the configuration is valid")
-    print(config_show.where(config, invocation.places), end="")
+    print(config_show.where(config, invocation.sources), end="")
     return PROBLEMS if problems else OK
 
 

@@ -7,18 +7,18 @@ from collections.abc import Iterator, Mapping
 
 from bleepstore.config import Config
 from bleepstore.config.display import Shown, shown
-from bleepstore.config.locations import origins, places as places_of
+from bleepstore.config.locations import describe_locations, origins
 from bleepstore.config.variables import escaped
 
 _COLUMN = 48  # where comments begin
 
 
-def rendered(config: Config, places: Mapping[str, str]) -> str:
+def rendered(config: Config, sources: Mapping[str, str]) -> str:
     """Return the configuration as YAML, with full paths and masked secrets.
 
     To use the output as a configuration file, the operator must first replace the masks with the real secrets.
     """
-    return as_yaml(shown(config, places))
+    return as_yaml(shown(config, sources))
 
 
 def as_yaml(settings: Iterator[Shown]) -> str:
@@ -26,13 +26,15 @@ def as_yaml(settings: Iterator[Shown]) -> str:
     return "".join(f"{line}\n" for line in _lines(settings))
 
 
-def where(config: Config, places: Mapping[str, str]) -> str:
+def where(config: Config, sources: Mapping[str, str]) -> str:
     """Describe where the data is stored, in one line for the metadata and one for each backend.
 
     Each line shows the location and where it was configured, such as a file or a flag.
     """
-    sources = origins(config, places)
-    return "".join(f"{name}: {place} ({sources[name]})\n" for name, place in places_of(config).items())
+    location_sources = origins(config, sources)
+    return "".join(
+        f"{name}: {location} ({location_sources[name]})\n" for name, location in describe_locations(config).items()
+    )
 
 
 def _lines(settings: Iterator[Shown]) -> Iterator[str]:

@@ -70,13 +70,13 @@ def export(invocation: Invocation) -> int:
     options, config = invocation.options, invocation.config
     is_stream = export_target.is_stream(options.file)
     path = os.path.realpath(options.file)  # keep a symbolic link, such as /dev/stdout, and replace its target
-    folder = (config.data_dir or ".") if is_stream else os.path.dirname(path)
+    directory = (config.data_dir or ".") if is_stream else os.path.dirname(path)
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
         try:
             export_target.require_replaceable(config, options.file)
             require_finished(store.metadata)  # a partly imported store must not yield an export that looks complete
-            scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix=".export-", dir=folder))
+            scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix=".export-", dir=directory))
             display = stack.enter_context(Display())
             exporter = Exporter(
                 store.metadata,

@@ -16,12 +16,12 @@ INTERRUPTED = 130
 class Invocation:
     """A parsed command line, with its options and the configuration that was loaded for it.
 
-    The field `places` records where the value of each setting came from.
+    The field `sources` records where the value of each setting came from.
     """
 
     options: argparse.Namespace
     config: Config
-    places: dict[str, str]
+    sources: dict[str, str]
     reread: Callable[[], Config]  # reads the configuration again, with the same command line
 
 

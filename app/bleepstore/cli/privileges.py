@@ -42,9 +42,9 @@ class Account:
 
 
 def load_and_drop(
-    run_as: str, load: Callable[[], Loaded], folder: str, arguments: Sequence[str], *, uses_data: bool
+    run_as: str, load: Callable[[], Loaded], directory: str, arguments: Sequence[str], *, uses_data: bool
 ) -> Loaded:
-    """Load the configuration as root, prepare the data directory (`folder`), and drop privileges permanently.
+    """Load the configuration as root, prepare the data directory (`directory`), and drop privileges permanently.
 
     `run_as` is the UID:GID to switch to.
 
@@ -53,41 +53,41 @@ def load_and_drop(
 
     Raises: ConfigError.
     """
-    wanted, folder = _parse(run_as), os.path.abspath(folder)
+    wanted, directory = _parse(run_as), os.path.abspath(directory)
     if wanted.uid == 0:
         return load()
     try:
-        account = _choose_account(wanted, folder)
+        account = _choose_account(wanted, directory)
     except OSError:  # the container has no capabilities, or a rootless engine maps only root
-        _restart_as(wanted, folder, arguments, uses_data=uses_data)
+        _restart_as(wanted, directory, arguments, uses_data=uses_data)
         return load()
     if account.uid == 0:
-        return _stay_root(load(), wanted, folder, uses_data=uses_data)
+        return _stay_root(load(), wanted, directory, uses_data=uses_data)
     home = os.environ.get("HOME", "/")
     _prepare_home_and_streams()
     try:
-        config, places = load()
+        config, sources = load()
     except ConfigError as error:
         if not is_permission_denied(str(error)):
             raise
         _become(account)  # on NFS, root may be denied a file that the user can read
         return load()
-    store = os.path.abspath(config.data_dir or folder)  # the configuration may keep the data elsewhere
-    if store != folder and os.path.exists(os.path.join(store, LOCK_NAME)):
+    store = os.path.abspath(config.data_dir or directory)  # the configuration may keep the data elsewhere
+    if store != directory and os.path.exists(os.path.join(store, LOCK_NAME)):
         account = _choose_account(wanted, store)
         if account.uid == 0:
             os.environ["HOME"] = home
             return _stay_root(load(), wanted, store, uses_data=uses_data)
-    elif not _is_below(store, folder):
+    elif not _is_below(store, directory):
         _set_real(account := wanted)
-    elif uses_data and not os.access(nearest_existing(folder), os.W_OK | os.X_OK):
-        check_minio_data(folder)
-        _prepare_directory(folder, account)
+    elif uses_data and not os.access(nearest_existing(directory), os.W_OK | os.X_OK):
+        check_minio_data(directory)
+        _prepare_directory(directory, account)
     config = _with_readable_certificate(config)
     _become(account)
     if uses_data:
         _warn_of_unwritable_paths(config, store)
-    return config, places
+    return config, sources
 
 
 def _parse(run_as: str) -> Account:
@@ -98,7 +98,7 @@ def _parse(run_as: str) -> Account:
     return Account(int(found[1]), os.getgid() or int(found[2] or 0))
 
 
-def _choose_account(wanted: Account, folder: str) -> Account:
+def _choose_account(wanted: Account, directory: str) -> Account:
     """Choose the account that will use the data directory, and set the process's real UID and GID to that account's.
 
     Normally this is the account `wanted`. If that account cannot write to the existing data but the data's owner can,
@@ -111,9 +111,9 @@ def _choose_account(wanted: Account, folder: str) -> Account:
     """
     # Drop only root's group. Any other supplementary groups were assigned to the container.
     os.setgroups([group for group in os.getgroups() if group != 0])
-    path = nearest_existing(os.path.join(folder, LOCK_NAME))
+    path = nearest_existing(os.path.join(directory, LOCK_NAME))
     owner = _owner(path)
-    for account in (wanted, owner) if owner.uid or _was_served_by_root(folder) else ():
+    for account in (wanted, owner) if owner.uid or _was_served_by_root(directory) else ():
         _set_real(account)
         if os.access(path, os.W_OK):
             return account
@@ -164,7 +164,7 @@ def _become(account: Account) -> None:
     ctypes.CDLL(None).prctl(_PR_SET_DUMPABLE, ctypes.c_ulong(1))
 
 
-def _restart_as(wanted: Account, folder: str, arguments: Sequence[str], *, uses_data: bool) -> None:
+def _restart_as(wanted: Account, directory: str, arguments: Sequence[str], *, uses_data: bool) -> None:
     """Re-execute the command as the account `wanted`, through the set-user-ID program SETPRIV.
 
     This works even in a container without Linux capabilities. On success, the function does not return. If it cannot
@@ -173,17 +173,17 @@ def _restart_as(wanted: Account, folder: str, arguments: Sequence[str], *, uses_
     Raises: ConfigError if it cannot switch users and the command uses data that belongs to a user other than root.
     """
     setpriv = [SETPRIV, f"--reuid={wanted.uid}", f"--regid={wanted.gid}", "--keep-groups"]
-    if not _was_served_by_root(folder) and _succeeds([*setpriv, "true"]):
-        if uses_data and not has_only_minio_data(folder):
-            _prepare_directory(folder, wanted)
+    if not _was_served_by_root(directory) and _succeeds([*setpriv, "true"]):
+        if uses_data and not has_only_minio_data(directory):
+            _prepare_directory(directory, wanted)
         _prepare_home_and_streams()
         os.execv(SETPRIV, [*setpriv, sys.executable, "-P", "-m", "bleepstore", *arguments])  # noqa: S606
     if not uses_data:
         return
-    owner = _owner(nearest_existing(os.path.join(folder, LOCK_NAME)))
+    owner = _owner(nearest_existing(os.path.join(directory, LOCK_NAME)))
     if owner.uid:
         raise ConfigError(
-            f"the data in {folder} belongs to user {owner.uid}, and this container may not change its user. "
+            f"the data in {directory} belongs to user {owner.uid}, and this container may not change its user. "
             f'Start it with --user {owner.uid}:{owner.gid}, or in a Compose file with user: "{owner.uid}:{owner.gid}"'
         )
     _warn("running as root, because this container may not change its user. Use --user to choose another")
@@ -208,28 +208,28 @@ def _prepare_home_and_streams() -> None:
                 os.fchmod(fd, 0o666)
 
 
-def _prepare_directory(folder: str, account: Account) -> None:
+def _prepare_directory(directory: str, account: Account) -> None:
     """Create the data directory and, if root owns it, make it writable for the account.
 
     The directory's contents do not change, and symbolic links are not followed. Errors, for example on a read-only
     mount or NFS, are ignored because the server's own check reports them.
     """
-    if os.path.realpath(folder) != folder:
+    if os.path.realpath(directory) != directory:
         return
     with suppress(OSError):
-        os.makedirs(folder, exist_ok=True)
-        fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+        os.makedirs(directory, exist_ok=True)
+        fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
         try:
             status = os.fstat(fd)
             if status.st_uid != 0 or status.st_mode & stat.S_IWOTH:
                 return
             if status.st_gid != account.gid:
                 os.fchown(fd, account.uid, -1)
-                _warn(f"{folder} was owned by root, and now belongs to user {account.uid}")
+                _warn(f"{directory} was owned by root, and now belongs to user {account.uid}")
             elif ~status.st_mode & stat.S_IRWXG:
                 # Keep the owner: with a rootless engine, "root" is the host user who started the container.
                 os.fchmod(fd, stat.S_IMODE(status.st_mode) | stat.S_IRWXG)
-                _warn(f"{folder} is owned by root, and is now writable by its group, {account.gid}")
+                _warn(f"{directory} is owned by root, and is now writable by its group, {account.gid}")
         finally:
             os.close(fd)
 
@@ -251,13 +251,15 @@ def _with_readable_certificate(config: Config) -> Config:
     return fill(config, copies)
 
 
-def _was_served_by_root(folder: str) -> bool:
+def _was_served_by_root(directory: str) -> bool:
     """Return whether a server has run as root in this directory.
 
     The evidence is a lock file that root owns and that contains what a server writes.
     """
     try:
-        with open(os.open(os.path.join(folder, LOCK_NAME), os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as lock:
+        with open(
+            os.open(os.path.join(directory, LOCK_NAME), os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb"
+        ) as lock:
             # Checking the owner is not enough: an unprivileged user could give the lock file's name to any root-owned
             # file in the directory, by renaming it.
             return os.fstat(lock.fileno()).st_uid == 0 and bool(
@@ -272,8 +274,8 @@ def _owner(path: str) -> Account:
     return Account(status.st_uid, status.st_gid)
 
 
-def _is_below(path: str, folder: str) -> bool:
-    return os.path.commonpath((os.path.abspath(path), folder)) == folder
+def _is_below(path: str, directory: str) -> bool:
+    return os.path.commonpath((os.path.abspath(path), directory)) == directory
 
 
 def _warn(text: str) -> None:

@@ -5,7 +5,7 @@ May import `domain` and `util`.
 
 from bleepstore.config.backends import Backend
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.loading import load_config, load_with_places
+from bleepstore.config.loading import load_config, load_with_sources
 from bleepstore.config.model import (
     DEFAULT_SECRET_KEY,
     Auth,
@@ -37,5 +37,5 @@ __all__ = [
     "User",
     "all_settings",
     "load_config",
-    "load_with_places",
+    "load_with_sources",
 ]

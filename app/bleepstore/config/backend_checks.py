@@ -27,45 +27,45 @@ def config_of(config: Config, backend: Backend) -> Config:
     return replace(config, storage=fill(replace(common, **sections), dict(backend.values), "storage."))
 
 
-def check(config: Config, place: str) -> None:
+def check(config: Config, source: str) -> None:
     """Check that the named backends (`storage.backends`) do not conflict. Raises: ConfigError.
 
-    Error messages quote `place`, which says where `storage.backends` was set.
+    Error messages quote `source`, which says where `storage.backends` was set.
     """
     backends = config.storage.backends
     defaults = [each.name for each in backends if each.is_default]
     if len(defaults) > 1:
-        raise ConfigError(f"{place}: {' and '.join(defaults)} are both the default; only one backend can be")
-    _check_locations(config, place)
-    _check_classes(config, place)
+        raise ConfigError(f"{source}: {' and '.join(defaults)} are both the default; only one backend can be")
+    _check_locations(config, source)
+    _check_classes(config, source)
     for backend in backends:
-        _check_paths(backend, place)
-    _check_places(config, place)
+        _check_paths(backend, source)
+    _check_storage_locations(config, source)
 
 
-def _check_locations(config: Config, place: str) -> None:
+def _check_locations(config: Config, source: str) -> None:
     seen: dict[str, str] = {}
     for backend in config.storage.backends:
         other = seen.setdefault(backend.location, backend.name)
         if other != backend.name:
-            raise ConfigError(f"{place}: {other} and {backend.name} have the location {backend.location}")
+            raise ConfigError(f"{source}: {other} and {backend.name} have the location {backend.location}")
         if backend.location == config.server.region:
             raise ConfigError(
-                f"{place}: {backend.name} has the location {backend.location}, which is server.region. Clients send "
+                f"{source}: {backend.name} has the location {backend.location}, which is server.region. Clients send "
                 "that location for every bucket they create, so choose another one"
             )
 
 
-def _check_classes(config: Config, place: str) -> None:
+def _check_classes(config: Config, source: str) -> None:
     seen: dict[str, str] = {}
     for backend in config.storage.backends:
         for name in {backend.name, backend.storage_class} - {""}:
             other = seen.setdefault(name, backend.name)
             if other != backend.name:
-                raise ConfigError(f"{place}: {other} and {backend.name} have the storage class {name}")
+                raise ConfigError(f"{source}: {other} and {backend.name} have the storage class {name}")
 
 
-def _check_paths(backend: Backend, place: str) -> None:
+def _check_paths(backend: Backend, source: str) -> None:
     """Check that a named backend that stores local files sets its own path.
 
     It cannot use the default path, because that belongs to the main backend.
@@ -74,24 +74,24 @@ def _check_paths(backend: Backend, place: str) -> None:
     if backend.kind == "memory" and not values.get("storage.memory.persistence"):
         return
     if path is not None and not values.get(path):
-        raise ConfigError(f"{place}: {backend.name}.{path.removeprefix('storage.')} is missing")
+        raise ConfigError(f"{source}: {backend.name}.{path.removeprefix('storage.')} is missing")
 
 
-def _check_places(config: Config, place: str) -> None:
+def _check_storage_locations(config: Config, source: str) -> None:
     seen: dict[tuple[object, ...], str] = {}
     storages = {RESERVED: config.storage}
     storages |= {backend.name: config_of(config, backend).storage for backend in config.storage.backends}
     for name, storage in storages.items():
-        where = _place_of(storage)
+        where = _storage_location_of(storage)
         other = seen.setdefault(where, name) if where else name
         if other != name:
             main = " (set by storage.backend)" if other == RESERVED else ""
             raise ConfigError(
-                f"{place}: {name} has the same storage location as {other}{main}; each backend needs its own"
+                f"{source}: {name} has the same storage location as {other}{main}; each backend needs its own"
             )
 
 
-def _place_of(storage: Storage) -> tuple[object, ...] | None:
+def _storage_location_of(storage: Storage) -> tuple[object, ...] | None:
     """Return a tuple that identifies where a backend stores its blobs, or None if that is unknown for its type."""
     kind = storage.backend
     if kind == "local":

@@ -49,9 +49,9 @@ def _check_masks(config: Config, given: Mapping[str, Given]) -> None:
     secrets += [
         (f"{backend.name}: {path}", value) for backend in config.storage.backends for path, value in backend.values
     ]
-    for place, secret in secrets:
+    for source, secret in secrets:
         if secret == MASK:
-            raise ConfigError(f"{place}: {MASK} is the mask that `config show` prints; replace it with the secret")
+            raise ConfigError(f"{source}: {MASK} is the mask that `config show` prints; replace it with the secret")
 
 
 def _check_users(config: Config, given: Mapping[str, Given]) -> None:
@@ -155,11 +155,11 @@ def _check_domains(config: Config, given: Mapping[str, Given]) -> None:
                 )
 
 
-def _check_readable(place: str, path: str) -> None:
+def _check_readable(source: str, path: str) -> None:
     try:
         read_bytes(path)
     except OSError as error:
-        raise ConfigError(f"{place}: cannot read {path}: {error.strerror}") from None
+        raise ConfigError(f"{source}: cannot read {path}: {error.strerror}") from None
 
 
 def _check_default_credentials(config: Config, default_secret: str) -> None:
@@ -180,4 +180,4 @@ def _check_default_credentials(config: Config, default_secret: str) -> None:
 
 
 def _location(given: Mapping[str, Given], path: str) -> str:
-    return given[path].place if path in given else path
+    return given[path].source if path in given else path

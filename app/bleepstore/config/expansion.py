@@ -38,13 +38,13 @@ class Expanded(NamedTuple):
 
 
 def expand(
-    given: Mapping[str, Given], environ: Mapping[str, str], folders: SearchDirs | None, data_dir: str
+    given: Mapping[str, Given], environ: Mapping[str, str], search_dirs: SearchDirs | None, data_dir: str
 ) -> Expanded:
     """Expand ${NAME} in the settings that come from the configuration file. Raises: ConfigError.
 
     A setting is skipped if an environment variable or a command-line flag overrides it.
     """
-    bases = [".", data_dir, *((folders.home, *folders.others) if folders else ())]
+    bases = [".", data_dir, *((search_dirs.home, *search_dirs.others) if search_dirs else ())]
     kept: list[str] = []
 
     def keeps(key: str, text: str) -> bool:
@@ -62,12 +62,12 @@ def expand(
         try:
             value = variables.expand(entry.value, name.rpartition(".")[2], keeps)
         except ValueError as error:
-            raise ConfigError(f"{entry.place}: {error}") from None
+            raise ConfigError(f"{entry.source}: {error}") from None
         used = ", ".join(dict.fromkeys(variables.used))
-        place = f"{entry.place} (with {used})" if used else entry.place
+        source = f"{entry.source} (with {used})" if used else entry.source
         if used and value == "" and f"{name}_file" in SECRET_FILES:  # Compose passes an unset variable as an empty one
-            raise ConfigError(f"{place}: must not be empty")
-        expanded[name] = replace(entry, value=value, place=place)
+            raise ConfigError(f"{source}: must not be empty")
+        expanded[name] = replace(entry, value=value, source=source)
     literal = (given[name].value for name in _IDENTITY_KEYS if name in given and given[name] != expanded[name])
     return Expanded(expanded, tuple(kept), tuple(map(str, literal)))
 

@@ -16,39 +16,39 @@ from bleepstore.util.text_files import read_bytes
 
 
 def with_file_paths(
-    settings: Mapping[str, Setting], given: Mapping[str, Given], folders: SearchDirs | None
+    settings: Mapping[str, Setting], given: Mapping[str, Given], search_dirs: SearchDirs | None
 ) -> dict[str, Given]:
     """Return the configured values (`given`), with the paths of key, certificate and log files made absolute.
 
     Only paths that come from the configuration file are changed.
     """
     resolved = dict(given)
-    if folders is None:
+    if search_dirs is None:
         return resolved
     for name, entry in given.items():
         if entry.rank != FILE:
             continue
         if name == "auth.users" and isinstance(entry.value, list):
-            resolved[name] = replace(entry, value=[_user(user, folders) for user in entry.value])
+            resolved[name] = replace(entry, value=[_user(user, search_dirs) for user in entry.value])
         elif isinstance(settings[name].kind, FilePath) and name not in DATA_PATHS and isinstance(entry.value, str):
-            resolved[name] = replace(entry, value=_resolved(entry.value, folders))
+            resolved[name] = replace(entry, value=_resolved(entry.value, search_dirs))
     return resolved
 
 
-def _resolved(path: str, folders: SearchDirs) -> str:
+def _resolved(path: str, search_dirs: SearchDirs) -> str:
     try:
-        return folders.resolve_path(clean_path(path))
+        return search_dirs.resolve_path(clean_path(path))
     except ValueError:
         return path  # the error is reported later, when the setting is parsed
 
 
-def _user(entry: object, folders: SearchDirs) -> object:
+def _user(entry: object, search_dirs: SearchDirs) -> object:
     """Return an entry of the setting `auth.users`, with the path in its `secret_key_file` made absolute.
 
     An invalid entry is returned unchanged, so that the configuration parser can report it.
     """
     if isinstance(entry, dict) and isinstance(path := entry.get("secret_key_file"), str):
-        return entry | {"secret_key_file": _resolved(path, folders)}
+        return entry | {"secret_key_file": _resolved(path, search_dirs)}
     return entry
 
 

@@ -48,12 +48,12 @@ class MasterKeyRing:
         if len(entries) > KEYS_MAX:
             raise ValueError(f"expected at most {KEYS_MAX} keys")
         keys: dict[str, MasterKey] = {}
-        for place, key in entries:
+        for source, key in entries:
             if key is None:
-                raise ValueError(f"{place}: {_EXPECTED}")
+                raise ValueError(f"{source}: {_EXPECTED}")
             if keys.setdefault(key.name, key) is not key:
                 raise ValueError(
-                    f"{place}: two keys have the same name; rename one (a renamed key still decrypts its objects)"
+                    f"{source}: two keys have the same name; rename one (a renamed key still decrypts its objects)"
                 )
         return tuple(keys.values())
 

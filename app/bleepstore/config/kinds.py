@@ -70,12 +70,11 @@ class Setting:
 class Given:
     """A setting's unparsed value from one source: the configuration file, an environment variable or a flag.
 
-    `place` names the source in messages. If several sources give the same setting, the one with the highest `rank`
-    wins.
+    Messages quote `source`. If several sources give the same setting, the one with the highest `rank` wins.
     """
 
     value: object
-    place: str
+    source: str
     rank: int
 
 
@@ -112,7 +111,7 @@ def fill(section: T, values: Mapping[str, object], prefix: str = "") -> T:
     return dataclasses.replace(section, **changes)  # type: ignore[type-var]
 
 
-def unknown(place: str, name: str, known: Iterable[str]) -> ConfigError:
+def unknown(source: str, name: str, known: Iterable[str]) -> ConfigError:
     """Return the error for an unknown name.
 
     The message suggests the most similar known name. If none is similar, it lists all known names.
@@ -120,7 +119,7 @@ def unknown(place: str, name: str, known: Iterable[str]) -> ConfigError:
     names = sorted(known)
     near = nearest(name, names)
     hint = f"did you mean {near}?" if near else f"the known names are {', '.join(names)}"
-    return ConfigError(f"{place}: {without_value(name)} is not a setting; {hint}")
+    return ConfigError(f"{source}: {without_value(name)} is not a setting; {hint}")
 
 
 def without_value(name: str) -> str:

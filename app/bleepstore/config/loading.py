@@ -32,10 +32,10 @@ def load_config(
     `path` is the configuration file and defaults to BLEEPSTORE_CONFIG in `environ`. `current`, if given, replaces this
     process's working directory when relative paths in that file are resolved.
     """
-    return load_with_places(overrides, environ, path, current=current)[0]
+    return load_with_sources(overrides, environ, path, current=current)[0]
 
 
-def load_with_places(
+def load_with_sources(
     overrides: Mapping[str, str] | None = None,
     environ: Mapping[str, str] | None = None,
     path: str | None = None,
@@ -57,24 +57,24 @@ def load_with_places(
     """
     environ = minio.with_env_file(os.environ if environ is None else environ)
     file, directory = config_file(path, environ), data_dir(overrides or {}, environ)
-    folders = SearchDirs.of(file, directory, current)
+    search_dirs = SearchDirs.of(file, directory, current)
     written = gather(all_settings(), overrides or {}, environ, file, defaults or {})
-    expanded = expand(written, environ, folders, directory)
-    given = with_file_paths(all_settings(), expanded.given, folders)
+    expanded = expand(written, environ, search_dirs, directory)
+    given = with_file_paths(all_settings(), expanded.given, search_dirs)
     if "storage.orphan_grace_s" in given and "storage.orphan_keep_s" not in given:
         # If only orphan_grace_s is set, orphans are deleted as soon as it ends, without quarantine.
         given = {**given, "storage.orphan_keep_s": replace(given["storage.orphan_grace_s"], value="0")}
     config = fill(Config(), resolve(all_settings(), given))
     if config.auth.users_file:
         config = _with_listed_users(config, given, environ)
-    config = with_data_paths(config, given, folders, directory, reads_data=reads_data)
+    config = with_data_paths(config, given, search_dirs, directory, reads_data=reads_data)
     read_pipes(config)
     check(config, given, DEFAULT_SECRET_KEY)
     check_new(config, given)
-    places = {name: entry.place for name, entry in given.items()} | default_path_sources(config, given, folders)
+    sources = {name: entry.source for name, entry in given.items()} | default_path_sources(config, given, search_dirs)
     config = minio.completed(config, given, environ)
     auth = replace(config.auth, literal_identity_keys=expanded.identity_keys)
-    return replace(config, auth=auth, sources=places, literal_paths=expanded.kept_paths), places
+    return replace(config, auth=auth, sources=sources, literal_paths=expanded.kept_paths), sources
 
 
 def _with_listed_users(config: Config, given: dict[str, Given], environ: Mapping[str, str]) -> Config:
@@ -83,7 +83,7 @@ def _with_listed_users(config: Config, given: dict[str, Given], environ: Mapping
     try:
         users = read_users(config.auth.users_file, config.auth.users, environ)
     except ValueError as error:
-        raise ConfigError(f"{entry.place}: {error}") from None
-    places = [given[name].place for name in ("auth.users", "auth.users_file") if name in given]
-    given["auth.users"] = replace(entry, place=" and ".join(places))
+        raise ConfigError(f"{entry.source}: {error}") from None
+    sources = [given[name].source for name in ("auth.users", "auth.users_file") if name in given]
+    given["auth.users"] = replace(entry, source=" and ".join(sources))
     return fill(config, {"auth.users": users})

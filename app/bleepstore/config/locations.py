@@ -24,7 +24,7 @@ _METADATA_SERVICES: Final = {
 }
 
 
-def places(config: Config) -> dict[str, str]:
+def describe_locations(config: Config) -> dict[str, str]:
     """Return the configured locations of the metadata and of each backend's blobs.
 
     The keys of the result are "metadata", "storage", and "storage.NAME" for each named backend. Each value
@@ -37,9 +37,9 @@ def places(config: Config) -> dict[str, str]:
 
 
 def origins(config: Config, given: Mapping[str, str]) -> dict[str, str]:
-    """Return the source of each location in `places()`: a configuration file, a flag or the default.
+    """Return the source of each location in `describe_locations()`: a configuration file, a flag or the default.
 
-    The result has the same keys as `places()`. For example:
+    The result has the same keys as `describe_locations()`. For example:
 
         {"metadata": "--data-dir", "storage": "b.yaml: storage.local.root_dir"}
 

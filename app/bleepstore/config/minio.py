@@ -113,14 +113,14 @@ def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:
     return given
 
 
-def _address(place: str, text: str) -> dict[str, str]:
+def _address(source: str, text: str) -> dict[str, str]:
     """Convert "host:port" to the settings `server.host` and `server.port`.
 
     For ":9000", the result contains only `server.port`. Raises: ConfigError.
     """
     host, colon, port = text.rpartition(":")
     if not colon or not port.isdecimal():
-        raise ConfigError(f"{place}: expected HOST:PORT or :PORT, not {text!r}")
+        raise ConfigError(f"{source}: expected HOST:PORT or :PORT, not {text!r}")
     return {"server.port": port} | ({"server.host": host.strip("[]")} if host else {})
 
 
@@ -166,7 +166,7 @@ def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, 
     origins = given.get("server.cors_origins")
     if origins is not None and not origins.rank and not (config.auth.enabled and "auth.secret_key" in given):
         config = replace(config, server=replace(config.server, cors_origins=()))
-    used = {entry.place for entry in given.values()}
+    used = {entry.source for entry in given.values()}
     if os.path.exists(environ.get(ENV_FILE, "")):
         used.add(ENV_FILE)
     if config.data_dir and os.path.abspath(environ.get("MINIO_VOLUMES", "")) == os.path.abspath(config.data_dir):

@@ -16,7 +16,7 @@ from bleepstore.domain.names import check_bucket_name
 if TYPE_CHECKING:
     from bleepstore.config.model import Config
 
-MINIO_FOLDER: Final = ".minio.sys"
+MINIO_DIRECTORY: Final = ".minio.sys"
 NAMED_MAX: Final = 20  # the most directories that warnings list by name
 
 # A store that has been served has the lock file; a copy of one has at least the database.
@@ -28,7 +28,7 @@ _PLACEHOLDERS: Final = frozenset({".DS_Store", ".empty", ".gitignore", ".gitkeep
 def has_only_minio_data(directory: str) -> bool:
     """Return whether the directory contains MinIO's data but no BleepStore store."""
     has_store = any(os.path.isfile(os.path.join(directory, name)) for name in _STORE_FILES)
-    return not has_store and os.path.isdir(os.path.join(directory, MINIO_FOLDER))
+    return not has_store and os.path.isdir(os.path.join(directory, MINIO_DIRECTORY))
 
 
 def check_minio_data(directory: str | None) -> None:
@@ -42,32 +42,32 @@ def check_minio_data(directory: str | None) -> None:
 
 def minio_data_warning(directory: str | None) -> str | None:
     """Return a warning if the directory contains MinIO's data, otherwise None."""
-    if directory is None or not os.path.isdir(os.path.join(directory, MINIO_FOLDER)):
+    if directory is None or not os.path.isdir(os.path.join(directory, MINIO_DIRECTORY)):
         return None
     return (
         f"{_minio_data(directory)} To migrate the objects, start MinIO on a copy of that directory and copy each "
-        f"bucket: mc mirror old/BUCKET new/BUCKET. To silence this warning, move {MINIO_FOLDER} elsewhere"
+        f"bucket: mc mirror old/BUCKET new/BUCKET. To silence this warning, move {MINIO_DIRECTORY} elsewhere"
     )
 
 
 def _minio_data(directory: str) -> str:
-    return f"{os.path.abspath(directory)} contains MinIO data ({MINIO_FOLDER}), which BleepStore does not read."
+    return f"{os.path.abspath(directory)} contains MinIO data ({MINIO_DIRECTORY}), which BleepStore does not read."
 
 
 def certificate_warning() -> str | None:
     """Return a warning if MinIO's default certificate directory has a certificate, which BleepStore does not load."""
-    folder = os.path.expanduser("~/.minio/certs")
-    if not os.path.exists(os.path.join(folder, "public.crt")):
+    directory = os.path.expanduser("~/.minio/certs")
+    if not os.path.exists(os.path.join(directory, "public.crt")):
         return None
-    return f"the certificate in {folder} is not used. To serve HTTPS with it, add --certs-dir {folder}"
+    return f"the certificate in {directory} is not used. To serve HTTPS with it, add --certs-dir {directory}"
 
 
-def with_folders(config: Config) -> Config:
+def with_directory_buckets(config: Config) -> Config:
     """Add each empty subdirectory of the data directory to `server.default_buckets`, and return the configuration.
 
     MinIO treats such a directory as a bucket, so some Compose files run `mkdir -p /data/photos && minio server /data`.
     """
-    found = tuple(DefaultBucket(entry.name) for entry in _folders(config) if _obstacle(entry, config) is None)
+    found = tuple(DefaultBucket(entry.name) for entry in _subdirectories(config) if _obstacle(entry, config) is None)
     return replace(config, server=replace(config.server, default_buckets=config.server.default_buckets + found))
 
 
@@ -75,14 +75,14 @@ def skipped_directory_warnings(config: Config) -> list[str]:
     """Return warnings that explain why subdirectories of the data directory were not turned into buckets."""
     lines = [
         f"no bucket is created for the directory {entry.path}: {obstacle}"
-        for entry in _folders(config)
+        for entry in _subdirectories(config)
         if (obstacle := _obstacle(entry, config))
     ]
     more = len(lines) - NAMED_MAX
     return lines if more <= 0 else [*lines[:NAMED_MAX], f"no bucket is created for {more} more directories"]
 
 
-def _folders(config: Config) -> list[os.DirEntry[str]]:
+def _subdirectories(config: Config) -> list[os.DirEntry[str]]:
     """Return the data directory's subdirectories that are candidates to become buckets, sorted by name.
 
     Names that are already in `server.default_buckets` are excluded.

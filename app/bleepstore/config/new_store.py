@@ -68,15 +68,15 @@ def _check_quotes(given: Mapping[str, Given]) -> None:
     """
     for path in SHARED_CREDENTIALS:
         entry = given.get(path)
-        if entry and entry.place.startswith("BLEEPSTORE_") and unquoted(text := str(entry.value or "")) != text:
+        if entry and entry.source.startswith("BLEEPSTORE_") and unquoted(text := str(entry.value or "")) != text:
             raise ConfigError(
-                f"{entry.place}: its value is in quotes, which `docker --env-file` and lists in Compose files do not "
+                f"{entry.source}: its value is in quotes, which `docker --env-file` and lists in Compose files do not "
                 "strip. Remove them here and in clients. If they are part of the value, put it in a file: "
-                f"{entry.place}_FILE"
+                f"{entry.source}_FILE"
             )
 
 
-def _check_endpoint(place: str, config: Config) -> None:
+def _check_endpoint(source: str, config: Config) -> None:
     """Reject an endpoint URL that ends with the bucket name. Raises: ConfigError.
 
     With such a URL, blobs could be written and read but not listed, so garbage collection would fail.
@@ -84,4 +84,4 @@ def _check_endpoint(place: str, config: Config) -> None:
     aws = config.storage.aws
     path = urlsplit(aws.endpoint_url).path.strip("/")
     if config.storage.backend == "aws" and aws.bucket and path.split("/")[-1] == aws.bucket:
-        raise ConfigError(f"{place}.endpoint_url: ends with the bucket, which has its own setting; leave /{path} out")
+        raise ConfigError(f"{source}.endpoint_url: ends with the bucket, which has its own setting; leave /{path} out")

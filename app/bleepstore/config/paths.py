@@ -69,15 +69,15 @@ class SearchDirs:
             return None  # the error is reported later, when the file is read
         # A symbolic link's own directory comes before its target's. Kubernetes mounts files as links, and the directory
         # that they point into changes its name.
-        folders = [os.path.dirname(path) for path in (os.path.abspath(file), os.path.realpath(file)) if is_regular]
+        directories = [os.path.dirname(path) for path in (os.path.abspath(file), os.path.realpath(file)) if is_regular]
         try:
-            folders.append(current or os.getcwd())
+            directories.append(current or os.getcwd())
         except OSError:
-            folders += [] if folders else ["/"]  # the working directory was deleted
+            directories += [] if directories else ["/"]  # the working directory was deleted
         # A pipe has no directory, and the directory around a mounted file disappears with the container.
         if not is_regular or _is_mounted(file):
-            folders.insert(0, os.path.abspath(data_dir) if data_dir else folders[-1])
-        home, *others = dict.fromkeys(folders)
+            directories.insert(0, os.path.abspath(data_dir) if data_dir else directories[-1])
+        home, *others = dict.fromkeys(directories)
         return cls(file, home, tuple(others))
 
     def resolve_path(self, path: str) -> str:
@@ -88,7 +88,7 @@ class SearchDirs:
         """
         if not is_relative(path):
             return path
-        paths = [joined(folder, path) for folder in (self.home, *self.others)]
+        paths = [joined(directory, path) for directory in (self.home, *self.others)]
         return next((each for each in paths if os.path.exists(each)), paths[0])
 
 
@@ -124,12 +124,12 @@ def unquoted(text: str) -> str:
     return text[1:-1] if len(text) > 1 and text[0] == text[-1] and text[0] in "\"'" else text
 
 
-def joined(folder: str, path: str) -> str:
+def joined(directory: str, path: str) -> str:
     """Join paths like os.path.join, but drop "." components.
 
     ".." components are kept, because collapsing one that follows a symbolic link would change the path's meaning.
     """
-    return os.path.join(folder, *(part for part in path.split("/") if part != ".")) if is_relative(path) else path
+    return os.path.join(directory, *(part for part in path.split("/") if part != ".")) if is_relative(path) else path
 
 
 def is_relative(path: str) -> bool:
@@ -155,8 +155,8 @@ class DataPath:
             text = f"{section}: {{{text}}}"
         return text
 
-    def below(self, folder: str) -> DataPath:
-        return replace(self, path=joined(folder, self.path))
+    def below(self, directory: str) -> DataPath:
+        return replace(self, path=joined(directory, self.path))
 
     def has_data(self) -> bool:
         """Return whether a server has stored data at this path."""

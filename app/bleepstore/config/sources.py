@@ -101,9 +101,9 @@ def resolve(settings: Mapping[str, Setting], given: dict[str, Given]) -> dict[st
         if not values[name] or (rival and rival.rank > entry.rank):
             continue
         if rival and rival.rank == entry.rank:
-            raise ConfigError(f"{entry.place}: {target} is given as well; leave one of them out")
+            raise ConfigError(f"{entry.source}: {target} is given as well; leave one of them out")
         values[target] = _secret_from_file(settings[target], entry, str(values[name]))
-        given[target] = Given(None, entry.place, entry.rank)
+        given[target] = Given(None, entry.source, entry.rank)
     return values
 
 
@@ -111,7 +111,7 @@ def _parse(setting: Setting, entry: Given) -> object:
     try:
         return setting.kind.parse(entry.value)
     except ValueError as error:
-        raise ConfigError(f"{entry.place}: {error}") from None
+        raise ConfigError(f"{entry.source}: {error}") from None
 
 
 def _secret_from_file(setting: Setting, entry: Given, path: str) -> object:
@@ -120,7 +120,7 @@ def _secret_from_file(setting: Setting, entry: Given, path: str) -> object:
         # Errors in a key file report line numbers, so its empty lines must be kept.
         return setting.kind.parse(read_text(path) if isinstance(setting.kind, MasterKeyRing) else secret)
     except ValueError as error:
-        raise ConfigError(f"{entry.place}: {error}") from None
+        raise ConfigError(f"{entry.source}: {error}") from None
 
 
 # -- The file ----------------------------------------------------------------------------------------------------
@@ -235,6 +235,6 @@ def _apply_data_dir(given: dict[str, Given], overrides: Mapping[str, str], envir
         raise ConfigError("--data-dir: expected a directory")
     if not directory:
         return
-    place = "--data-dir" if by_flag else "BLEEPSTORE_DATA_DIR"
+    source = "--data-dir" if by_flag else "BLEEPSTORE_DATA_DIR"
     for name, leaf in _IN_DATA_DIR.items():
-        given.setdefault(name, Given(os.path.join(directory, leaf), place, FLAG if by_flag else ENVIRONMENT))
+        given.setdefault(name, Given(os.path.join(directory, leaf), source, FLAG if by_flag else ENVIRONMENT))

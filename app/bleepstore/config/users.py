@@ -59,18 +59,18 @@ def read_users(path: str, others: tuple[User, ...], environ: Mapping[str, str]) 
         line = _COMMENT.sub("", written).rstrip()
         if not line:
             continue
-        place = f"{path}, line {number}"
+        source = f"{path}, line {number}"
         try:
             key, _, secret = (part.strip() for part in variables.expand_text(line).partition(":"))
         except ValueError as error:
-            raise ValueError(f"{place}: {error}") from None
+            raise ValueError(f"{source}: {error}") from None
         if not key or not secret:
-            raise ValueError(f"{place}, column {len(line) + 1 if key else 1}: expected ACCESS_KEY:SECRET_KEY")
+            raise ValueError(f"{source}, column {len(line) + 1 if key else 1}: expected ACCESS_KEY:SECRET_KEY")
         for text, column in ((key, 1), (secret, line.find(":") + 2)):
             if complaint := "expected no control characters" if _CONTROL.search(text) else printable(text):
-                raise ValueError(f"{place}, column {column}: {complaint}")
+                raise ValueError(f"{source}, column {column}: {complaint}")
             if _QUOTED.fullmatch(text):
-                raise ValueError(f"{place}, column {column}: expected no quotes around a key")
+                raise ValueError(f"{source}, column {column}: expected no quotes around a key")
         users.append(User(key, canonical_id(key), key, secret))
         if len(users) > USERS_MAX:
             raise ValueError(f"expected at most {USERS_MAX} users")
@@ -81,28 +81,28 @@ def _from_json(text: str) -> object:
     return from_json(text, '[{"name": "ann", "access_key": "…", "secret_key": "…"}]') if text.strip() else []
 
 
-def _user(place: str, entry: object) -> User:
+def _user(source: str, entry: object) -> User:
     if not isinstance(entry, dict):
-        raise ValueError(f"{place}: expected name, access_key and secret_key or secret_key_file")
+        raise ValueError(f"{source}: expected name, access_key and secret_key or secret_key_file")
     for key in entry:
         if key not in _USER_KEYS:
-            raise ValueError(str(unknown(place, str(key), _USER_KEYS)))
-    texts = {key: _user_text(f"{place}.{key}", entry.get(key, "")) for key in _USER_KEYS}
+            raise ValueError(str(unknown(source, str(key), _USER_KEYS)))
+    texts = {key: _user_text(f"{source}.{key}", entry.get(key, "")) for key in _USER_KEYS}
     if texts["secret_key"] and texts["secret_key_file"]:
-        raise ValueError(f"{place}: secret_key and secret_key_file are both given; leave one of them out")
+        raise ValueError(f"{source}: secret_key and secret_key_file are both given; leave one of them out")
     secret = read_secret(clean_path(texts["secret_key_file"])) if texts["secret_key_file"] else texts["secret_key"]
     for key, text in (("name", texts["name"]), ("access_key", texts["access_key"]), ("secret_key", secret)):
         if not text:
-            raise ValueError(f"{place}: {key} is missing")
+            raise ValueError(f"{source}: {key} is missing")
         if key != "name" and (complaint := printable(text)):
-            raise ValueError(f"{place}.{key}: {complaint}")
+            raise ValueError(f"{source}.{key}: {complaint}")
     user_id = texts["id"] or canonical_id(texts["name"])
     if not _USER_ID.fullmatch(user_id):
-        raise ValueError(f"{place}.id: expected 64 hexadecimal digits in lower case, or nothing")
+        raise ValueError(f"{source}.id: expected 64 hexadecimal digits in lower case, or nothing")
     return User(texts["name"], user_id, texts["access_key"], secret)
 
 
-def _user_text(place: str, value: object) -> str:
+def _user_text(source: str, value: object) -> str:
     """Return the value of one field of an `auth.users` entry as a string, exactly as it was written.
 
     An unquoted number is accepted in a YAML file, whose loader preserves the number's original text. In a JSON string,
@@ -110,7 +110,7 @@ def _user_text(place: str, value: object) -> str:
     """
     value = str(value) if isinstance(value, TypedNumber) else value
     if not isinstance(value, str):
-        raise ValueError(f"{place}: expected text; put it in quotes")
+        raise ValueError(f"{source}: expected text; put it in quotes")
     if _CONTROL.search(value):
-        raise ValueError(f"{place}: expected text without control characters")
+        raise ValueError(f"{source}: expected text without control characters")
     return value

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from logging import getLogger
 from typing import TYPE_CHECKING
 
-from bleepstore.config.locations import places
+from bleepstore.config.locations import describe_locations
 from bleepstore.config.new_store import composed, decomposed
 from bleepstore.config.variables import names_in
 from bleepstore.server.listeners import names_of
@@ -53,4 +53,7 @@ def announce(config: Config, binds: Sequence[str]) -> None:
     # A browser cannot open a wildcard address, so the link uses the loopback address.
     opened = urls.get("url", "").replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:")
     who = {"access_key": config.auth.access_key} if config.auth.enabled else {}
-    _log.info("server.listening", extra={"pid": os.getpid(), **urls, "docs": f"{opened}/docs", **who, **places(config)})
+    _log.info(
+        "server.listening",
+        extra={"pid": os.getpid(), **urls, "docs": f"{opened}/docs", **who, **describe_locations(config)},
+    )

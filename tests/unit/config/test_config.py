@@ -14,12 +14,12 @@ import pytest
 import yaml
 from hypothesis import given, strategies as st
 
-from bleepstore.config import Config, ConfigError, User, all_settings, load_config, load_with_places
+from bleepstore.config import Config, ConfigError, User, all_settings, load_config, load_with_sources
 from bleepstore.config.buckets import DefaultBucket, DefaultBuckets
 from bleepstore.config.file_paths import absolute
 from bleepstore.config.keys import MasterKey, MasterKeyRing
 from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Setting, Size, TextList
-from bleepstore.config.locations import places
+from bleepstore.config.locations import describe_locations
 from bleepstore.config.paths import FilePath
 from bleepstore.config.sources import OTHER_VARIABLES
 from bleepstore.domain.names import canonical_id
@@ -142,9 +142,9 @@ def test_variables_are_named_after_the_settings_without_clash() -> None:
 def test_a_flag_wins_over_a_variable_and_a_variable_over_the_file(tmp_path: Path) -> None:
     file = file_with(tmp_path, "server: {port: 1111, region: from-file, log_level: debug}")
     environ = {"BLEEPSTORE_SERVER_PORT": "2222", "BLEEPSTORE_SERVER_REGION": "from-variable"}
-    config, places = load_with_places({"server.port": "3333"}, environ, file)
+    config, sources = load_with_sources({"server.port": "3333"}, environ, file)
     assert (config.server.port, config.server.region, config.server.log_level) == (3333, "from-variable", "debug")
-    assert {name: place for name, place in places.items() if name.startswith("server.")} == {
+    assert {name: source for name, source in sources.items() if name.startswith("server.")} == {
         "server.port": "--server.port",
         "server.region": "BLEEPSTORE_SERVER_REGION",
         "server.log_level": f"{file}: server.log_level",
@@ -182,9 +182,9 @@ def test_the_token_that_adopts_a_place_is_empty_unless_somebody_gives_it() -> No
 
 def test_the_example_file_shows_every_setting_with_its_default() -> None:
     example = ROOT / "bleepstore.example.yaml"
-    config, places = load_with_places({}, {}, str(example))
+    config, sources = load_with_sources({}, {}, str(example))
     assert config == with_defaults_of(ROOT)
-    assert set(places) == set(SETTINGS)
+    assert set(sources) == set(SETTINGS)
 
 
 def pages() -> str:
@@ -327,10 +327,10 @@ def test_other_engines_keep_their_files_in_the_data_directory(engine: str, setti
 
 def test_a_metadata_server_is_described_without_its_password() -> None:
     config = load_config({"metadata.engine": "redis", "metadata.redis.url": "rediss://me:secret@db:6380/2"}, {})
-    assert places(config)["metadata"] == "redis at rediss://db:6380/2"
+    assert describe_locations(config)["metadata"] == "redis at rediss://db:6380/2"
     assert config.metadata.path == ""
     config = load_config({"metadata.engine": "dynamodb", "metadata.dynamodb.table": "rows"}, {})
-    assert places(config)["metadata"] == "dynamodb: rows"
+    assert describe_locations(config)["metadata"] == "dynamodb: rows"
 
 
 def test_in_memory_there_is_no_data_directory() -> None:

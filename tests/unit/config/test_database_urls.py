@@ -7,7 +7,7 @@ import pytest
 from bleepstore import build_store
 from bleepstore.config import Config, load_config
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.locations import places
+from bleepstore.config.locations import describe_locations
 from tests.support.components import require_python
 
 SCHEMES = {"postgres": "postgresql", "redis": "redis"}
@@ -26,7 +26,7 @@ def config_of(engine: str, rest: str) -> Config:
     ],
 )
 def test_the_place_is_shown_without_the_password(rest: str) -> None:
-    assert places(config_of("postgres", rest))["metadata"] == (
+    assert describe_locations(config_of("postgres", rest))["metadata"] == (
         "postgres at postgresql://127.0.0.1:1/db, schema bleepstore"
     )
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.config import ConfigError, load_config, load_with_places
+from bleepstore.config import ConfigError, load_config, load_with_sources
 from bleepstore.config.users import USERS_MAX
 from tests import ROOT
 
@@ -73,13 +73,13 @@ def test_only_the_parser_that_is_needed_is_imported(tmp_path: Path) -> None:
 def test_listed_users_join_those_of_the_configuration(tmp_path: Path) -> None:
     written(tmp_path / "users", "bob:${BOB}\n")
     file = written(tmp_path / "b.yaml", "auth: {users_file: users, users: [{name: ann, access_key: a, secret_key: b}]}")
-    config, places = load_with_places({}, {"BOB": "of-bob"}, file)
+    config, sources = load_with_sources({}, {"BOB": "of-bob"}, file)
     (same,) = load_config(
         {"auth.users": '[{"name": "bob", "access_key": "bob", "secret_key": "of-bob"}]'}, {}
     ).auth.users
     assert [each.name for each in config.auth.users] == ["ann", "bob"]
     assert config.auth.users[1] == same
-    assert places["auth.users"] == f"{file}: auth.users and {file}: auth.users_file"
+    assert sources["auth.users"] == f"{file}: auth.users and {file}: auth.users_file"
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.config import load_config, load_with_places, minio
+from bleepstore.config import load_config, load_with_sources, minio
 from bleepstore.config.buckets import DefaultBucket
 from bleepstore.config.kinds import ConfigError
 
@@ -14,10 +14,10 @@ KEYS = {"MINIO_ROOT_USER": "admin", "MINIO_ROOT_PASSWORD": "long-enough-secret"}
 
 
 def test_minios_variables_are_understood() -> None:
-    config, places = load_with_places({}, {**KEYS, "MINIO_DOMAIN": "s3.example.com", "MINIO_SITE_REGION": "eu-1"})
+    config, sources = load_with_sources({}, {**KEYS, "MINIO_DOMAIN": "s3.example.com", "MINIO_SITE_REGION": "eu-1"})
     assert (config.auth.access_key, config.auth.secret_key) == ("admin", "long-enough-secret")
     assert (config.server.domain, config.server.region) == ("s3.example.com", "eu-1")
-    assert places["auth.secret_key"] == "MINIO_ROOT_PASSWORD"
+    assert sources["auth.secret_key"] == "MINIO_ROOT_PASSWORD"
 
 
 def test_ours_win_over_them_and_they_over_the_file(tmp_path: Path) -> None:
@@ -119,7 +119,7 @@ def test_a_default_bucket_may_be_private_as_mc_calls_it() -> None:
 
 def test_server_allows_any_origin_only_if_requests_need_the_operators_secret() -> None:
     def origins(environ: dict[str, str]) -> tuple[str, ...]:
-        return load_with_places({"server.host": "127.0.0.1"}, environ, None, minio.DEFAULTS)[0].server.cors_origins
+        return load_with_sources({"server.host": "127.0.0.1"}, environ, None, minio.DEFAULTS)[0].server.cors_origins
 
     unchecked, named = (
         {**KEYS, "BLEEPSTORE_AUTH_ENABLED": "false"},

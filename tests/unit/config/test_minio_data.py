@@ -26,7 +26,7 @@ def test_folders_without_files_are_buckets_and_the_others_are_named(tmp_path: Pa
     make(tmp_path, "objects/", "objects.db.writers/", "access_logs/", "lost+found/", ".hidden/")
     (tmp_path / "a-link").symlink_to(tmp_path / "photos")
     config = load_config({"data_dir": str(tmp_path), "server.default_buckets": "logs:versioned"}, {})
-    assert minio_data.with_folders(config).server.default_buckets == (
+    assert minio_data.with_directory_buckets(config).server.default_buckets == (
         DefaultBucket("logs", True),
         DefaultBucket("assets"),
         DefaultBucket("photos"),
@@ -43,12 +43,12 @@ def test_the_folder_of_a_named_backend_is_no_bucket(tmp_path: Path) -> None:
     file = tmp_path / "b.yaml"
     file.write_text("storage: {backends: {cold: {backend: local, local: {root_dir: ./cold}}}}")
     config = load_config({"data_dir": str(tmp_path)}, {}, str(file))
-    assert (minio_data.with_folders(config), minio_data.skipped_directory_warnings(config)) == (config, [])
+    assert (minio_data.with_directory_buckets(config), minio_data.skipped_directory_warnings(config)) == (config, [])
 
 
 def test_a_missing_directory_has_no_folders(tmp_path: Path) -> None:
     config = load_config({"data_dir": str(tmp_path / "not-there")}, {})
-    assert (minio_data.with_folders(config), minio_data.skipped_directory_warnings(config)) == (config, [])
+    assert (minio_data.with_directory_buckets(config), minio_data.skipped_directory_warnings(config)) == (config, [])
 
 
 def test_only_so_many_folders_are_named(tmp_path: Path) -> None:

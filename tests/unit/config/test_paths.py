@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from bleepstore.config import Config, ConfigError, load_config, load_with_places
+from bleepstore.config import Config, ConfigError, load_config, load_with_sources
 from bleepstore.config.backend_checks import config_of
 from tests import ROOT
 
@@ -205,7 +205,7 @@ def test_the_source_of_a_default_path_is_said(conf: Path, away: Path) -> None:
     (conf / "b.yaml").write_text("{}")
 
     def source(path: Path | None) -> str:
-        return load_with_places({}, {}, path and str(path))[1]["metadata.sqlite.path"]
+        return load_with_sources({}, {}, path and str(path))[1]["metadata.sqlite.path"]
 
     assert source(None) == "default, relative to the current directory"
     assert source(conf / "b.yaml") == f"default, relative to {conf}"
@@ -222,7 +222,7 @@ def test_data_in_both_folders_are_refused_and_both_are_named(conf: Path, away: P
         assert f'metadata: {{sqlite: {{path: "{folder}/data/metadata.db"}}}}' in str(refused.value)
         assert f'storage: {{local: {{root_dir: "{folder}/data/objects"}}}}' in str(refused.value)
     # Signing a URL needs only the keys, so the location of the data does not matter.
-    assert load_with_places({}, {}, str(conf / "b.yaml"), reads_data=False)[0].metadata.sqlite.path.startswith(
+    assert load_with_sources({}, {}, str(conf / "b.yaml"), reads_data=False)[0].metadata.sqlite.path.startswith(
         str(conf)
     )
 

@@ -163,9 +163,10 @@ def read(path: str) -> dict[str, list[dict[str, Any]]]:
     if not isinstance(document, dict):
         raise ConfigError(f"{path}: expected {', '.join(_NAMES)}, each a list")
     _check_names(path, document, _NAMES)
-    folder = os.path.dirname(path)
+    directory = os.path.dirname(path)
     return {
-        kind: [_entry(f"{path}: {kind}", kind, each, folder) for each in _list(path, document, kind)] for kind in _NAMES
+        kind: [_entry(f"{path}: {kind}", kind, each, directory) for each in _list(path, document, kind)]
+        for kind in _NAMES
     }
 
 
@@ -176,54 +177,54 @@ def _list(path: str, document: Mapping[str, Any], kind: str) -> list[Any]:
     return entries
 
 
-def _entry(place: str, kind: str, given: Any, folder: str) -> dict[str, Any]:
+def _entry(source: str, kind: str, given: Any, directory: str) -> dict[str, Any]:
     if not isinstance(given, dict):
-        raise ConfigError(f"{place}: expected entries with {', '.join(_NAMES[kind])}")
-    _check_names(place, given, _NAMES[kind])
+        raise ConfigError(f"{source}: expected entries with {', '.join(_NAMES[kind])}")
+    _check_names(source, given, _NAMES[kind])
     given = {
-        name: value if name in _DOCUMENTS else _expanded(f"{place}: {name}", value) for name, value in given.items()
+        name: value if name in _DOCUMENTS else _expanded(f"{source}: {name}", value) for name, value in given.items()
     }
     texts = ("access_key", "user", "secret_key", "secret_key_file") if kind == "keys" else ("name",)
     entry = {
         name: str(value) if name in texts else _as_json(value) for name, value in given.items() if value is not None
     }
     if kind == "keys":
-        entry["secret_key"] = _secret(f"{place}: {entry.get('access_key', '')}", entry, folder)
+        entry["secret_key"] = _secret(f"{source}: {entry.get('access_key', '')}", entry, directory)
     needed = {"policies": ("name", "document"), "users": ("name",), "keys": ("access_key", "user")}[kind]
     for name in needed:
         if not entry.get(name):
             raise ConfigError(
-                f"{place}: {name} is missing in {entry.get('name') or entry.get('access_key') or 'an entry'}"
+                f"{source}: {name} is missing in {entry.get('name') or entry.get('access_key') or 'an entry'}"
             )
     if not isinstance(entry.get("policies", []), list):
-        raise ConfigError(f"{place}: the policies of {entry['name']} have to be a list of names")
+        raise ConfigError(f"{source}: the policies of {entry['name']} have to be a list of names")
     return entry
 
 
-def _expanded(place: str, value: object) -> object:
+def _expanded(source: str, value: object) -> object:
     try:
         return Variables(os.environ).expand(value)
     except ValueError as error:
-        raise ConfigError(f"{place}: {error}") from None
+        raise ConfigError(f"{source}: {error}") from None
 
 
-def _secret(place: str, entry: Mapping[str, str], folder: str) -> str:
+def _secret(source: str, entry: Mapping[str, str], directory: str) -> str:
     if ("secret_key" in entry) == ("secret_key_file" in entry):
-        raise ConfigError(f"{place}: give either secret_key or secret_key_file")
+        raise ConfigError(f"{source}: give either secret_key or secret_key_file")
     if "secret_key" in entry:
         return entry["secret_key"]
     try:
-        return read_secret(os.path.join(folder, entry["secret_key_file"]), keeps_blanks=True)
+        return read_secret(os.path.join(directory, entry["secret_key_file"]), keeps_blanks=True)
     except ValueError as error:
-        raise ConfigError(f"{place}: {error}") from None
+        raise ConfigError(f"{source}: {error}") from None
 
 
-def _check_names(place: str, given: Mapping[Any, Any], known: Mapping[str, Any] | tuple[str, ...]) -> None:
+def _check_names(source: str, given: Mapping[Any, Any], known: Mapping[str, Any] | tuple[str, ...]) -> None:
     for name in given:
         if name not in known:
             near = nearest(str(name), sorted(known))
             raise ConfigError(
-                f"{place}: {without_value(str(name))} is unknown; "
+                f"{source}: {without_value(str(name))} is unknown; "
                 + (f"did you mean {near}?" if near else f"there are {', '.join(known)}")
             )
 
