@@ -64,15 +64,15 @@ def is_read_as_parsed(short_way: FastPath, samples: TemplateMatcher, block: byte
     routed = short_way.route(head.method, head.target, head.fields)
     assert routed is not None
     assert found.routed is not None
-    assert found.routed._replace(proof=None) == routed._replace(proof=None)
+    assert found.routed._replace(parsed_signature=None) == routed._replace(parsed_signature=None)
     authenticator = short_way._pipeline._authenticator
-    proof, target = found.routed.proof, head.target.partition("?")
-    assert proof is not None
+    parsed_signature, target = found.routed.parsed_signature, head.target.partition("?")
+    assert parsed_signature is not None
     try:
         expected = authenticator.authenticate(head.method, target[0], target[2], head.fields.values)
     except S3Error:
         expected = None
-    assert authenticator.verify(proof) == expected
+    assert authenticator.verify(parsed_signature) == expected
     assert found.head.headers == head.headers
     assert dict(found.head.fields.values) == dict(head.fields.values)
     for name in (

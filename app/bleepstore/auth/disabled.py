@@ -40,7 +40,9 @@ class DisabledAuthenticator:
     def authenticate_form(self, fields: Mapping[str, str]) -> Principal:
         return self._principal
 
-    def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> ParsedSignature | None:
+    def parse_signature(
+        self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
+    ) -> ParsedSignature | None:
         """Return a `ParsedSignature`, which lets `verify` accept identical requests without parsing them.
 
         Authentication is disabled, so the result holds no actual signature, only the body's encoding and whether the
@@ -51,12 +53,12 @@ class DisabledAuthenticator:
         _, payload, seed, in_query = self.authenticate(method, raw_path, raw_query, headers)
         return ParsedSignature(None, b"", payload, -math.inf, math.inf, in_query) if seed is None else None
 
-    def alike(self, _method: str, _headers: Mapping[str, str], _proof: ParsedSignature) -> None:
+    def alike(self, _method: str, _headers: Mapping[str, str], _parsed_signature: ParsedSignature) -> None:
         """Return None, because this authenticator parses no signatures.
 
         With authentication enabled, `alike()` returns a `SignatureTemplate`, which speeds up parsing for later requests
         with similar headers.
         """
 
-    def verify(self, proof: ParsedSignature) -> Authenticated:
-        return Authenticated(self._principal, proof.payload, None, proof.is_presigned)
+    def verify(self, parsed_signature: ParsedSignature) -> Authenticated:
+        return Authenticated(self._principal, parsed_signature.payload, None, parsed_signature.is_presigned)

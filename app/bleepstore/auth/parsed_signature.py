@@ -36,8 +36,6 @@ class ParsedSignature(NamedTuple):
     The fields `since_s` and `until_s` give the period in which the signature is valid, in seconds since the epoch. The
     field `claim` holds the signature parameters, or None if there is no signature to verify. The field `token` is the
     session token.
-
-    Elsewhere in the code, a `ParsedSignature` is often called `proof`.
     """
 
     claim: Claim | None
@@ -82,7 +80,7 @@ class SignatureTemplate:
         mode: PayloadMode,
         is_timed: Callable[[], bool],
     ) -> None:
-        """Create a template from a request that `Authenticator.proof()` has parsed and accepted.
+        """Create a template from a request that `Authenticator.parse_signature()` has parsed and accepted.
 
         The server measures how long authentication takes for a sample of requests. Before using the template for a
         request, call `is_timed()` to find out whether the request is in that sample. If it is, pass the request to
@@ -98,7 +96,7 @@ class SignatureTemplate:
         self._moment_s, self._before_id, self._after_id, self._text = 0, "", "", ""
         self._set_time(claim.timestamp)
 
-    def proof(
+    def parse_signature(
         self, path: str, query: str, timestamp: str, invocation_id: str, signature: str
     ) -> ParsedSignature | None:
         """Return the `ParsedSignature` of a request that differs from the template's request only in these arguments.

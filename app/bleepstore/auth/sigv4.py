@@ -249,7 +249,9 @@ class Authenticator:
         seed = ChunkSigner(key, timestamp, scope.text, signature) if mode.has_signatures else None
         return Authenticated(credential.principal, mode, seed)
 
-    def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> ParsedSignature | None:
+    def parse_signature(
+        self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
+    ) -> ParsedSignature | None:
         """Parse a request's signature, so that byte-identical requests can be verified without parsing it again.
 
         Return None for requests whose parsed signature cannot be reused, such as:
@@ -283,23 +285,25 @@ class Authenticator:
         _, text = _signed_texts(method, canonical_path(raw_path), headers, claim)
         return ParsedSignature(claim, text, mode, since_s, until_s, authorization is None, headers.get(TOKEN))
 
-    def alike(self, method: str, headers: Mapping[str, str], proof: ParsedSignature) -> SignatureTemplate | None:
+    def alike(
+        self, method: str, headers: Mapping[str, str], parsed_signature: ParsedSignature
+    ) -> SignatureTemplate | None:
         """Return a `SignatureTemplate`, which speeds up signature parsing for later requests with similar headers.
 
-        `proof` is the parsed signature of the current request, which must have no query string. Return None unless the
+        `parsed_signature` belongs to the current request, which must have no query string. Return None unless the
         request is signed in the Authorization header and its signature covers x-amz-date.
         """
-        claim = proof.claim
-        if claim is None or proof.is_presigned or "x-amz-date" not in claim.signed:
+        claim = parsed_signature.claim
+        if claim is None or parsed_signature.is_presigned or "x-amz-date" not in claim.signed:
             return None
-        return SignatureTemplate(method, headers, claim, proof.payload, self._is_timed)
+        return SignatureTemplate(method, headers, claim, parsed_signature.payload, self._is_timed)
 
-    def verify(self, proof: ParsedSignature) -> Authenticated | None:
+    def verify(self, parsed_signature: ParsedSignature) -> Authenticated | None:
         """Verify a parsed signature against the current credentials and time, and return who sent the request.
 
         Return None if verification fails. In that case, call `authenticate` to get the specific error.
         """
-        claim, text, mode, since_s, until_s, is_presigned, token = proof
+        claim, text, mode, since_s, until_s, is_presigned, token = parsed_signature
         if claim is None:
             return Authenticated(ANONYMOUS, mode)
         if not since_s <= self._now_s() <= until_s:

@@ -70,13 +70,15 @@ class Authenticates(Protocol):
 
     def authenticate(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Authenticated: ...
 
-    def proof(
+    def parse_signature(
         self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
     ) -> ParsedSignature | None: ...
 
-    def alike(self, method: str, headers: Mapping[str, str], proof: ParsedSignature) -> SignatureTemplate | None: ...
+    def alike(
+        self, method: str, headers: Mapping[str, str], parsed_signature: ParsedSignature
+    ) -> SignatureTemplate | None: ...
 
-    def verify(self, proof: ParsedSignature) -> Authenticated | None: ...
+    def verify(self, parsed_signature: ParsedSignature) -> Authenticated | None: ...
 
     def authenticate_for(
         self, services: Collection[str], method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
@@ -189,10 +191,12 @@ class Pipeline:
             return None
         target = routed.target
         try:
-            proof = self._authenticator.proof(routed.rule.method, target.raw_path, target.raw_query, headers.values)
+            parsed_signature = self._authenticator.parse_signature(
+                routed.rule.method, target.raw_path, target.raw_query, headers.values
+            )
         except S3Error:
             return None
-        return routed._replace(proof=proof)
+        return routed._replace(parsed_signature=parsed_signature)
 
     def alike(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
         """Return a `TemplateRouter`, which quickly routes later GET or HEAD requests that resemble this one.
@@ -202,10 +206,12 @@ class Pipeline:
         """
         method = routed.rule.method
         try:
-            proof = self._authenticator.proof(method, routed.target.raw_path, "", headers.values)
+            parsed_signature = self._authenticator.parse_signature(method, routed.target.raw_path, "", headers.values)
         except S3Error:
             return None
-        signed = None if proof is None else self._authenticator.alike(method, headers.values, proof)
+        signed = (
+            None if parsed_signature is None else self._authenticator.alike(method, headers.values, parsed_signature)
+        )
         if signed is None:
             return None
         read_target = partial(parse_target, host=headers.get("host") or "", domains=self._settings.domains)
@@ -219,7 +225,7 @@ class Pipeline:
         Return None if the request is rejected, if its response is not cached, or if it has no cache key
         (`routed.form`). The server must then call `handle()` to get the response or the error.
         """
-        target, _, rule, form, proof, _ = routed
+        target, _, rule, form, parsed_signature, _ = routed
         if form is None:
             return None
         started = time.perf_counter()
@@ -236,7 +242,7 @@ class Pipeline:
         if body is None:
             return None
         try:
-            principal = self._authenticate(rule.method, target, headers, proof).principal
+            principal = self._authenticate(rule.method, target, headers, parsed_signature).principal
         except S3Error:
             return None
         if self._settings.enforces_access and not access.permits(
@@ -251,11 +257,11 @@ class Pipeline:
             new_request_id(), rule.method, rule.operation, bucket, key, principal, remote_address, 200, started=started
         )
         seconds = time.perf_counter() - started
-        place = described.place
-        if place > 0 and seconds <= QUICK_S:
-            self._values[place] += 1.0 + seconds * PACKED_PER_S  # inlined: a call would double the cost
-        elif place and self._counts is not None:
-            self._counts.again(place, seconds, len(body))
+        metric_offset = described.place
+        if metric_offset > 0 and seconds <= QUICK_S:
+            self._values[metric_offset] += 1.0 + seconds * PACKED_PER_S  # inlined: a call would double the cost
+        elif metric_offset and self._counts is not None:
+            self._counts.again(metric_offset, seconds, len(body))
         return CachedResponse(described, body, outcome, self._record, seconds)
 
     def handle(self, incoming: Incoming, routed: Routed | None = None) -> tuple[S3Response, RequestTracker]:
@@ -315,10 +321,10 @@ class Pipeline:
         rule: Rule | None
         routing_error: S3Error | None = None
         if routed is not None:
-            target, query, rule, _, proof, services = routed
+            target, query, rule, _, parsed_signature, services = routed
             outcome.bucket, outcome.key = target.bucket or "", target.key or ""
         else:
-            proof, services = None, ()
+            parsed_signature, services = None, ()
             target, query = parse_target(incoming.raw_target, headers.get("host") or "", self._settings.domains)
             outcome.bucket, outcome.key = target.bucket or "", target.key or ""
             if incoming.method == "OPTIONS":
@@ -327,7 +333,7 @@ class Pipeline:
                 return preflight.respond(self._store, target, headers, on_bucket, self._origins)
             # Authenticate before reporting a routing error, so that unauthenticated callers get no details.
             rule, routing_error = self._match(incoming.method, target, query, headers)
-        authenticated = self._authenticate(incoming.method, target, headers, proof, services)
+        authenticated = self._authenticate(incoming.method, target, headers, parsed_signature, services)
         outcome.principal = authenticated.principal
         if self._limits is not None:
             self._limits.check_user(authenticated.principal)
@@ -442,11 +448,11 @@ class Pipeline:
             return
         outcome.status = 200
         body_bytes = 0 if request.method == "HEAD" else response.content_length or 0
-        place = 0
+        metric_offset = 0
         if self._counts is not None:
-            place = self._counts.cached_offset(outcome, body_bytes)
+            metric_offset = self._counts.cached_offset(outcome, body_bytes)
             self._values = self._counts.values
-        described = describe(response, place, has_document=form == TAGS_FORM)
+        described = describe(response, metric_offset, has_document=form == TAGS_FORM)
         if described is not None:
             found.described = {**(found.described or {}), form: described}
 
@@ -455,15 +461,15 @@ class Pipeline:
         method: str,
         target: Target,
         headers: Headers,
-        proof: ParsedSignature | None,
+        parsed_signature: ParsedSignature | None,
         services: Collection[str] = (),
     ) -> Authenticated:
-        """Authenticate the caller, using the already parsed signature `proof` if there is one.
+        """Authenticate the caller, using `parsed_signature` if there is one.
 
-        A failed check of `proof` gives no reason, so the request is then authenticated from scratch to raise the right
-        error.
+        A failed check of `parsed_signature` gives no reason, so the request is then authenticated from scratch to raise
+        the right error.
         """
-        authenticated = None if proof is None else self._authenticator.verify(proof)
+        authenticated = None if parsed_signature is None else self._authenticator.verify(parsed_signature)
         if authenticated is not None:
             return authenticated
         if services:

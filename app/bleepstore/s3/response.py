@@ -109,12 +109,12 @@ def finalise(response: S3Response, method: str, request_id: str) -> None:
         response.body = b""
 
 
-def describe(response: S3Response, place: int, *, has_document: bool = False) -> Described | None:
+def describe(response: S3Response, metric_offset: int, *, has_document: bool = False) -> Described | None:
     """Serialise the headers of a 200 response, so that the response cache can send them again.
 
     If `has_document` is true, the result also includes the response's XML body.
 
-    Each cache hit increments a metrics counter. The parameter `place` is that counter's offset, as returned by
+    Each cache hit increments a metrics counter. The parameter `metric_offset` is that counter's offset, as returned by
     `cached_offset()` in observe/metrics/requests.py.
 
     Return None if the response cannot be cached: the status is not 200, the length is unknown, a header has characters
@@ -133,7 +133,7 @@ def describe(response: S3Response, place: int, *, has_document: bool = False) ->
         head = f"\r\n{before}x-amz-request-id: ".encode("latin-1"), after.encode("latin-1")
     except UnicodeEncodeError:
         return None
-    return Described(*head, place, document)
+    return Described(*head, metric_offset, document)
 
 
 def start_line(response: S3Response) -> tuple[str, list[tuple[str, str]]]:

@@ -46,10 +46,10 @@ def _headers(request: Signed) -> dict[str, str]:
     return joined_headers((name.lower(), value) for name, value in request.headers)
 
 
-def proof_of(authenticator: Authenticator, request: Signed) -> ParsedSignature:
-    proof = authenticator.proof(*read(authenticator, request))
-    assert proof is not None
-    return proof
+def signature_of(authenticator: Authenticator, request: Signed) -> ParsedSignature:
+    parsed_signature = authenticator.parse_signature(*read(authenticator, request))
+    assert parsed_signature is not None
+    return parsed_signature
 
 
 def draft(target: str = "/bucket/key") -> Draft:
@@ -59,7 +59,7 @@ def draft(target: str = "/bucket/key") -> Draft:
 @pytest.mark.parametrize("signer", [sign, presign])
 def test_a_proof_says_what_authentication_says(authenticator: Authenticator, signer: object) -> None:
     request = signer(draft(), KEYS)  # type: ignore[operator]
-    assert authenticator.verify(proof_of(authenticator, request)) == authenticator.authenticate(
+    assert authenticator.verify(signature_of(authenticator, request)) == authenticator.authenticate(
         *read(authenticator, request)
     )
 
@@ -68,29 +68,29 @@ def test_a_proof_says_what_authentication_says(authenticator: Authenticator, sig
 def test_a_proof_holds_as_long_as_the_request(
     authenticator: Authenticator, clock: Clock, signer: object, since_s: float, until_s: float
 ) -> None:
-    proof = proof_of(authenticator, signer(draft(), KEYS))  # type: ignore[operator]
+    parsed_signature = signature_of(authenticator, signer(draft(), KEYS))  # type: ignore[operator]
     for offset_s, holds in ((since_s - 1, False), (since_s, True), (until_s, True), (until_s + 1, False)):
         clock.now_s = NOW_S + offset_s
-        assert (authenticator.verify(proof) is not None) is holds, offset_s
+        assert (authenticator.verify(parsed_signature) is not None) is holds, offset_s
 
 
 def test_a_wrong_signature_is_no_proof_however_often_it_comes(authenticator: Authenticator) -> None:
     request = presign(draft(), Keys(CREDENTIAL.access_key, "another secret"))
-    proof = proof_of(authenticator, request)
-    assert authenticator.verify(proof) is None
-    assert authenticator.verify(proof) is None
+    parsed_signature = signature_of(authenticator, request)
+    assert authenticator.verify(parsed_signature) is None
+    assert authenticator.verify(parsed_signature) is None
 
 
 def test_a_key_that_was_withdrawn_or_replaced_proves_nothing(
     authenticator: Authenticator, known: dict[str, Credential]
 ) -> None:
-    proof = proof_of(authenticator, presign(draft(), KEYS))
+    parsed_signature = signature_of(authenticator, presign(draft(), KEYS))
     known[CREDENTIAL.access_key] = Credential(CREDENTIAL.access_key, "a new secret", CREDENTIAL.principal, 2)
-    assert authenticator.verify(proof) is None
+    assert authenticator.verify(parsed_signature) is None
     known.clear()
-    assert authenticator.verify(proof) is None
+    assert authenticator.verify(parsed_signature) is None
     known[CREDENTIAL.access_key] = CREDENTIAL
-    assert authenticator.verify(proof) is not None
+    assert authenticator.verify(parsed_signature) is not None
 
 
 def test_what_is_read_again_each_time(authenticator: Authenticator) -> None:
@@ -99,19 +99,19 @@ def test_what_is_read_again_each_time(authenticator: Authenticator) -> None:
         sign(draft("/bucket/key?versionId=null"), KEYS),
         sign(streamed, KEYS),
     ):
-        assert authenticator.proof(*read(authenticator, request)) is None
+        assert authenticator.parse_signature(*read(authenticator, request)) is None
 
 
 def test_who_signs_nothing_stays_nobody(authenticator: Authenticator) -> None:
     request = Signed("GET", "/bucket/key", [], [("Host", "localhost")], b"")
-    proof = proof_of(authenticator, request)
-    assert authenticator.verify(proof) == authenticator.authenticate(*read(authenticator, request))
+    parsed_signature = signature_of(authenticator, request)
+    assert authenticator.verify(parsed_signature) == authenticator.authenticate(*read(authenticator, request))
 
 
 @pytest.mark.parametrize("signer", [sign, presign])
 def test_where_nothing_is_checked_a_proof_is_anybodys(authenticator: Authenticator, signer: object) -> None:
     unchecked = DisabledAuthenticator(CREDENTIAL.principal)
     request = read(authenticator, signer(draft(), Keys("nobody", "guessed")))  # type: ignore[operator]
-    proof = unchecked.proof(*request)
-    assert proof is not None
-    assert unchecked.verify(proof) == unchecked.authenticate(*request)
+    parsed_signature = unchecked.parse_signature(*request)
+    assert parsed_signature is not None
+    assert unchecked.verify(parsed_signature) == unchecked.authenticate(*request)

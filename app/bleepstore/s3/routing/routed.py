@@ -41,8 +41,7 @@ class Routed(NamedTuple):
     * "GET tagging" for the object's tags
     * None for any other request, including a read with other options
 
-    The field `proof` is the request's parsed signature. It is set only if an earlier request could serve as a template
-    for parsing the signature.
+    The field `parsed_signature` is set only if an earlier request could serve as a template for parsing the signature.
 
     The field `services` is set only for APIs other than S3. It lists the service names that the signature may use.
     """
@@ -51,7 +50,7 @@ class Routed(NamedTuple):
     query: Query
     rule: Rule
     form: str | None = None
-    proof: ParsedSignature | None = None
+    parsed_signature: ParsedSignature | None = None
     services: tuple[str, ...] = ()
 
 
@@ -95,21 +94,21 @@ class TemplateRouter:
         query = query_signed_in_header(raw_query) if raw_query else ""
         if query is None:
             return None
-        proof = self._signed.proof(path, query, timestamp, invocation_id, signature)
-        if proof is None:
+        parsed_signature = self._signed.parse_signature(path, query, timestamp, invocation_id, signature)
+        if parsed_signature is None:
             return None
         if self._signed.is_timed():
-            proof = None
+            parsed_signature = None
         if not raw_query and self._object is not None:
             try:
                 read, parameters = self._read_target(path)
                 if read.key is not None:
                     check_key(read.key)
-                    return Routed(read, parameters, self._object.rule, self._object.form, proof)
+                    return Routed(read, parameters, self._object.rule, self._object.form, parsed_signature)
             except S3Error:
                 return None
         routed = self._route(target)
-        return None if routed is None else routed._replace(proof=proof)
+        return None if routed is None else routed._replace(parsed_signature=parsed_signature)
 
 
 def form_of(rule: Rule, query: Query, headers: Headers) -> str | None:
