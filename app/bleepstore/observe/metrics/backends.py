@@ -23,17 +23,17 @@ class BackendMetrics:
     from a small, fixed set.
     """
 
-    def __init__(self, cells: Callable[[], MmapValues], name: str) -> None:
+    def __init__(self, mmap_values: Callable[[], MmapValues], name: str) -> None:
         """Create the metrics for the backend called `name`.
 
-        The callback `cells` returns the memory-mapped values in which this process stores its metrics. It is not called
-        until the first request is counted, so it runs in the worker process, after the fork.
+        The callback `mmap_values` returns the memory-mapped values in which this process stores its metrics. It is not
+        called until the first request is counted, so it runs in the worker process, after the fork.
         """
         self._name = name
         self._lock = threading.Lock()
-        self._requests = Series(cells, adder, families.BACKEND_REQUESTS)
-        self._seconds = Series(cells, observer, families.BACKEND_DURATION)
-        self._retries = Series(cells, adder, families.BACKEND_RETRIES)
+        self._requests = Series(mmap_values, adder, families.BACKEND_REQUESTS)
+        self._seconds = Series(mmap_values, observer, families.BACKEND_DURATION)
+        self._retries = Series(mmap_values, adder, families.BACKEND_RETRIES)
 
     def request(self, op: str, outcome: str, seconds: float) -> None:
         with self._lock:

@@ -45,9 +45,9 @@ class CachedResponseCounts:
     Use it only in the thread that runs gevent's event loop.
     """
 
-    def __init__(self, cells: MmapValues) -> None:
-        self._cells = cells
-        self._values = cells.values
+    def __init__(self, mmap_values: MmapValues) -> None:
+        self._mmap_values = mmap_values
+        self._values = mmap_values.values
         self._offsets: dict[Key, int] = {}
 
     def offset(self, *key: str | int) -> int | None:
@@ -62,7 +62,7 @@ class CachedResponseCounts:
         """
         found = self._offsets.get(key)
         if found is None and len(self._offsets) < RECORDS_MAX:
-            found = self._offsets[key] = self._cells.offset((REPEAT, *key), WIDTH) + PACKED
+            found = self._offsets[key] = self._mmap_values.offset((REPEAT, *key), WIDTH) + PACKED
             self._repair(found - PACKED)
         return found
 

@@ -36,10 +36,10 @@ class CountedCollector:
         tally = Tally()
         tally.add(families.BUILD_INFO, (__version__,), 1.0)
         requests = RequestSamples()
-        for slot, is_live, records in self._all_workers():
+        for worker_index, is_live, records in self._all_workers():
             for key, values in records:
                 if not requests.add(key, values):
-                    _add(tally, key, values, slot, is_live=is_live)
+                    _add(tally, key, values, worker_index, is_live=is_live)
         requests.add_to(tally)
         return tally.metrics()
 
@@ -48,19 +48,19 @@ class CountedCollector:
         if metrics_dir is None:
             yield 0, True, self._own.read()
             return
-        live = {worker.slot for worker in worker_files.live_workers()}
-        for slot, path in worker_files.counter_files(metrics_dir):
+        live = {worker.worker_index for worker in worker_files.live_workers()}
+        for worker_index, path in worker_files.counter_files(metrics_dir):
             with contextlib.suppress(FileNotFoundError):
-                yield slot, slot in live, read(path)
+                yield worker_index, worker_index in live, read(path)
 
 
-def _add(tally: Tally, key: Key, values: list[float], slot: int, *, is_live: bool) -> None:
+def _add(tally: Tally, key: Key, values: list[float], worker_index: int, *, is_live: bool) -> None:
     family = families.BY_NAME.get(str(key[0]))
     if family is None or (family.name in _LIVE and not is_live):
         return
     labels = tuple(map(str, key[1:]))
     if family is families.HUB_LAG:
-        tally.add(family, (str(slot),), lag_at(time.monotonic(), *values))
+        tally.add(family, (str(worker_index),), lag_at(time.monotonic(), *values))
     elif family.kind == "histogram":
         tally.add_buckets(family, labels, values[:-1], values[-1])
     elif family is families.BACKGROUND_LAST:

@@ -22,8 +22,8 @@ LIVE_GAUGES: Final = (families.S3_IN_FLIGHT, families.SQLITE_QUEUE, families.HUB
 HUB_LAG_WIDTH: Final = 2  # two values: the lag in seconds, and the time at which it was written
 
 
-def adder(cells: MmapValues, family: Family, *labels: str) -> Add:
-    values, offset = cells.values, cells.offset(_key(family, labels), 1)
+def adder(mmap_values: MmapValues, family: Family, *labels: str) -> Add:
+    values, offset = mmap_values.values, mmap_values.offset(_key(family, labels), 1)
 
     def add(amount: float) -> None:
         values[offset] += amount
@@ -31,8 +31,8 @@ def adder(cells: MmapValues, family: Family, *labels: str) -> Add:
     return add
 
 
-def setter(cells: MmapValues, family: Family, *labels: str) -> Add:
-    values, offset = cells.values, cells.offset(_key(family, labels), 1)
+def setter(mmap_values: MmapValues, family: Family, *labels: str) -> Add:
+    values, offset = mmap_values.values, mmap_values.offset(_key(family, labels), 1)
 
     def set_to(value: float) -> None:
         values[offset] = value
@@ -40,10 +40,10 @@ def setter(cells: MmapValues, family: Family, *labels: str) -> Add:
     return set_to
 
 
-def observer(cells: MmapValues, family: Family, *labels: str) -> Add:
+def observer(mmap_values: MmapValues, family: Family, *labels: str) -> Add:
     """Return a function that records one observation in a histogram. It increments a bucket and adds to the sum."""
     bounds, width = family.buckets, len(family.buckets) + 2
-    values, offset = cells.values, cells.offset(_key(family, labels), width)
+    values, offset = mmap_values.values, mmap_values.offset(_key(family, labels), width)
     total = offset + width - 1
 
     def observe(value: float) -> None:
@@ -64,8 +64,8 @@ class Series:
     is first called. Each update function is created on first use and then cached.
     """
 
-    def __init__(self, cells: Callable[[], MmapValues], make: Callable[..., Add], family: Family) -> None:
-        self._cells = cells
+    def __init__(self, mmap_values: Callable[[], MmapValues], make: Callable[..., Add], family: Family) -> None:
+        self._mmap_values = mmap_values
         self._make = make
         self._family = family
         self._functions: dict[tuple[str, ...], Add] = {}
@@ -77,18 +77,18 @@ class Series:
         """
         function = self._functions.get(labels)
         if function is None:
-            function = self._functions[labels] = self._make(self._cells(), self._family, *labels)
+            function = self._functions[labels] = self._make(self._mmap_values(), self._family, *labels)
         return function
 
 
 class SqliteMetrics:
     """Metrics of the SQLite engine. Use it only from the engine's writer thread."""
 
-    def __init__(self, cells: Callable[[], MmapValues]) -> None:
-        self._commit_seconds = Series(cells, observer, families.SQLITE_COMMIT)
-        self._batch = Series(cells, observer, families.SQLITE_BATCH)
-        self._busy = Series(cells, adder, families.SQLITE_BUSY)
-        self._checkpoint_seconds = Series(cells, observer, families.SQLITE_CHECKPOINT)
+    def __init__(self, mmap_values: Callable[[], MmapValues]) -> None:
+        self._commit_seconds = Series(mmap_values, observer, families.SQLITE_COMMIT)
+        self._batch = Series(mmap_values, observer, families.SQLITE_BATCH)
+        self._busy = Series(mmap_values, adder, families.SQLITE_BUSY)
+        self._checkpoint_seconds = Series(mmap_values, observer, families.SQLITE_CHECKPOINT)
 
     def committed(self, writes: int, seconds: float) -> None:
         self._batch()(writes)
@@ -105,14 +105,14 @@ class BackgroundMetrics:
     """Metrics of one background task. Use it only from the greenlet or thread that runs the task."""
 
     def __init__(
-        self, cells: Callable[[], MmapValues], task: str, wall_clock_s: Callable[[], float] = time.time
+        self, mmap_values: Callable[[], MmapValues], task: str, wall_clock_s: Callable[[], float] = time.time
     ) -> None:
         self._task = task
         self._wall_clock_s = wall_clock_s
-        self._runs = Series(cells, adder, families.BACKGROUND_RUNS)
-        self._actions = Series(cells, adder, families.BACKGROUND_ACTIONS)
-        self._last = Series(cells, setter, families.BACKGROUND_LAST)
-        self._seconds = Series(cells, observer, families.BACKGROUND_DURATION)
+        self._runs = Series(mmap_values, adder, families.BACKGROUND_RUNS)
+        self._actions = Series(mmap_values, adder, families.BACKGROUND_ACTIONS)
+        self._last = Series(mmap_values, setter, families.BACKGROUND_LAST)
+        self._seconds = Series(mmap_values, observer, families.BACKGROUND_DURATION)
 
     def ran(self, seconds: float) -> None:
         """Record a successful run."""
@@ -136,7 +136,7 @@ class Vitals:
 
     def __init__(
         self,
-        cells: MmapValues,
+        mmap_values: MmapValues,
         queue_depth: Callable[[], int],
         settle: Callable[[], None],
         sleep: Callable[[float], object],
@@ -147,9 +147,9 @@ class Vitals:
         * `queue_depth()` returns the number of writes that are waiting for the metadata engine.
         * `settle()` keeps the counters for cached responses from losing precision.
         """
-        self._values = cells.values
-        self._lag = cells.offset((families.HUB_LAG.name,), HUB_LAG_WIDTH)
-        self._set_depth = setter(cells, families.SQLITE_QUEUE)
+        self._values = mmap_values.values
+        self._lag = mmap_values.offset((families.HUB_LAG.name,), HUB_LAG_WIDTH)
+        self._set_depth = setter(mmap_values, families.SQLITE_QUEUE)
         self._queue_depth = queue_depth
         self._settle = settle
         self._sleep = sleep
@@ -189,7 +189,7 @@ def lag_at(now_s: float, lag_s: float, written_s: float) -> float:
     return max(lag_s, now_s - written_s - VITALS_EVERY_S) if written_s else 0.0
 
 
-def reset_live(cells: MmapValues) -> None:
+def reset_live(mmap_values: MmapValues) -> None:
     """Reset the gauges that show a worker's current state, such as its requests in flight.
 
     A new worker takes over the counter file of the worker that it replaces. Without the reset, these gauges would keep
@@ -197,6 +197,6 @@ def reset_live(cells: MmapValues) -> None:
     """
     for family in LIVE_GAUGES:
         width = HUB_LAG_WIDTH if family is families.HUB_LAG else 1
-        offset = cells.offset(_key(family, ()), width)
+        offset = mmap_values.offset(_key(family, ()), width)
         for index in range(offset, offset + width):
-            cells.values[index] = 0.0
+            mmap_values.values[index] = 0.0

@@ -39,7 +39,6 @@ class MmapValues:
     """Stores one process's metric records in a memory-mapped file, or in anonymous memory if `path` is None.
 
     If the file already exists, its values are kept, so a replacement worker continues from its predecessor's counts.
-    Variables that hold an instance of this class are named `cells`.
     """
 
     def __init__(self, path: str | None = None) -> None:

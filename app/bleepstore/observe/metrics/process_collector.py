@@ -64,8 +64,8 @@ class ProcessCollector:
         yield from collect_or_skip("processes", self._processes)
 
     def _processes(self) -> list[Metric]:
-        seen = {str(slot): read_process(pid) for slot, pid in self._workers()}
-        live = {slot: process for slot, process in seen.items() if process is not None}
+        seen = {str(worker_index): read_process(pid) for worker_index, pid in self._workers()}
+        live = {worker_index: process for worker_index, process in seen.items() if process is not None}
         columns = {
             "process_resident_memory_bytes": ("Resident memory of a worker, including shared pages", "resident_bytes"),
             "process_open_fds": ("Files and sockets that a worker has open", "open_fds"),
@@ -78,7 +78,9 @@ class ProcessCollector:
                 {(): start_time_s(self._master())},
             ),
             *(
-                gauge(name, text, {(slot,): getattr(each, field) for slot, each in live.items()}, "worker")
+                gauge(
+                    name, text, {(worker_index,): getattr(each, field) for worker_index, each in live.items()}, "worker"
+                )
                 for name, (text, field) in columns.items()
             ),
             _counter("process_cpu_seconds", "CPU time of a worker", live),
@@ -89,6 +91,6 @@ def _counter(name: str, text: str, live: dict[str, Process]) -> Metric:
     from prometheus_client.metrics_core import CounterMetricFamily
 
     family = CounterMetricFamily(f"bleepstore_{name}", text, labels=["worker"])
-    for slot, process in live.items():
-        family.add_metric([slot], process.cpu_seconds)
+    for worker_index, process in live.items():
+        family.add_metric([worker_index], process.cpu_seconds)
     return family

@@ -56,15 +56,15 @@ class Metrics:
 
     def __init__(self, bucket_labels_max: int = BUCKET_LABELS_MAX) -> None:
         self._bucket_labels_max = bucket_labels_max
-        self._cells: MmapValues | None = None
-        self._cells_lock = threading.Lock()
+        self._mmap_values: MmapValues | None = None
+        self._mmap_values_lock = threading.Lock()
         self._collectors: list[Collector] = []
-        self.requests = RequestCounts(self.cells, self._labels)
-        self._rejected = Series(self.cells, adder, families.S3_REJECTED)
-        self._auth = Series(self.cells, observer, families.AUTH_DURATION)
-        self._auth_failures = Series(self.cells, adder, families.AUTH_FAILURES)
-        self._limited = Series(self.cells, adder, families.LIMITED_REQUESTS)
-        self._identity_changes = Series(self.cells, adder, families.IDENTITY_CHANGES)
+        self.requests = RequestCounts(self.mmap_values, self._labels)
+        self._rejected = Series(self.mmap_values, adder, families.S3_REJECTED)
+        self._auth = Series(self.mmap_values, observer, families.AUTH_DURATION)
+        self._auth_failures = Series(self.mmap_values, adder, families.AUTH_FAILURES)
+        self._limited = Series(self.mmap_values, adder, families.LIMITED_REQUESTS)
+        self._identity_changes = Series(self.mmap_values, adder, families.IDENTITY_CHANGES)
 
     # -- counting ------------------------------------------------------------------------------------------------
     #
@@ -105,33 +105,33 @@ class Metrics:
 
     def backend(self, name: str) -> BackendMetrics:
         """Return the request metrics for the storage backend with this name."""
-        return BackendMetrics(self.cells, name)
+        return BackendMetrics(self.mmap_values, name)
 
     def sqlite(self) -> SqliteMetrics:
-        return SqliteMetrics(self.cells)
+        return SqliteMetrics(self.mmap_values)
 
     def background(self, task: str) -> BackgroundMetrics:
-        return BackgroundMetrics(self.cells, task)
+        return BackgroundMetrics(self.mmap_values, task)
 
     def vitals(self, queue_depth: Callable[[], int], sleep: Callable[[float], object]) -> Vitals:
         """Return a sampler that measures this process's event loop lag and its number of queued metadata writes.
 
         Call this after the fork.
         """
-        return Vitals(self.cells(), queue_depth, self.requests.settle, sleep)
+        return Vitals(self.mmap_values(), queue_depth, self.requests.settle, sleep)
 
     # -- where counts are kept -----------------------------------------------------------------------------------
 
     def open(self) -> None:
         """Open a counter file for this worker process, so that the metrics report the worker as alive."""
-        self.cells()
+        self.mmap_values()
 
-    def cells(self) -> MmapValues:
+    def mmap_values(self) -> MmapValues:
         """Return this process's memory-mapped counters, creating them on first use. Thread-safe."""
-        with self._cells_lock:
-            if self._cells is None:
-                self._cells = _own_cells(worker_files.directory())
-            return self._cells
+        with self._mmap_values_lock:
+            if self._mmap_values is None:
+                self._mmap_values = _own_mmap_values(worker_files.directory())
+            return self._mmap_values
 
     def _labels(self) -> BucketLabels:
         directory = worker_files.directory()
@@ -154,7 +154,7 @@ class Metrics:
         """
         from bleepstore.observe.metrics.collector import CountedCollector
 
-        return list(CountedCollector(self.cells()).collect())
+        return list(CountedCollector(self.mmap_values()).collect())
 
     def collect(self) -> list[Metric]:
         """Return all metrics as objects rather than as text. This method blocks, so call it in a thread."""
@@ -178,7 +178,7 @@ class Metrics:
         from bleepstore.observe.metrics.collector import CountedCollector
 
         registry = CollectorRegistry()
-        collectors = (CountedCollector(self.cells()), *self._collectors)
+        collectors = (CountedCollector(self.mmap_values()), *self._collectors)
         for collector in collectors if view is None else (view(collectors),):
             registry.register(collector)
         exporter = PrometheusMetrics(app=None, path=None, registry=registry, export_defaults=False)
@@ -186,7 +186,7 @@ class Metrics:
         return text.encode(), content_type
 
 
-def _own_cells(directory: str | None) -> MmapValues:
+def _own_mmap_values(directory: str | None) -> MmapValues:
     """Create this process's counters, in a file in the shared metrics directory if there is one.
 
     If the file cannot be created, the counters are private to this process, so that requests can still be served.
@@ -200,9 +200,9 @@ def _own_cells(directory: str | None) -> MmapValues:
     return _reset(MmapValues())
 
 
-def _reset(cells: MmapValues) -> MmapValues:
-    reset_live(cells)
-    return cells
+def _reset(mmap_values: MmapValues) -> MmapValues:
+    reset_live(mmap_values)
+    return mmap_values
 
 
 def for_config(config: Config) -> Metrics | NoMetrics:

@@ -84,15 +84,15 @@ class RequestCounts:
     counts its first request.
     """
 
-    _cells: MmapValues
+    _mmap_values: MmapValues
     values: memoryview[float]
     _repeats: CachedResponseCounts
     _labels: BucketLabels
     _objects: int
     _in_flight: int
 
-    def __init__(self, cells: Callable[[], MmapValues], labels: Callable[[], BucketLabels]) -> None:
-        self._make_cells = cells
+    def __init__(self, mmap_values: Callable[[], MmapValues], labels: Callable[[], BucketLabels]) -> None:
+        self._make_mmap_values = mmap_values
         self._make_labels = labels
         self._is_open = False
         self._offsets: dict[RecordKey, int] = {}
@@ -219,18 +219,18 @@ class RequestCounts:
         self._add(self._offsets.get(key) or self._add_record(key), seconds, sent_bytes)
 
     def _open(self) -> None:
-        self._cells, self._labels = self._make_cells(), self._make_labels()
-        self.values = self._cells.values
-        self._repeats = CachedResponseCounts(self._cells)
-        self._objects = self._cells.offset((OBJECT_SIZE.name,), SIZES + 1)
-        self._in_flight = self._cells.offset((S3_IN_FLIGHT.name,), 1)
+        self._mmap_values, self._labels = self._make_mmap_values(), self._make_labels()
+        self.values = self._mmap_values.values
+        self._repeats = CachedResponseCounts(self._mmap_values)
+        self._objects = self._mmap_values.offset((OBJECT_SIZE.name,), SIZES + 1)
+        self._in_flight = self._mmap_values.offset((S3_IN_FLIGHT.name,), 1)
         self._is_open = True
 
     def _add_record(self, key: RecordKey) -> int:
         if len(self._offsets) >= RECORDS_MAX and key[5]:
             key = (*key[:5], OTHER_BUCKETS, *key[6:])
         is_whole = key[7] >= 0
-        offset = self._cells.offset(
+        offset = self._mmap_values.offset(
             (WHOLE if is_whole else STREAMED, *key), WHOLE_WIDTH if is_whole else STREAMED_WIDTH
         )
         if len(self._offsets) < 2 * RECORDS_MAX:

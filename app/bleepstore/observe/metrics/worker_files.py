@@ -1,8 +1,8 @@
 """Manages each worker's counter file, and tracks which workers are alive.
 
-A file is named after a worker index (a *slot*), not a process ID. A worker that replaces a dead one takes over the free
-slot and continues its counts. A killed worker therefore loses no counts, and restarts do not accumulate files. A worker
-holds its slot with a file lock, which the kernel releases when the worker exits for any reason.
+A file is named after a worker index, not a process ID. A worker that replaces a dead one takes over the free index and
+continues its counts. A killed worker therefore loses no counts, and restarts do not accumulate files. A worker holds
+its index with a file lock, which the kernel releases when the worker exits for any reason.
 
     <parent>/bleepstore-metrics-XXXX/alive          locked by the master and, through inheritance, by its workers
                                      slot-0.lock    locked by the worker with index 0; holds its PID and start time
@@ -24,7 +24,7 @@ from typing import NamedTuple
 
 DIRECTORY_VARIABLE = "_BLEEPSTORE_METRICS_DIR"  # workers inherit it
 DIRECTORY_PREFIX = "bleepstore-metrics-"
-SLOTS_MAX = 1_024
+WORKERS_MAX = 1_024
 OWNER_BYTES = 48
 CREATE_ATTEMPTS_MAX = 3
 
@@ -32,11 +32,11 @@ CREATE_ATTEMPTS_MAX = 3
 class LiveWorker(NamedTuple):
     """A live worker process.
 
-    `slot` is the worker's index: the lowest number that was free when the worker started. It is also the value of the
+    `worker_index` is the lowest number that was free when the worker started. It is also the value of the
     `worker` metric label.
     """
 
-    slot: int
+    worker_index: int
     pid: int
 
 
@@ -48,17 +48,20 @@ def directory() -> str | None:
 def live_workers() -> list[LiveWorker]:
     """Return the live workers, ordered by index. This works in any worker process, so metrics collectors can use it."""
     workers = []
-    for slot, text in _owners(directory()):
+    for worker_index, text in _owners(directory()):
         pid, _, started = text.partition(" ")
         if started and _start_time(pid) == started:
-            workers.append(LiveWorker(slot, int(pid)))
+            workers.append(LiveWorker(worker_index, int(pid)))
     return workers
 
 
 def counter_files(metrics_dir: str) -> list[tuple[int, str]]:
     """Return the worker index and path of every counter file, including those of dead workers."""
-    found = [(slot, os.path.join(metrics_dir, f"slot-{slot}.cells")) for slot, _ in _owners(metrics_dir)]
-    return [(slot, path) for slot, path in found if os.path.exists(path)]
+    found = [
+        (worker_index, os.path.join(metrics_dir, f"slot-{worker_index}.cells"))
+        for worker_index, _ in _owners(metrics_dir)
+    ]
+    return [(worker_index, path) for worker_index, path in found if os.path.exists(path)]
 
 
 def bucket_file(metrics_dir: str) -> str:
@@ -67,10 +70,10 @@ def bucket_file(metrics_dir: str) -> str:
 
 def _owners(metrics_dir: str | None) -> Iterator[tuple[int, str]]:
     """Yield each worker index that was ever claimed, with the process ID and start time of its last holder."""
-    for slot in range(SLOTS_MAX) if metrics_dir else ():
+    for worker_index in range(WORKERS_MAX) if metrics_dir else ():
         try:
-            with open(_slot_path(metrics_dir or "", slot), encoding="ascii") as file:
-                yield slot, file.read(OWNER_BYTES).strip()
+            with open(_lock_path(metrics_dir or "", worker_index), encoding="ascii") as file:
+                yield worker_index, file.read(OWNER_BYTES).strip()
         except FileNotFoundError:
             return
 
@@ -171,8 +174,8 @@ def claim_index(metrics_dir: str) -> Iterator[str]:
     Use the block to reset the gauges that a previous worker may have left in the file. Once the block ends, this worker
     counts as alive and scrapes start to report its gauges. The index stays claimed until the process exits.
     """
-    for number in range(SLOTS_MAX):
-        held = os.open(_slot_path(metrics_dir, number), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    for number in range(WORKERS_MAX):
+        held = os.open(_lock_path(metrics_dir, number), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         if _lock(held):
             try:
                 yield os.path.join(metrics_dir, f"slot-{number}.cells")
@@ -181,7 +184,7 @@ def claim_index(metrics_dir: str) -> Iterator[str]:
                 os.pwrite(held, owner.ljust(OWNER_BYTES).encode(), 0)  # replaces the previous owner in a single write
             return
         os.close(held)
-    raise OSError(f"all {SLOTS_MAX} worker indexes for metrics are in use")
+    raise OSError(f"all {WORKERS_MAX} worker indexes for metrics are in use")
 
 
 def _lock(descriptor: int) -> bool:
@@ -196,5 +199,5 @@ def _alive_path(metrics_dir: str) -> str:
     return os.path.join(metrics_dir, "alive")
 
 
-def _slot_path(metrics_dir: str, number: int) -> str:
+def _lock_path(metrics_dir: str, number: int) -> str:
     return os.path.join(metrics_dir, f"slot-{number}.lock")
