@@ -29,7 +29,7 @@ from bleepstore.domain.errors import IncompleteBody, PreconditionFailed
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.principals import Principal
 from bleepstore.metadata.sql import objects as mutations
-from bleepstore.metadata.sql.generations import Slots
+from bleepstore.metadata.sql.generations import GenerationCounters
 from bleepstore.metadata.sqlite import readers
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.observe import health
@@ -376,7 +376,7 @@ def listings_are_remembered() -> None:
 
 
 def nobody_makes_the_caches_stale() -> None:
-    _put(Slots, begin=lambda *_: None, end=lambda *_: None)
+    _put(GenerationCounters, begin=lambda *_: None, end=lambda *_: None)
 
 
 def users_are_remembered() -> None:

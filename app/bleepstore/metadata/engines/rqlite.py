@@ -21,7 +21,7 @@ from bleepstore.domain.types import Health
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.engines.rqlite_client import Query, RqliteClient, StatementFailed
 from bleepstore.metadata.engines.rqlite_keys import recover_keys
-from bleepstore.metadata.sql.constraint_errors import refusal_in
+from bleepstore.metadata.sql.constraint_errors import rejection_in
 from bleepstore.metadata.sql.mutation import Params
 from bleepstore.metadata.sql.properties import KEEP_NOTE
 from bleepstore.metadata.sql.remote import SCHEMA, Done, Refused, RemoteSqlStore, Statement
@@ -146,7 +146,7 @@ class RqliteStore(RemoteSqlStore):
                 raise Done from None
             if failure.is_in_doubt:
                 raise OutcomeUnknown from failure
-            name = refusal_in(message)
+            name = rejection_in(message)
             if name is None:
                 raise InternalError(f"rqlite rejected a statement: {message}") from None
             raise Refused(name) from None

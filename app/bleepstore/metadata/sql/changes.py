@@ -23,7 +23,7 @@ REGISTER: Final = Mutation(
             """
         ),
     ),
-    answer="SELECT sequence FROM consumers WHERE name = :name",
+    result="SELECT sequence FROM consumers WHERE name = :name",
     grows=True,
 )
 UNREGISTER: Final = Mutation("", None, (Step("DELETE FROM consumers WHERE name = :name"),))
@@ -63,5 +63,5 @@ LEASE: Final = Mutation(
             """
         ),
     ),
-    answer="SELECT 1 FROM leases WHERE name = :name AND holder = :holder",
+    result="SELECT 1 FROM leases WHERE name = :name AND holder = :holder",
 )

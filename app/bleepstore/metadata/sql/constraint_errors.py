@@ -47,7 +47,7 @@ _ERRORS: dict[str, Callable[[], S3Error]] = {
 }
 
 
-def refusal_in(message: str) -> str | None:
+def rejection_in(message: str) -> str | None:
     """Return the name of the CHECK constraint that a write violated, given the database's error message.
 
     Return None if the message does not name a constraint that this module knows.

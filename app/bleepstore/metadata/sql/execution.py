@@ -10,8 +10,8 @@ import apsw
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.domain.types import Condition, NewVersion, Published, Removal, Removed
 from bleepstore.metadata.sql import objects, params as values
-from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, refusal_in, s3_error
-from bleepstore.metadata.sql.generations import slot_of, slot_of_key
+from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, rejection_in, s3_error
+from bleepstore.metadata.sql.generations import counter_of, counter_of_key
 from bleepstore.metadata.sql.mutation import LOG_CHANGE, Mutation, Outcome, PlanRow
 
 
@@ -59,12 +59,12 @@ class Request:
         """
         return None
 
-    def slot(self) -> int | None:
+    def counter(self) -> int | None:
         """Return the index of the counter to increment when this request commits, so that cached reads are invalidated.
 
         Return None if the request affects no cache. The counters are described in generations.py.
         """
-        return slot_of(self.mutation, self.params)
+        return counter_of(self.mutation, self.params)
 
     def _named(self) -> values.Named:
         return {}
@@ -88,7 +88,7 @@ class Batch(Request):
         super().__init__(first.mutation, None, first.op_id, sum(member.size_bytes for member in members))
         self.members = [each for member in members for each in member.members or (member,)]
 
-    def slot(self) -> None:
+    def counter(self) -> None:
         return None  # the writer uses the generation counters of the members instead
 
     def _named(self) -> values.Named:
@@ -117,8 +117,8 @@ class PublishRequest(Request):
     def execute_simple(self, writer: SimpleWrites) -> object | None:
         return None if self._columns is None else writer.publish(self._new, self._columns, self.op_id)
 
-    def slot(self) -> int:
-        return slot_of_key(self._new.bucket, self._new.key)
+    def counter(self) -> int:
+        return counter_of_key(self._new.bucket, self._new.key)
 
     def _named(self) -> values.Named:
         return values.of_version(self._new, self._condition)
@@ -142,8 +142,8 @@ class RemoveRequest(Request):
         is_simple = self._condition is None and self._removal.version_id is None and self._removal.premise is None
         return writer.remove(self._removal, self.op_id) if is_simple else None
 
-    def slot(self) -> int:
-        return slot_of_key(self._removal.bucket, self._removal.key)
+    def counter(self) -> int:
+        return counter_of_key(self._removal.bucket, self._removal.key)
 
     def _named(self) -> values.Named:
         return values.of_removal(self._removal, self._condition)
@@ -159,7 +159,7 @@ def execute(connection: apsw.Connection, request: Request, is_logging: bool, now
     try:
         outcome = _statements(connection, request, is_logging, now_ms)
     except apsw.ConstraintError as error:
-        name = refusal_in(str(error))
+        name = rejection_in(str(error))
         _undo(connection)
         if name is None:
             return InternalError(f"The metadata database rejected the change: {error}")
@@ -189,7 +189,7 @@ def _statements(connection: apsw.Connection, request: Request, is_logging: bool,
         found = PlanRow._make(row)
         if is_logging and mutation.kind:
             _log(connection, request, now_ms)
-    rows = [] if mutation.answer is None else connection.execute(mutation.answer, named).fetchall()
+    rows = [] if mutation.result is None else connection.execute(mutation.result, named).fetchall()
     return Outcome(found, rows)
 
 

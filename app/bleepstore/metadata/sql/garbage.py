@@ -49,7 +49,7 @@ CONDEMN_BLOB: Final = Mutation(
             f"INSERT INTO condemned (blob, condemned_ms) SELECT ref, :now_ms FROM garbage WHERE id = :id {_CONDEMN}"  # noqa: S608
         ),
     ),
-    answer="SELECT ref FROM garbage WHERE id = :id",
+    result="SELECT ref FROM garbage WHERE id = :id",
     frees=True,
 )
 
@@ -107,7 +107,7 @@ CONDEMN_MANIFEST: Final = Mutation(
             """
         ),
     ),
-    answer=_CONDEMNED_PARTS,
+    result=_CONDEMNED_PARTS,
     frees=True,
 )
 
@@ -118,7 +118,7 @@ CONDEMN_UNLISTED: Final = Mutation(
         *_CONDEMN_PARTS,
         Step("DELETE FROM garbage WHERE id = :id AND json_array_length(:numbers) = 0"),
     ),
-    answer=_CONDEMNED_PARTS,
+    result=_CONDEMNED_PARTS,
     frees=True,
 )
 
@@ -142,7 +142,7 @@ CONDEMN_PENDING: Final = Mutation(
             """
         ),
     ),
-    answer=_CONDEMNED_PARTS,
+    result=_CONDEMNED_PARTS,
     frees=True,
 )
 
@@ -154,7 +154,7 @@ PART_NUMBERS: Final = "SELECT number FROM parts WHERE upload_id = :upload_id ORD
 UPLOAD_RUNS: Final = "SELECT runs FROM uploads WHERE upload_id = :upload_id"
 VERSION_RUNS: Final = "SELECT runs FROM versions WHERE upload_id = :upload_id ORDER BY sequence DESC LIMIT :limit"
 DROP_UNLISTED_ENTRY: Final = Mutation(
-    "", None, answer="DELETE FROM garbage WHERE id = :id AND kind = 'unlisted' RETURNING 1"
+    "", None, result="DELETE FROM garbage WHERE id = :id AND kind = 'unlisted' RETURNING 1"
 )
 
 FORGET: Final = Mutation(
@@ -189,14 +189,14 @@ CONDEMN_ORPHANS: Final = Mutation(
             f"INSERT INTO condemned (blob, condemned_ms) SELECT value, :now_ms FROM ({UNREFERENCED}) WHERE TRUE {_CONDEMN}"  # noqa: S608
         ),
     ),
-    answer=UNREFERENCED,
+    result=UNREFERENCED,
     frees=True,
 )
 
 EXPIRE_CONDEMNED: Final = Mutation(
     "",
     None,
-    answer="""
+    result="""
     DELETE FROM condemned WHERE blob IN
         (SELECT blob FROM condemned WHERE condemned_ms < :before_ms ORDER BY condemned_ms LIMIT :limit)
     RETURNING 1

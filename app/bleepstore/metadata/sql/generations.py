@@ -22,10 +22,10 @@ from zlib import crc32
 from bleepstore.metadata.sql.mutation import Mutation, Params
 from bleepstore.util import file_modes
 
-SLOTS: Final = 65_536  # the counters at the start of the file, indexed by the hash of a key or bucket
-OTHER_SLOTS: Final = 512  # one further memory page of counters, for data other than keys and buckets
-IDENTITIES_SLOT: Final = SLOTS  # a single counter covers all identity records
-_MASK: Final = SLOTS - 1
+COUNTERS: Final = 65_536  # the counters at the start of the file, indexed by the hash of a key or bucket
+OTHER_COUNTERS: Final = 512  # one further memory page of counters, for data other than keys and buckets
+IDENTITIES_COUNTER: Final = COUNTERS  # a single counter covers all identity records
+_MASK: Final = COUNTERS - 1
 _BYTES: Final = 8  # size of one counter
 
 # The kinds of mutation that invalidate the cached lookups of one key, and those that invalidate a whole bucket.
@@ -33,7 +33,7 @@ KINDS_OF_KEYS: Final = frozenset({"publish", "remove", "update_version"})
 KINDS_OF_BUCKETS: Final = frozenset({"create_bucket", "delete_bucket", "set_versioning", "put_document"})
 
 
-class Slots:
+class GenerationCounters:
     """One process's view of the shared counters that show whether a cached read is still valid.
 
     The counters are in a memory-mapped file. Create this object after the process has forked.
@@ -44,54 +44,54 @@ class Slots:
         self._map = _map(f"{path}.slots")
         self.values = memoryview(self._map).cast("q")
 
-    def begin(self, slots: Iterable[int]) -> None:
+    def begin(self, counters: Iterable[int]) -> None:
         """Mark a write as in progress, so that no process uses cached reads of the keys and buckets that it changes.
 
-        This makes each counter in `slots` odd. Call it before COMMIT, while holding the write lock.
+        This makes each counter in `counters` odd. Call it before COMMIT, while holding the write lock.
         """
         values = self.values
-        for slot in slots:
-            values[slot] |= 1
+        for counter in counters:
+            values[counter] |= 1
 
-    def end(self, slots: Iterable[int]) -> None:
+    def end(self, counters: Iterable[int]) -> None:
         """Mark a write as finished, so that reads of the keys and buckets that it changed can be cached again.
 
-        This advances each counter in `slots` to the next even number. Call it after COMMIT.
+        This advances each counter in `counters` to the next even number. Call it after COMMIT.
 
         Do not call it if the outcome of the commit is unknown. The counters then stay odd, so the affected reads keep
         bypassing the cache.
         """
         values = self.values
-        for slot in slots:
-            values[slot] = (values[slot] | 1) + 1
+        for counter in counters:
+            values[counter] = (values[counter] | 1) + 1
 
     def close(self) -> None:
         self.values.release()
         self._map.close()
 
 
-def slot_of_bucket(bucket: str) -> int:
+def counter_of_bucket(bucket: str) -> int:
     return crc32(bucket.encode("utf-8", "surrogatepass")) & _MASK
 
 
-def slot_of_key(bucket: str, key: str) -> int:
+def counter_of_key(bucket: str, key: str) -> int:
     return crc32(f"{bucket}\0{key}".encode("utf-8", "surrogatepass")) & _MASK
 
 
-def slot_of(mutation: Mutation, params: Params) -> int | None:
+def counter_of(mutation: Mutation, params: Params) -> int | None:
     """Return the index of the shared counter that a write (`mutation`) must advance to invalidate cached reads.
 
     Return None if this kind of write affects no cached reads.
     """
     if mutation.kind in KINDS_OF_KEYS:
-        return slot_of_key(str(params["bucket"]), str(params["key"]))
+        return counter_of_key(str(params["bucket"]), str(params["key"]))
     if mutation.kind in KINDS_OF_BUCKETS:
-        return slot_of_bucket(str(params["bucket"]))
+        return counter_of_bucket(str(params["bucket"]))
     return None
 
 
 def _map(path: str) -> mmap.mmap:
-    size_bytes = (SLOTS + OTHER_SLOTS) * _BYTES
+    size_bytes = (COUNTERS + OTHER_COUNTERS) * _BYTES
     fd = file_modes.open_file(path, os.O_RDWR)
     try:
         found = os.fstat(fd)

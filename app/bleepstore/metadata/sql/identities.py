@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from bleepstore.domain.errors import ConditionalRequestConflict
 from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.metadata.sql.execution import Batch, Request
-from bleepstore.metadata.sql.generations import IDENTITIES_SLOT, Slots
+from bleepstore.metadata.sql.generations import IDENTITIES_COUNTER, GenerationCounters
 from bleepstore.metadata.sql.mutation import Mutation, Step, plan
 from bleepstore.metadata.sql.params import Named
 from bleepstore.metadata.sql.writing import SqlWrites
@@ -47,13 +47,13 @@ class EditIdentity(Request):
         named: Named = {"kind": edit.kind, "name": edit.name, "expected": edit.expected, "body": edit.text}
         super().__init__(DROP_IDENTITY if edit.text is None else PUT_IDENTITY, named)
 
-    def slot(self) -> int:
-        return IDENTITIES_SLOT
+    def counter(self) -> int:
+        return IDENTITIES_COUNTER
 
 
 class SqlIdentities(SqlWrites):
     keeps_identities = True
-    _slots: Slots | None
+    _generations: GenerationCounters | None
 
     @property
     @abstractmethod
@@ -74,4 +74,4 @@ class SqlIdentities(SqlWrites):
         return True
 
     def identities_generation(self) -> int:
-        return 1 if self._slots is None else self._slots.values[IDENTITIES_SLOT]
+        return 1 if self._generations is None else self._generations.values[IDENTITIES_COUNTER]

@@ -10,7 +10,7 @@ from typing import Final
 
 from bleepstore.domain.types import BlobRef, Part, Version
 from bleepstore.metadata.sql.execution import Request
-from bleepstore.metadata.sql.generations import slot_of_key
+from bleepstore.metadata.sql.generations import counter_of_key
 from bleepstore.metadata.sql.mutation import Mutation, Step, plan
 from bleepstore.metadata.sql.params import Named
 
@@ -101,8 +101,8 @@ class MoveVersion(Move):
         super().__init__(MOVE_BLOB, named, sure_until_s)
         self._version = version
 
-    def slot(self) -> int:
-        return slot_of_key(self._version.bucket, self._version.key)
+    def counter(self) -> int:
+        return counter_of_key(self._version.bucket, self._version.key)
 
 
 class MovePart(Move):

@@ -69,8 +69,8 @@ class Mutation:
     kind     The mutation's name in the change log. Empty if it does not change the store's content.
     plan     An optional first statement, which decides what to change and stores that decision in the `plan` table.
     steps    The statements that make the changes.
-    answer   A query that runs last, in the same transaction, and produces the result.
-    recall   A query that produces the result instead of `answer` if an earlier attempt has already committed the
+    result   A query that runs last, in the same transaction, and produces the result.
+    recall   A query that produces the result instead of `result` if an earlier attempt has already committed the
              mutation, or if the mutation has nothing to do.
     grows    True if the mutation needs disk space. It is then rejected while the disk is almost full.
     frees    True if the commit must be on disk before it is acknowledged, regardless of the `synchronous` setting.
@@ -80,7 +80,7 @@ class Mutation:
     kind: str
     plan: str | None
     steps: Sequence[Step] = ()
-    answer: str | None = None
+    result: str | None = None
     recall: str | None = None
     grows: bool = False
     frees: bool = False

@@ -375,6 +375,6 @@ UPDATE_VERSION: Final = Mutation(
         ),
         REMIND_OF_CHANGE,
     ),
-    answer=f"SELECT {VERSION_COLUMNS} FROM plan JOIN versions AS version ON version.sequence = plan.target",  # noqa: S608
+    result=f"SELECT {VERSION_COLUMNS} FROM plan JOIN versions AS version ON version.sequence = plan.target",  # noqa: S608
     grows=True,
 )

@@ -13,7 +13,7 @@ READ_NOTE: Final = "SELECT body FROM notes WHERE name = :name"
 PUT_NOTE: Final = Mutation(
     "",
     None,
-    answer="""
+    result="""
     INSERT INTO notes (name, body) SELECT :name, :body
     WHERE (SELECT body FROM notes WHERE name = :name) IS :expected
     ON CONFLICT (name) DO UPDATE SET body = excluded.body RETURNING 1

@@ -5,7 +5,7 @@ Each write request becomes a list of statements, which the server runs in one tr
  1. Insert a row with the request's operation id into the `operations` table. This fails if the request has already run.
  2. Check the request's preconditions and change the data (see mutation.py).
  3. Append to the change log, if that log has any consumers.
- 4. Run the query that produces the request's result (`Mutation.answer`).
+ 4. Run the query that produces the request's result (`Mutation.result`).
  5. Save the result in the request's row of `operations`.
 
 A request whose reply was lost can therefore be retried safely. The retry returns the result of the first attempt.
@@ -207,7 +207,7 @@ class RemoteSqlStore(SqlStore):
         """
         op_id = request.op_id or secrets.token_hex(16)
         try:
-            found, answer, number = self.transact(list(self._statements(request, op_id)))
+            found, result, number = self.transact(list(self._statements(request, op_id)))
         except Refused as refused:
             if refused.name not in (REPEATED, NOTHING_TO_DO):
                 raise s3_error(refused.name) from None
@@ -216,10 +216,10 @@ class RemoteSqlStore(SqlStore):
                 return Outcome(None, [] if recall is None else self.query(recall, request.params), refused.name)
         except Done:
             with after_commit():
-                found, answer, number = self.query(_DONE, {"op_id": op_id})[0]
+                found, result, number = self.query(_DONE, {"op_id": op_id})[0]
         self.newest = max(self.newest, number)
         plans = [PlanRow._make(row) for row in json.loads(found or "[]")]
-        return Outcome(plans[-1] if plans else None, plans if request.members else _answered(answer))
+        return Outcome(plans[-1] if plans else None, plans if request.members else _result_rows(result))
 
     def submit_all(self, requests: Sequence[Request]) -> Sequence[Any]:
         def attempt(request: Request) -> Outcome | S3Error:
@@ -260,12 +260,12 @@ class RemoteSqlStore(SqlStore):
                 yield Statement(_LOG, {**of_operation, **logged})
             if mutation.plan is not None:
                 yield Statement(_KEEP_FOUND, of_operation)
-        if not request.members and request.mutation.answer is not None:
-            yield from _answer(request.mutation.answer, {**request.params, "op_id": op_id})
+        if not request.members and request.mutation.result is not None:
+            yield from _result_statements(request.mutation.result, {**request.params, "op_id": op_id})
         yield Statement(_TELL, of_operation)
 
 
-def _answer(sql: str, named: Params) -> Iterator[Statement]:
+def _result_statements(sql: str, named: Params) -> Iterator[Statement]:
     """Yield the statements that run `sql` and save its output as the result of a write request.
 
     The result is saved in the request's row of the `operations` table, so that a retry of the request gets the same
@@ -283,7 +283,7 @@ def _answer(sql: str, named: Params) -> Iterator[Statement]:
         yield Statement("UPDATE operations SET answer = changes() WHERE op_id = :op_id", named)
 
 
-def _answered(text: str | int | None) -> list[Any]:
+def _result_rows(text: str | int | None) -> list[Any]:
     found = json.loads(str(text or "[]"))
     return [[1]] * found if isinstance(found, int) else found
 

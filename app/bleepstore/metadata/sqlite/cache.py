@@ -13,7 +13,7 @@ from collections import OrderedDict
 from typing import Final, NamedTuple
 
 from bleepstore.domain.types import Bucket, Lookup
-from bleepstore.metadata.sql.generations import Slots, slot_of_bucket, slot_of_key
+from bleepstore.metadata.sql.generations import GenerationCounters, counter_of_bucket, counter_of_key
 
 ENTRY_BYTES: Final = 2_048  # approximate size of an entry without the object's bytes
 BUCKETS_MAX: Final = 1_024
@@ -23,9 +23,9 @@ SHARE_MAX: Final = 16  # an entry may take at most a sixteenth of the cache
 class _Entry(NamedTuple):
     lookup: Lookup
     is_whole: bool
-    key_slot: int
+    key_counter: int
     key_generation: int
-    bucket_slot: int
+    bucket_counter: int
     bucket_generation: int
 
 
@@ -35,17 +35,17 @@ class Stamp(NamedTuple):
     A write advances these counters, so the cached result of the read is valid only while they keep these values.
     """
 
-    key_slot: int
+    key_counter: int
     key_generation: int
-    bucket_slot: int
+    bucket_counter: int
     bucket_generation: int
 
 
 class PointCache:
     """One process's cache of buckets and current object versions. Only one thread may use it."""
 
-    def __init__(self, slots: Slots, max_bytes: int) -> None:
-        self._values = slots.values
+    def __init__(self, generations: GenerationCounters, max_bytes: int) -> None:
+        self._values = generations.values
         self._max_bytes = max_bytes
         self._entries: OrderedDict[tuple[str, str], _Entry] = OrderedDict()
         self._buckets: OrderedDict[str, tuple[Bucket, int, int]] = OrderedDict()
@@ -56,9 +56,9 @@ class PointCache:
         found = self._entries.get((bucket, key))
         if found is None:
             return None
-        lookup, is_whole, key_slot, key_generation, bucket_slot, bucket_generation = found
+        lookup, is_whole, key_counter, key_generation, bucket_counter, bucket_generation = found
         values = self._values
-        if values[key_slot] != key_generation or values[bucket_slot] != bucket_generation:
+        if values[key_counter] != key_generation or values[bucket_counter] != bucket_generation:
             self._drop(bucket, key)
             return None
         if inline and not is_whole:
@@ -72,8 +72,8 @@ class PointCache:
         Call this before looking up the key in the database, and pass the stamp to `keep()` with the lookup's result.
         The cache uses the stamp to detect when that result has become stale.
         """
-        key_slot, bucket_slot = slot_of_key(bucket, key), slot_of_bucket(bucket)
-        return Stamp(key_slot, self._values[key_slot], bucket_slot, self._values[bucket_slot])
+        key_counter, bucket_counter = counter_of_key(bucket, key), counter_of_bucket(bucket)
+        return Stamp(key_counter, self._values[key_counter], bucket_counter, self._values[bucket_counter])
 
     def keep(self, bucket: str, key: str, lookup: Lookup, stamp: Stamp, *, inline: bool) -> None:
         """Cache the result of a database lookup.
@@ -98,21 +98,21 @@ class PointCache:
         found = self._buckets.get(name)
         if found is None:
             return None
-        bucket, slot, generation = found
-        if self._values[slot] == generation:
+        bucket, counter, generation = found
+        if self._values[counter] == generation:
             return bucket
         del self._buckets[name]
         return None
 
     def stamp_bucket(self, name: str) -> tuple[int, int]:
-        slot = slot_of_bucket(name)
-        return slot, self._values[slot]
+        counter = counter_of_bucket(name)
+        return counter, self._values[counter]
 
     def keep_bucket(self, bucket: Bucket, stamp: tuple[int, int]) -> None:
-        slot, generation = stamp
+        counter, generation = stamp
         if generation & 1:
             return
-        self._buckets[bucket.name] = (bucket, slot, generation)
+        self._buckets[bucket.name] = (bucket, counter, generation)
         if len(self._buckets) > BUCKETS_MAX:
             self._buckets.popitem(last=False)
 

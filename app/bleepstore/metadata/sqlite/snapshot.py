@@ -112,8 +112,8 @@ class SqliteCopy(MetadataCopy):
 
     def pieces(self, piece_bytes: int) -> Iterator[bytes]:
         with open(self._path, "rb") as file:
-            while piece := file.read(piece_bytes):
-                yield piece
+            while chunk := file.read(piece_bytes):
+                yield chunk
 
     def check(self) -> None:
         """Run SQLite's quick integrity check on the copy. Raises: ServiceUnavailable."""
@@ -225,7 +225,7 @@ class _Log:
         return file_size(self._path) - self._began_bytes
 
 
-def restore(path: str, pieces: Iterable[bytes], edit_notes: EditNotes) -> None:
+def restore(path: str, chunks: Iterable[bytes], edit_notes: EditNotes) -> None:
     """Restore a snapshot of the database to `path`, atomically and durably. `path` must not exist yet.
 
     The snapshot's leases are dropped, because the processes that held them are gone.
@@ -245,7 +245,7 @@ def restore(path: str, pieces: Iterable[bytes], edit_notes: EditNotes) -> None:
         for each in (*_auxiliary_files(path), unfinished, *_auxiliary_files(unfinished)):
             _remove(each)
         with open(file_modes.open_file(unfinished, os.O_WRONLY | os.O_EXCL), "wb") as file:
-            file.writelines(pieces)
+            file.writelines(chunks)
         migrate(unfinished)
         _prepare_restored(unfinished, edit_notes)
         _sync(unfinished)

@@ -16,7 +16,7 @@ from bleepstore.domain.types import Health, Lookup
 from bleepstore.metadata.base import EditNotes
 from bleepstore.metadata.sql import properties, verify
 from bleepstore.metadata.sql.execution import Request
-from bleepstore.metadata.sql.generations import Slots
+from bleepstore.metadata.sql.generations import GenerationCounters
 from bleepstore.metadata.sql.mutation import Mutation, Step
 from bleepstore.metadata.sql.store import SqlStore
 from bleepstore.metadata.sqlite.cache import PointCache
@@ -72,7 +72,7 @@ class SqliteStore(SqlStore):
         self._cache_max_bytes = cache_max_bytes
         self.watch: WriterObserver | None = None  # receives the writer's measurements; set it before `open`
         self._files: OpenFiles | None = None
-        self._slots: Slots | None = None
+        self._generations: GenerationCounters | None = None
         self._reader: Reader | None = None
         self._writer: Writer | None = None
         self._write_lock: FairWriteLock | None = None
@@ -133,9 +133,9 @@ class SqliteStore(SqlStore):
     def _open(self, files: OpenFiles) -> None:
         reader = Reader(self.path)
         space = DiskSpace(self.path, self._reserve_bytes)
-        slots = _open_slots(self.path, space)
+        generations = _open_generations(self.path, space)
         write_lock = FairWriteLock(self.path)
-        cache = PointCache(slots, self._cache_max_bytes) if self._cache_max_bytes else None
+        cache = PointCache(generations, self._cache_max_bytes) if self._cache_max_bytes else None
         connect = partial(open_writer, self.path, self._synchronous)
         # With an older SQLite, no connection may checkpoint while another one writes, not even in the same process
         # (version_check.py).
@@ -152,7 +152,7 @@ class SqliteStore(SqlStore):
             write_lock,
             space,
             keeper,
-            slots,
+            generations,
             self._now_ms,
             self._wait_max_s,
             self.watch,
@@ -164,10 +164,10 @@ class SqliteStore(SqlStore):
             writer.start()
         except BaseException:
             reader.close()
-            slots.close()
+            generations.close()
             write_lock.close()
             raise
-        self._reader, self._writer, self._write_lock, self._slots = reader, writer, write_lock, slots
+        self._reader, self._writer, self._write_lock, self._generations = reader, writer, write_lock, generations
 
     def close(self) -> None:
         files, self._files = self._files, None
@@ -179,11 +179,11 @@ class SqliteStore(SqlStore):
             self._reader.close()
         if self._write_lock is not None:
             self._write_lock.close()
-        if self._slots is not None:
-            self._slots.close()
+        if self._generations is not None:
+            self._generations.close()
         if files is not None:
             files.close()
-        self._reader = self._writer = self._write_lock = self._slots = None
+        self._reader = self._writer = self._write_lock = self._generations = None
 
     @contextmanager
     def standing_aside(self) -> Iterator[None]:
@@ -292,7 +292,7 @@ def _enter(path: str) -> OpenFiles:
     return files
 
 
-def _open_slots(path: str, space: DiskSpace) -> Slots:
+def _open_generations(path: str, space: DiskSpace) -> GenerationCounters:
     """Open the shared file of generation counters, which processes use to check that cached reads are still valid.
 
     If the file cannot be created because the disk is full, delete the ballast (a file that reserves disk space) and try
@@ -302,11 +302,11 @@ def _open_slots(path: str, space: DiskSpace) -> Slots:
     """
     try:
         try:
-            return Slots(path)
+            return GenerationCounters(path)
         except OSError:
             if not space.drop_ballast():
                 raise
-            return Slots(path)
+            return GenerationCounters(path)
     except OSError as error:
         raise ServiceUnavailable(f"{path}.slots cannot be created: {error}") from error
 

@@ -28,7 +28,7 @@ from bleepstore.domain.errors import S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import Health
 from bleepstore.metadata.sql import changes
 from bleepstore.metadata.sql.execution import Request, execute
-from bleepstore.metadata.sql.generations import IDENTITIES_SLOT, Slots
+from bleepstore.metadata.sql.generations import IDENTITIES_COUNTER, GenerationCounters
 from bleepstore.metadata.sql.mutation import Outcome
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
 from bleepstore.metadata.sqlite.connections import sync_log
@@ -72,7 +72,7 @@ class Writer:
         write_lock: FairWriteLock,
         space: DiskSpace,
         keeper: WalKeeper,
-        slots: Slots,
+        generations: GenerationCounters,
         now_ms: Callable[[], int] = runtime.now_ms,
         wait_max_s: float = runtime.QUEUE_WAIT_MAX_S,
         watch: WriterObserver | None = None,
@@ -92,7 +92,7 @@ class Writer:
         self._write_lock = write_lock
         self._space = space
         self._keeper = keeper
-        self._slots = slots
+        self._generations = generations
         self._housekeeping = Housekeeping(space)
         self._now_ms = now_ms
         self._wait_max_s = wait_max_s
@@ -327,18 +327,18 @@ class Writer:
         Return the tickets of the requests that have not been executed yet.
         """
         done, rest = tickets[: len(outcomes)], tickets[len(outcomes) :]
-        slots = _slots_of(done, outcomes)
-        if self._slots.values[IDENTITIES_SLOT] & 1:
+        counters = _counters_of(done, outcomes)
+        if self._generations.values[IDENTITIES_COUNTER] & 1:
             # The identities counter is odd, so a writer died during its commit. Make the counter even with this commit.
             # Identities change so rarely that it could otherwise stay odd, and disable caching, for a long time.
-            slots.append(IDENTITIES_SLOT)
-        self._slots.begin(slots)
+            counters.append(IDENTITIES_COUNTER)
+        self._generations.begin(counters)
         began_s = time.perf_counter()
         try:
             connection.execute("COMMIT")
         except apsw.FullError as error:
             # A commit takes effect with its last page, which did not fit on the disk. So the commit certainly failed.
-            self._slots.end(slots)
+            self._generations.end(counters)
             return self._start_over(tickets, error, may_retry)
         except apsw.Error as error:
             self._last_failure = f"a commit failed: {error}"
@@ -352,7 +352,7 @@ class Writer:
         except apsw.Error as error:
             self._last_failure = f"a sync failed: {error}"
             return _fail_as_unknown(done, rest, error)
-        self._slots.end(slots)
+        self._generations.end(counters)
         if self._watch is not None:
             self._watch.committed(len(done), time.perf_counter() - began_s)
         self._last_failure = ""
@@ -465,25 +465,25 @@ def _fail_as_unknown(done: list[Ticket], rest: list[Ticket], error: Exception) -
     The requests in `done` were part of the commit, and fail with OutcomeUnknown. Those in `rest` were never executed,
     and are rejected.
     """
-    # The affected keys and buckets stay marked as "commit in progress", because `Slots.end()` is not called. Reads of
-    # those keys and buckets therefore bypass the cache in every process (metadata/sql/generations.py).
+    # The affected keys and buckets stay marked as "commit in progress", because `GenerationCounters.end()` is not
+    # called. Reads of those keys and buckets therefore bypass the cache in every process (metadata/sql/generations.py).
     fail(done, outcome_unknown(error))
     fail(rest, rejection_for(error))
     return []
 
 
-def _slots_of(tickets: list[Ticket], outcomes: list[object]) -> list[int]:
-    """Return the cache slots to invalidate when these requests commit.
+def _counters_of(tickets: list[Ticket], outcomes: list[object]) -> list[int]:
+    """Return the indexes of the generation counters to advance when these requests commit.
 
-    Each successful request reports the slot of the data that it changed. A slot is the number of a generation counter
-    (metadata/sql/generations.py). Incrementing that counter makes all processes discard their cached reads of the data.
+    Each successful request reports the counter of the data that it changed (metadata/sql/generations.py). Advancing
+    that counter makes all processes discard their cached reads of the data.
     """
     found = [
-        ticket.item.slot()
+        ticket.item.counter()
         for ticket, outcome in zip(tickets, outcomes, strict=True)
         if not isinstance(outcome, Exception)
     ]
     for ticket in tickets:
         if ticket.item.members:
-            found += [member.slot() for member in ticket.item.members]
-    return [slot for slot in found if slot is not None]
+            found += [member.counter() for member in ticket.item.members]
+    return [counter for counter in found if counter is not None]

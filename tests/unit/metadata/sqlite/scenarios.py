@@ -9,7 +9,7 @@ from pathlib import Path
 
 from bleepstore.domain.types import BlobRef, Condition, Content, NewBucket, NewVersion
 from bleepstore.metadata.sql.execution import Request
-from bleepstore.metadata.sql.generations import Slots
+from bleepstore.metadata.sql.generations import GenerationCounters
 from bleepstore.metadata.sql.objects import PUBLISH_BLOB, PUBLISH_INLINE
 from bleepstore.metadata.sql.params import of_version
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
@@ -62,12 +62,14 @@ def running_writer(
     connect = partial(open_writer, path, synchronous, vfs)
     background = CheckpointThread(connect) if in_background else None
     keeper = WalKeeper(path, bounds or space.bounds, lambda older_than_s: 0, background=background)
-    slots = Slots(path)
-    writer = Writer(connect, write_lock, space, keeper, slots, wait_max_s=wait_max_s, is_lazy=synchronous == "normal")
+    generations = GenerationCounters(path)
+    writer = Writer(
+        connect, write_lock, space, keeper, generations, wait_max_s=wait_max_s, is_lazy=synchronous == "normal"
+    )
     writer.start()
     try:
         yield writer
     finally:
         writer.stop()
-        slots.close()
+        generations.close()
         write_lock.close()

@@ -25,12 +25,12 @@ from bleepstore.domain.types import (
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.metadata.sql import buckets, changes, garbage, objects, uploads
 from bleepstore.metadata.sql.generations import (
+    COUNTERS,
     KINDS_OF_BUCKETS,
     KINDS_OF_KEYS,
-    SLOTS,
-    Slots,
-    slot_of_bucket,
-    slot_of_key,
+    GenerationCounters,
+    counter_of_bucket,
+    counter_of_key,
 )
 from bleepstore.metadata.sql.mutation import Mutation
 from bleepstore.metadata.sqlite.cache import ENTRY_BYTES, PointCache
@@ -42,8 +42,8 @@ OF_UPLOADS = {"create_upload", "put_part", "abort_upload"}  # incomplete uploads
 
 
 @pytest.fixture
-def slots(tmp_path: Path) -> Slots:
-    return Slots(str(tmp_path / "db"))
+def generations(tmp_path: Path) -> GenerationCounters:
+    return GenerationCounters(str(tmp_path / "db"))
 
 
 def found(key: str, body: bytes | None = b"", bucket: str = BUCKET) -> Lookup:
@@ -57,53 +57,53 @@ def keep(cache: PointCache, key: str, body: bytes = b"") -> None:
     cache.keep(BUCKET, key, found(key, body), cache.stamp(BUCKET, key), inline=True)
 
 
-def change(slots: Slots, slot: int) -> None:
-    slots.begin([slot])
-    slots.end([slot])
+def change(generations: GenerationCounters, counter: int) -> None:
+    generations.begin([counter])
+    generations.end([counter])
 
 
-def test_what_was_kept_is_found_until_its_key_or_its_bucket_changes(slots: Slots) -> None:
-    cache = PointCache(slots, 1 << 20)
-    for slot in (slot_of_key(BUCKET, "k"), slot_of_bucket(BUCKET)):
+def test_what_was_kept_is_found_until_its_key_or_its_bucket_changes(generations: GenerationCounters) -> None:
+    cache = PointCache(generations, 1 << 20)
+    for counter in (counter_of_key(BUCKET, "k"), counter_of_bucket(BUCKET)):
         keep(cache, "k", b"bytes")
         assert cache.get(BUCKET, "k", inline=True) == found("k", b"bytes")
         assert cache.get(BUCKET, "other", inline=True) is None
-        change(slots, slot)
+        change(generations, counter)
         assert cache.get(BUCKET, "k", inline=True) is None
     assert cache.size_bytes == 0
 
 
-def test_nothing_counts_while_somebody_commits(slots: Slots) -> None:
-    cache, slot = PointCache(slots, 1 << 20), slot_of_key(BUCKET, "k")
+def test_nothing_counts_while_somebody_commits(generations: GenerationCounters) -> None:
+    cache, counter = PointCache(generations, 1 << 20), counter_of_key(BUCKET, "k")
     keep(cache, "k")
-    slots.begin([slot])
+    generations.begin([counter])
     assert cache.get(BUCKET, "k", inline=True) is None
     keep(cache, "k")  # read during the change, so it may be the old or the new value
     assert cache.get(BUCKET, "k", inline=True) is None
-    slots.end([slot])
+    generations.end([counter])
     assert cache.get(BUCKET, "k", inline=True) is None
     keep(cache, "k")
     assert cache.get(BUCKET, "k", inline=True) is not None
 
 
-def test_a_read_that_began_before_a_change_is_not_kept_behind_it(slots: Slots) -> None:
-    cache = PointCache(slots, 1 << 20)
+def test_a_read_that_began_before_a_change_is_not_kept_behind_it(generations: GenerationCounters) -> None:
+    cache = PointCache(generations, 1 << 20)
     stamp = cache.stamp(BUCKET, "k")
-    change(slots, slot_of_key(BUCKET, "k"))
+    change(generations, counter_of_key(BUCKET, "k"))
     cache.keep(BUCKET, "k", found("k"), stamp, inline=True)
     assert cache.get(BUCKET, "k", inline=True) is None
 
 
-def test_the_next_change_mends_the_slot_that_a_dead_writer_left(slots: Slots) -> None:
-    cache, slot = PointCache(slots, 1 << 20), slot_of_key(BUCKET, "k")
-    slots.begin([slot])
-    change(slots, slot)
+def test_the_next_change_mends_the_slot_that_a_dead_writer_left(generations: GenerationCounters) -> None:
+    cache, counter = PointCache(generations, 1 << 20), counter_of_key(BUCKET, "k")
+    generations.begin([counter])
+    change(generations, counter)
     keep(cache, "k")
     assert cache.get(BUCKET, "k", inline=True) is not None
 
 
-def test_a_cache_keeps_to_its_bound_and_forgets_what_was_not_asked_for(slots: Slots) -> None:
-    cache = PointCache(slots, 20 * (ENTRY_BYTES + 100))
+def test_a_cache_keeps_to_its_bound_and_forgets_what_was_not_asked_for(generations: GenerationCounters) -> None:
+    cache = PointCache(generations, 20 * (ENTRY_BYTES + 100))
     for number in range(30):
         keep(cache, f"k{number}", bytes(100))
         cache.get(BUCKET, "k0", inline=True)
@@ -114,22 +114,22 @@ def test_a_cache_keeps_to_its_bound_and_forgets_what_was_not_asked_for(slots: Sl
     assert cache.get(BUCKET, "large", inline=True) is None
 
 
-def test_an_entry_without_its_bytes_serves_only_who_needs_none(slots: Slots) -> None:
-    cache = PointCache(slots, 1 << 20)
+def test_an_entry_without_its_bytes_serves_only_who_needs_none(generations: GenerationCounters) -> None:
+    cache = PointCache(generations, 1 << 20)
     cache.keep(BUCKET, "k", found("k", None), cache.stamp(BUCKET, "k"), inline=False)
     assert cache.get(BUCKET, "k", inline=True) is None
     assert cache.get(BUCKET, "k", inline=False) is not None
 
 
-def test_processes_share_one_map(slots: Slots, tmp_path: Path) -> None:
-    cache = PointCache(slots, 1 << 20)
+def test_processes_share_one_map(generations: GenerationCounters, tmp_path: Path) -> None:
+    cache = PointCache(generations, 1 << 20)
     keep(cache, "k")
-    other = Slots(str(tmp_path / "db"))
-    change(other, slot_of_key(BUCKET, "k"))
+    other = GenerationCounters(str(tmp_path / "db"))
+    change(other, counter_of_key(BUCKET, "k"))
     assert cache.get(BUCKET, "k", inline=True) is None
     other.close()
     # A hole in the file would cause SIGBUS on a full disk.
-    assert os.stat(tmp_path / "db.slots").st_blocks * 512 >= SLOTS * 8
+    assert os.stat(tmp_path / "db.slots").st_blocks * 512 >= COUNTERS * 8
 
 
 @pytest.mark.parametrize("module", [buckets, changes, garbage, objects, uploads])
@@ -201,17 +201,17 @@ def test_a_bucket_of_the_same_name_is_another_one(store: SqliteStore) -> None:
 def test_where_nobody_knows_the_outcome_nothing_is_remembered(tmp_path: Path) -> None:
     """A failed commit leaves its generation counters odd until the key next changes."""
     path = made_store(tmp_path).path
-    slots = Slots(path)
-    slot = slot_of_key(BUCKET, "k")
+    generations = GenerationCounters(path)
+    counter = counter_of_key(BUCKET, "k")
     disk = FaultyDisk()
     with running_writer(path, vfs=disk.vfs_name) as writer:
         writer.submit(put("k", b"first"))
-        assert slots.values[slot] == 2
+        assert generations.values[counter] == 2
         disk.failing["sync"] = apsw.IOError("no")
         with pytest.raises(OutcomeUnknown):
             writer.submit(put("k", b"second"))
-        assert slots.values[slot] % 2 == 1
+        assert generations.values[counter] % 2 == 1
         disk.failing.clear()
         writer.submit(put("k", b"third"))
-        assert slots.values[slot] == 4
-    slots.close()
+        assert generations.values[counter] == 4
+    generations.close()

@@ -21,17 +21,17 @@ from tests.unit.metadata.sqlite.test_foreign_log import publish
 DIES = """
 import os, signal, sys
 from bleepstore.metadata.features.identities import IdentityEdit
-from bleepstore.metadata.sql.generations import Slots
+from bleepstore.metadata.sql.generations import GenerationCounters
 from bleepstore.metadata.sqlite.store import SqliteStore
 
-before = Slots.{step}
+before = GenerationCounters.{step}
 def die(self, slots):
     slots = list(slots)
     if {when}:
         before(self, slots)
     if slots:
         os.kill(os.getpid(), signal.SIGKILL)
-Slots.{step} = die
+GenerationCounters.{step} = die
 store = SqliteStore(sys.argv[1])
 store.open()
 store.change_identities([IdentityEdit("user", "ann", "{{}}", None)])

@@ -22,7 +22,7 @@ from bleepstore.metadata.sql import (
     uploads,
     verify as verifying,
 )
-from bleepstore.metadata.sql.constraint_errors import refusal_in, s3_error
+from bleepstore.metadata.sql.constraint_errors import rejection_in, s3_error
 from bleepstore.metadata.sql.execution import execute
 from bleepstore.metadata.sql.listing import successor
 from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Mutation
@@ -74,7 +74,7 @@ def statements() -> dict[str, str]:
     """Return every statement of the engine, keyed by name."""
     found = {"LOG_CHANGE": LOG_CHANGE}
     for name, mutation in mutations().items():
-        texts = [mutation.plan, *(step.sql for step in mutation.steps), mutation.answer, mutation.recall]
+        texts = [mutation.plan, *(step.sql for step in mutation.steps), mutation.result, mutation.recall]
         found |= {f"{name}[{number}]": text for number, text in enumerate(texts) if text is not None}
     for module in MODULES:
         for name, value in vars(module).items():
@@ -172,10 +172,10 @@ def test_every_refusal_of_the_schema_has_its_answer(connection: apsw.Connection)
     for name in REFUSALS:
         with pytest.raises(apsw.ConstraintError) as caught:
             connection.execute("UPDATE plan SET refusal = ?", (name,))
-        assert refusal_in(str(caught.value)) == name
+        assert rejection_in(str(caught.value)) == name
         if name not in ("repeated", "nothing_to_do"):
             assert s3_error(name).status >= 400
-    assert refusal_in("UNIQUE constraint failed: versions.bucket_id, versions.key") is None
+    assert rejection_in("UNIQUE constraint failed: versions.bucket_id, versions.key") is None
 
 
 def test_a_plan_row_has_the_columns_that_steps_ask_for() -> None:
