@@ -62,10 +62,10 @@ class Permissions:
 
         Apart from the root user, users who are defined in the server's configuration cannot perform admin actions.
         """
-        member = self.request.principal.member
-        if self.is_root or not isinstance(member, IamIdentity):
+        identity = self.request.principal.member
+        if self.is_root or not isinstance(identity, IamIdentity):
             return self.is_root
-        return member.account.is_root and admin_actions.allow(member.own_policies, action, partial(self._value, {}))
+        return identity.account.is_root and admin_actions.allow(identity.own_policies, action, partial(self._value, {}))
 
     def require(self, *actions: str) -> None:
         """Check that the caller may perform at least one of these admin actions."""

@@ -57,8 +57,8 @@ def may_federate(call: Call, role: Role, action: str, provider_names: frozenset[
     ":provider/NAME", as in `Principals.roles`.
     """
     account = call.identities.root
-    member = IamIdentity("", account, IdentityPolicies(()), roles=provider_names)
-    caller = Principal(account.id, member=member)
+    identity = IamIdentity("", account, IdentityPolicies(()), roles=provider_names)
+    caller = Principal(account.id, member=identity)
     known = _with_request(call, values)
     trust = identity_policies.load_trust(role.trust)
     if trust.verdict(caller, action, _ROLE, known) is Verdict.DENIED:

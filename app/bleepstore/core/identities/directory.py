@@ -323,8 +323,10 @@ class Identities:
             return found if found is None or not session.name else _federated(found, session.name)
         limits = self._limits(session.limits)
         if not session.role:
-            member = IamIdentity("", self.root, IdentityPolicies(self._named(session.policies), limits), values=values)
-            return _federated(Principal(self.root.id, session.name, access_key, member=member), session.name)
+            identity = IamIdentity(
+                "", self.root, IdentityPolicies(self._named(session.policies), limits), values=values
+            )
+            return _federated(Principal(self.root.id, session.name, access_key, member=identity), session.name)
         role = self.find(Role, session.role)
         if role is None or (
             _was_created_after(role, session) if session.ties is None else role.id != session.ties.role_id
@@ -341,14 +343,14 @@ class Identities:
             **values,
         }
         name = f"{role.name}/{session.name}"
-        member = IamIdentity(
+        identity = IamIdentity(
             f"{SESSION_ARN_PREFIX}assumed-role/{name}",
             self.root,
             IdentityPolicies(list(self.policies_of(role)), limits),
             roles=frozenset({role.name, name}),
             values=own,
         )
-        return Principal(self.root.id, name, access_key, member=member)
+        return Principal(self.root.id, name, access_key, member=identity)
 
     def _limits(self, limits: PolicyLimits) -> list[list[Policy]]:
         """Load the policies that restrict a session or an access key.
@@ -466,16 +468,16 @@ def _federated(principal: Principal, name: str) -> Principal:
     The copy has the same permissions and restrictions. When policies are evaluated, the caller's ARN and user id are
     those of the federated user.
     """
-    member = principal.member
-    assert isinstance(member, IamIdentity), "a federated user has limits"
+    identity = principal.member
+    assert isinstance(identity, IamIdentity), "a federated user has limits"
     own = {
-        **member.values,
+        **identity.values,
         "aws:username": None,
         "aws:userid": (f"{ACCOUNT_ID}:{name}",),
         "aws:principaltype": ("FederatedUser",),
     }
     arn = f"{SESSION_ARN_PREFIX}federated-user/{name}"
-    return replace(principal, name=name, is_root=False, member=replace(member, arn=arn, user="", values=own))
+    return replace(principal, name=name, is_root=False, member=replace(identity, arn=arn, user="", values=own))
 
 
 def _built_in() -> Iterator[tuple[str, ManagedPolicy]]:

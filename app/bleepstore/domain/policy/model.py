@@ -56,12 +56,12 @@ class Principals:
             return True
         if principal.is_anonymous:
             return False
-        member = principal.member
-        if member is None or principal.is_account:
+        identity = principal.member
+        if identity is None or principal.is_account:
             return principal.id in self.ids or principal.name in self.names or (self.root and principal.is_root)
-        if with_account and self.cover(member.account):
+        if with_account and self.cover(identity.account):
             return True
-        return (member.user in self.names) if member.user else not self.roles.isdisjoint(member.roles)
+        return (identity.user in self.names) if identity.user else not self.roles.isdisjoint(identity.roles)
 
 
 class PatternSet:

@@ -173,10 +173,10 @@ def _name_of(principal: Principal) -> str:
 
     All sessions of a role share one name, so that starting a new session does not evade the limit.
     """
-    member = principal.member
-    if member is None or member.user:
+    identity = principal.member
+    if identity is None or identity.user:
         return principal.name
-    return member.arn.rpartition("/")[0] if member.roles else member.arn
+    return identity.arn.rpartition("/")[0] if identity.roles else identity.arn
 
 
 @lru_cache(maxsize=NETWORKS_CACHED_MAX)

@@ -45,8 +45,8 @@ def list_buckets(request: S3Request) -> S3Response:
             region=query.get("bucket-region") or None,
         ),
     )
-    member = request.principal.member
-    if request.enforces_access and member is not None and not _may(request, "s3:ListAllMyBuckets", None):
+    identity = request.principal.member
+    if request.enforces_access and identity is not None and not _may(request, "s3:ListAllMyBuckets", None):
         visible = tuple(each for each in runtime.paced(page.entries) if _is_visible(request, each.name))
         if not visible and not page.is_truncated:
             raise AccessDenied
