@@ -25,7 +25,7 @@ from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.errors import AccessDenied, InvalidRequest, MalformedXML
 from bleepstore.domain.identities import Actor, User
 from bleepstore.domain.policy import identity as identity_policies
-from bleepstore.domain.policy.globs import SHORT_PIECE_MAX_CHARS, _starts_of_long
+from bleepstore.domain.policy.globs import SHORT_SEGMENT_MAX_CHARS, _starts_of_long
 from bleepstore.domain.policy.model import Verdict
 from bleepstore.domain.policy.patterns import Pattern
 from bleepstore.domain.principals import Principal
@@ -119,7 +119,7 @@ def test_a_value_that_is_named_often_is_neither_copied_nor_searched_often() -> N
     values = {"v": ("a" * 4_000 + "b",)}.get
     glob = Pattern("${v}" * 1_000, with_variables=True).glob(values)
     assert glob is not None
-    assert max(len(piece) for run in glob.runs for piece in run) == 4_001
+    assert max(len(segment) for run in glob.runs for segment in run) == 4_001
     patterns = [Pattern(f"*${{v}}?{number}*", with_variables=True) for number in range(50)]
     before = _starts_of_long.cache_info().hits
     assert not any(each.matches("a" * 8_000, values) for each in patterns)
@@ -129,7 +129,7 @@ def test_a_value_that_is_named_often_is_neither_copied_nor_searched_often() -> N
 def test_patterns_with_variables_match_as_regular_expressions_would() -> None:
     chance = random.Random(7)
     for _ in range(2_000):
-        value = chance.choice(["", "a", "*", "?b", "ab" * SHORT_PIECE_MAX_CHARS])
+        value = chance.choice(["", "a", "*", "?b", "ab" * SHORT_SEGMENT_MAX_CHARS])
         pattern = chance.choices(["a", "b", "*", "?", "${v}"], k=chance.randrange(1, 6))
         text = "".join(chance.choices(["a", "b", value], k=chance.randrange(6)))
         meant = "".join({"*": ".*", "?": ".", "${v}": re.escape(value)}.get(each, each) for each in pattern)

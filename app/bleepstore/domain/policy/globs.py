@@ -14,7 +14,7 @@ Run = tuple[str, ...]
 # In the worst case, `str.find` takes time proportional to the text's length times the substring's length. Above these
 # limits, the search uses bit masks instead.
 SEARCHED_MAX_CHARS = 2_048
-SHORT_PIECE_MAX_CHARS = 64
+SHORT_SEGMENT_MAX_CHARS = 64
 
 
 class Glob:
@@ -22,21 +22,21 @@ class Glob:
 
     __slots__ = ("chars_min", "runs")
 
-    def __init__(self, pieces: Iterable[tuple[str, bool]]) -> None:
+    def __init__(self, segments: Iterable[tuple[str, bool]]) -> None:
         """Compile (string, has_wildcards) pairs. If `has_wildcards` is false, `*` and `?` in the string are literal."""
         runs: list[list[str]] = [[]]
-        for text, has_wildcards in pieces:
+        for text, has_wildcards in segments:
             for number, between in enumerate(text.split("*") if has_wildcards else (text,)):
                 # An empty run between two stars would match everywhere.
                 if number and (runs[-1] or len(runs) == 1):
                     runs.append([])
-                for count, piece in enumerate(between.split("?") if has_wildcards else (between,)):
+                for count, segment in enumerate(between.split("?") if has_wildcards else (between,)):
                     if count:
                         runs[-1].append("")
-                    if piece:
+                    if segment:
                         # Adjacent strings are not joined, because that would copy the value of a policy variable such
                         # as ${aws:username}. The value may be long, and a pattern may repeat the variable many times.
-                        runs[-1].append(piece)
+                        runs[-1].append(segment)
         self.runs: tuple[Run, ...] = tuple(map(tuple, runs))
         self.chars_min = sum(map(_chars, self.runs))
 
@@ -109,39 +109,39 @@ def _is_at(text: str, at: int, run: Run) -> bool:
 
     The caller must ensure that the run fits within the text.
     """
-    for piece in run:
-        if not text.startswith(piece, at):
+    for segment in run:
+        if not text.startswith(segment, at):
             return False
-        at += len(piece) or 1
+        at += len(segment) or 1
     return True
 
 
 def _find(text: str, run: Run, start: int, end: int) -> int:
     """Return the position of the first match of `run` within text[start:end], or -1 if there is none.
 
-    A run is a piece of a pattern, and never contains `*`.
+    A run is a part of a pattern, and never contains `*`.
     """
-    if len(run) == 1 and 0 < len(run[0]) <= SHORT_PIECE_MAX_CHARS and len(text) <= SEARCHED_MAX_CHARS:
+    if len(run) == 1 and 0 < len(run[0]) <= SHORT_SEGMENT_MAX_CHARS and len(text) <= SEARCHED_MAX_CHARS:
         return text.find(run[0], start, end)
     last = end - _chars(run)
     if last < start:
         return -1
-    # Keep one bit for each position where the run could start. Each piece clears the positions where it does not match.
+    # Keep one bit for each position where the run could start. Each segment clears those where it does not match.
     left = ((1 << (last - start + 1)) - 1) << start
     offset = 0
-    for piece in run:
-        if piece:
-            left &= (_starts if len(piece) <= SHORT_PIECE_MAX_CHARS else _starts_of_long)(text, piece) >> offset
+    for segment in run:
+        if segment:
+            left &= (_starts if len(segment) <= SHORT_SEGMENT_MAX_CHARS else _starts_of_long)(text, segment) >> offset
             if not left:
                 return -1
-        offset += len(piece) or 1
+        offset += len(segment) or 1
     return (left & -left).bit_length() - 1
 
 
-def _starts(text: str, piece: str) -> int:
-    """Return the positions at which `piece` begins in `text`, as a bit mask."""
+def _starts(text: str, segment: str) -> int:
+    """Return the positions at which `segment` begins in `text`, as a bit mask."""
     positions, found = _positions(text), -1
-    for offset, char in enumerate(piece):
+    for offset, char in enumerate(segment):
         found &= positions[char] >> offset
         if not found:
             break

@@ -37,17 +37,17 @@ class Pattern:
     If it has no variables (`has_variables` is false), matching it does not need any values from a request.
     """
 
-    __slots__ = ("_pieces", "has_variables", "text")
+    __slots__ = ("_segments", "has_variables", "text")
 
     def __init__(self, text: str, *, with_variables: bool = False) -> None:
         self.text = text
-        self._pieces = _pieces(text) if with_variables and "${" in text else (text,)
-        self.has_variables = any(isinstance(piece, Variable) for piece in self._pieces)
+        self._segments = _segments(text) if with_variables and "${" in text else (text,)
+        self.has_variables = any(isinstance(segment, Variable) for segment in self._segments)
 
     @property
     def head(self) -> str:
         """The literal prefix of the pattern, up to its first wildcard or variable."""
-        first = self._pieces[0]
+        first = self._segments[0]
         return first.partition("*")[0].partition("?")[0] if isinstance(first, str) else ""
 
     def glob(self, values: Values) -> Glob | None:
@@ -60,9 +60,12 @@ class Pattern:
         """
         if not self.has_variables:
             return Glob(((self.text, True),))
-        pieces = [(piece, True) if isinstance(piece, str) else (_value(piece, values), False) for piece in self._pieces]
-        found = [(text, has_wildcards) for text, has_wildcards in pieces if text is not None]
-        return Glob(found) if len(found) == len(pieces) else None
+        segments = [
+            (segment, True) if isinstance(segment, str) else (_value(segment, values), False)
+            for segment in self._segments
+        ]
+        found = [(text, has_wildcards) for text, has_wildcards in segments if text is not None]
+        return Glob(found) if len(found) == len(segments) else None
 
     def asks(self, names: tuple[str, ...]) -> bool:
         """Return whether the pattern has a policy variable whose name starts with any of the prefixes in `names`.
@@ -70,7 +73,7 @@ class Pattern:
         The prefixes must be in lower case.
         """
         return self.has_variables and any(
-            isinstance(piece, Variable) and piece.name.lower().startswith(names) for piece in self._pieces
+            isinstance(segment, Variable) and segment.name.lower().startswith(names) for segment in self._segments
         )
 
     def matches(self, text: str, values: Values) -> bool:
@@ -84,21 +87,21 @@ class Pattern:
         """
         if not self.has_variables:
             return self.text
-        parts = [piece if isinstance(piece, str) else _value(piece, values) for piece in self._pieces]
+        parts = [segment if isinstance(segment, str) else _value(segment, values) for segment in self._segments]
         return None if None in parts else "".join(part for part in parts if part is not None)
 
 
-def _pieces(text: str) -> tuple[str | Variable, ...]:
-    pieces: list[str | Variable] = []
+def _segments(text: str) -> tuple[str | Variable, ...]:
+    segments: list[str | Variable] = []
     at = 0
     for found in _VARIABLE.finditer(text):
         if found.start() > at:
-            pieces.append(text[at : found.start()])
-        pieces.append(_variable(found.group(1)))
+            segments.append(text[at : found.start()])
+        segments.append(_variable(found.group(1)))
         at = found.end()
-    if at < len(text) or not pieces:
-        pieces.append(text[at:])
-    return tuple(pieces)
+    if at < len(text) or not segments:
+        segments.append(text[at:])
+    return tuple(segments)
 
 
 def _variable(inner: str) -> Variable:
