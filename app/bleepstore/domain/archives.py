@@ -45,7 +45,7 @@ class ArchiveMember(NamedTuple):
     modified_s: int
 
     @property
-    def is_folder(self) -> bool:
+    def is_directory(self) -> bool:
         return self.name.endswith("/")
 
 
@@ -67,12 +67,12 @@ def tar_header(member: ArchiveMember) -> bytes:
     if len(name) <= _USTAR_NAME_MAX and name.isascii() and size_bytes <= _USTAR_SIZE_MAX and "\0" not in name:
         # Build the header by hand: `tarfile` takes ten times as long, which matters for small files.
         start = name.encode().ljust(_USTAR_NAME_MAX, b"\0") + _USTAR % (size_bytes, modified_s)
-        kind = b"5" if member.is_folder else b"0"
+        kind = b"5" if member.is_directory else b"0"
         blank = b"".join((start, b"        ", kind, bytes(100), _USTAR_TAIL))
         return b"".join((start, b"%06o\0 " % sum(blank), kind, bytes(100), _USTAR_TAIL))
     info = tarfile.TarInfo(name)
     info.size, info.mtime = size_bytes, modified_s
-    if member.is_folder:
+    if member.is_directory:
         info.type = tarfile.DIRTYPE
     return info.tobuf(tarfile.PAX_FORMAT, "utf-8", "strict")
 
@@ -136,7 +136,7 @@ def zip_record(member: ArchiveMember, crc: int, offset: int, *, has_descriptor: 
             0,
             0,
             0,
-            _DIRECTORY if member.is_folder else _REGULAR_FILE,
+            _DIRECTORY if member.is_directory else _REGULAR_FILE,
             min(offset, _32_BITS),
         )
         + name

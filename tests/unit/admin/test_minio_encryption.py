@@ -7,7 +7,7 @@ import io
 import pytest
 
 from bleepstore.admin.minio import encryption as minio_sealing
-from bleepstore.admin.minio.encryption import HEADER_BYTES, PIECE_BYTES, TAG_BYTES, Unreadable
+from bleepstore.admin.minio.encryption import CHUNK_BYTES, HEADER_BYTES, TAG_BYTES, Unreadable
 from tests.support.components import require_python
 
 SECRET = "sécret-key-1"
@@ -20,9 +20,9 @@ class Answer(io.BytesIO):
 @pytest.mark.parametrize(
     "length",
     [
-        PIECE_BYTES,
-        PIECE_BYTES + 1,
-        *(pytest.param(n, marks=pytest.mark.full) for n in (1, PIECE_BYTES - 1, 2 * PIECE_BYTES)),
+        CHUNK_BYTES,
+        CHUNK_BYTES + 1,
+        *(pytest.param(n, marks=pytest.mark.full) for n in (1, CHUNK_BYTES - 1, 2 * CHUNK_BYTES)),
     ],
 )
 def test_what_either_side_encrypts_the_other_reads(length: int) -> None:
@@ -43,9 +43,9 @@ def test_chacha20_is_read_too() -> None:
 
 def test_a_changed_body_is_refused() -> None:
     """Truncation at a chunk boundary is detected too, because the last chunk is marked as final."""
-    sealed = minio_sealing.seal(b"x" * (PIECE_BYTES + 1), SECRET)
+    sealed = minio_sealing.seal(b"x" * (CHUNK_BYTES + 1), SECRET)
     changed = [
-        b"", sealed[:HEADER_BYTES], sealed[: HEADER_BYTES + PIECE_BYTES + TAG_BYTES], sealed[:-1], sealed + b"x",
+        b"", sealed[:HEADER_BYTES], sealed[: HEADER_BYTES + CHUNK_BYTES + TAG_BYTES], sealed[:-1], sealed + b"x",
         sealed[: HEADER_BYTES - 9] + b"\7" + sealed[HEADER_BYTES - 8 :],
     ]  # fmt: skip
     for body in changed:

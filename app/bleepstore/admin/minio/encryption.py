@@ -26,7 +26,7 @@ from bleepstore import runtime
 
 SALT_BYTES: Final = 32
 HEADER_BYTES: Final = SALT_BYTES + 1 + 8
-PIECE_BYTES: Final = 16 << 10
+CHUNK_BYTES: Final = 16 << 10
 TAG_BYTES: Final = 16
 KEY_MEMORY_KIB: Final = 64 << 10
 KEY_WAIT_MAX_S: Final = 10.0
@@ -56,7 +56,7 @@ def seal(text: bytes, secret_key: str) -> bytes:
 
 def _unseal(header: bytes, sealed: bytes, secret_key: str) -> bytes:
     cipher, nonce, header_tag = _derive_cipher(header, secret_key)
-    size = PIECE_BYTES + TAG_BYTES
+    size = CHUNK_BYTES + TAG_BYTES
     last = (len(sealed) - 1) // size
     try:
         return b"".join(
@@ -73,11 +73,11 @@ def _unseal(header: bytes, sealed: bytes, secret_key: str) -> bytes:
 
 def _seal(header: bytes, text: bytes, secret_key: str) -> bytes:
     cipher, nonce, header_tag = _derive_cipher(header, secret_key)
-    last = max(len(text) - 1, 0) // PIECE_BYTES
+    last = max(len(text) - 1, 0) // CHUNK_BYTES
     chunks = (
         cipher.encrypt(
             _chunk_nonce(nonce, at + 1),
-            text[at * PIECE_BYTES : (at + 1) * PIECE_BYTES],
+            text[at * CHUNK_BYTES : (at + 1) * CHUNK_BYTES],
             _associated_data(header_tag, at == last),
         )
         for at in range(last + 1)

@@ -29,7 +29,7 @@ SMALL_MAX_BYTES: Final = 1 << 20  # larger objects are streamed in chunks
 BATCH_MAX: Final = 128  # objects that are looked up and read together
 BATCH_MAX_BYTES: Final = 4 << 20  # a batch ends with the object that reaches this total
 READS_MAX: Final = 16  # concurrent reads per archive
-PIECE_BYTES: Final = 1 << 18  # small files are joined into chunks of at least this size
+CHUNK_BYTES: Final = 1 << 18  # small files are joined into chunks of at least this size
 DIRECTORY_IN_MEMORY_BYTES: Final = 1 << 20  # a larger ZIP central directory spills to a temporary file
 
 INCOMPLETE: Final = "ARCHIVE-IS-INCOMPLETE.txt"  # the last file of a failed archive; it is deliberately truncated
@@ -69,14 +69,14 @@ def write(store: Store, keys: Iterable[str], find: Find, writer: Writer) -> Chun
     Raises: any error from the callback `find` or from reading an object.
     """
     archive = _Archive(store, find, writer)
-    pieces = archive.pieces(keys)
-    return Chunks(OpenBody(next(pieces, b"")), _rest(archive, pieces))
+    chunks = archive.chunks(keys)
+    return Chunks(OpenBody(next(chunks, b"")), _rest(archive, chunks))
 
 
-def _rest(archive: _Archive, pieces: Iterator[bytes]) -> Iterator[OpenBody]:
+def _rest(archive: _Archive, chunks: Iterator[bytes]) -> Iterator[OpenBody]:
     try:
-        for piece in pieces:
-            yield OpenBody(piece)
+        for chunk in chunks:
+            yield OpenBody(chunk)
     except S3Error as error:
         if not archive.is_within_file:
             yield OpenBody(archive.incomplete(error))
@@ -90,7 +90,7 @@ class _Archive:
         self._writer = writer
         self.is_within_file = False  # whether the output so far ends in the middle of a file
 
-    def pieces(self, keys: Iterable[str]) -> Iterator[bytes]:
+    def chunks(self, keys: Iterable[str]) -> Iterator[bytes]:
         """Yield the archive's bytes. Raises: the error of the first object that fails."""
         pending: list[bytes] = []
         size_bytes = 0
@@ -106,7 +106,7 @@ class _Archive:
                     continue
                 pending += self._small(found.version, read)
                 size_bytes += len(read) + archives.BLOCK_BYTES
-                if size_bytes >= PIECE_BYTES:
+                if size_bytes >= CHUNK_BYTES:
                     yield b"".join(pending)
                     pending, size_bytes = [], 0
         yield b"".join(pending)
@@ -319,8 +319,8 @@ class _Directory:
     def read(self) -> Iterator[bytes]:
         if self._file is not None:
             self._file.seek(0)
-            while piece := runtime.offload(self._file.read, DIRECTORY_IN_MEMORY_BYTES):
-                yield piece
+            while chunk := runtime.offload(self._file.read, DIRECTORY_IN_MEMORY_BYTES):
+                yield chunk
             self._file.close()
         yield bytes(self._buffer)
 

@@ -69,7 +69,7 @@ class HardLinks:
                 raise _link_error(
                     file, "which does not appear earlier in the archive. Pack with tar --hard-dereference"
                 )
-            if not file.is_folder and _id(file.name) in self._targets:
+            if not file.is_directory and _id(file.name) in self._targets:
                 seen.add(_id(file.name))
 
     def key_of(self, link: TarEntry) -> str | None:
@@ -95,7 +95,7 @@ class HardLinks:
 
         Call this method for the entries in archive order.
         """
-        if not self._targets or file.is_folder or _id(file.name) not in self._targets:
+        if not self._targets or file.is_directory or _id(file.name) not in self._targets:
             return write
         target = self._targets[_id(file.name)] = _Target(key)
 

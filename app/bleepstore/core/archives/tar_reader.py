@@ -63,7 +63,7 @@ class TarEntry(NamedTuple):
 
     name: str
     size_bytes: int
-    is_folder: bool
+    is_directory: bool
     is_regular: bool
     same_as: str | None = None
 
@@ -128,15 +128,15 @@ class TarReader:
         name = _text(records.get(b"path")) or info.name
         if info.type == tarfile.GNUTYPE_SPARSE:
             raise InvalidRequest(f"{shown(name)} in the archive is a sparse file. Pack it without --sparse.")
-        is_folder = info.isdir() or info.type == _GNU_DUMPDIR
+        is_directory = info.isdir() or info.type == _GNU_DUMPDIR
         is_regular = info.type in _REGULAR and not any(key.startswith(b"GNU.sparse.") for key in records)
         if info.isreg() or info.type not in tarfile.SUPPORTED_TYPES:
             size_bytes = _number(records.get(b"size"), info.size)
             self._require_room(size_bytes)
-            self._left_bytes = 0 if is_folder else size_bytes
+            self._left_bytes = 0 if is_directory else size_bytes
             self._padding_bytes = size_bytes - self._left_bytes + -size_bytes % _BLOCK
         same_as = (_text(records.get(b"linkpath")) or info.linkname) if info.islnk() else None
-        return TarEntry(name, self._left_bytes, is_folder, is_regular, same_as)
+        return TarEntry(name, self._left_bytes, is_directory, is_regular, same_as)
 
     def _next_header(self) -> tuple[tarfile.TarInfo | None, dict[bytes, bytes]]:
         """Return the next entry's header (None at the end of the archive) and the records of its extended headers."""

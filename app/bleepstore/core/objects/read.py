@@ -102,10 +102,10 @@ class Chunks:
             self._body = b""
             return body
         wait, self._ahead = self._ahead, None
-        piece: bytes = self._threads.offload(next, body, b"") if wait is None else wait()
-        if piece and self._is_slow:
+        next_chunk: bytes = self._threads.offload(next, body, b"") if wait is None else wait()
+        if next_chunk and self._is_slow:
             self._ahead = self._threads.begin(next, body, b"")
-        return piece
+        return next_chunk
 
     def _close_body(self) -> None:
         body, self._body = self._body, b""

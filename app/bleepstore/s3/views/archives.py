@@ -24,11 +24,13 @@ if TYPE_CHECKING:
     from bleepstore.core.objects.write import NewObject
 
 _MINIO: Final = "x-amz-meta-minio-snowball-"
-PREFIX, IGNORE_FOLDERS, IGNORE_ERRORS = f"{_MINIO}prefix", f"{_MINIO}ignore-dirs", f"{_MINIO}ignore-errors"
+PREFIX, IGNORE_DIRECTORIES, IGNORE_ERRORS = f"{_MINIO}prefix", f"{_MINIO}ignore-dirs", f"{_MINIO}ignore-errors"
 STORED, LEFT_OUT = "x-bleepstore-objects-stored", "x-bleepstore-files-left-out"
 
 # Headers that apply to the archive itself and are not passed on to the extracted objects.
-_ARCHIVE_HEADERS: Final = frozenset({UNPACK, PREFIX, IGNORE_FOLDERS, IGNORE_ERRORS, "content-type", "content-encoding"})
+_ARCHIVE_HEADERS: Final = frozenset(
+    {UNPACK, PREFIX, IGNORE_DIRECTORIES, IGNORE_ERRORS, "content-type", "content-encoding"}
+)
 
 
 def unpack(request: S3Request) -> S3Response:
@@ -37,7 +39,7 @@ def unpack(request: S3Request) -> S3Response:
     condition = _condition(request)
     ignores_errors = _is_true(request, IGNORE_ERRORS)
     common = replace(request, headers=Headers(item for item in request.headers if item[0] not in _ARCHIVE_HEADERS))
-    mapper = _ObjectMapper(common, _prefix(request), ignores_folders=_is_true(request, IGNORE_FOLDERS))
+    mapper = _ObjectMapper(common, _prefix(request), ignores_directories=_is_true(request, IGNORE_DIRECTORIES))
     archive = Archive(request.store, mapper.template, request.payload, partial(require_client, request.payload))
     try:
         archive.check(mapper.object_for, ignores_errors=ignores_errors)
@@ -57,10 +59,10 @@ def unpack(request: S3Request) -> S3Response:
 class _ObjectMapper:
     """Maps each file in an archive to a new object. `template` has the properties that all the objects share."""
 
-    def __init__(self, request: S3Request, prefix: str, *, ignores_folders: bool) -> None:
+    def __init__(self, request: S3Request, prefix: str, *, ignores_directories: bool) -> None:
         self._request = request
         self._prefix = prefix
-        self._ignores_folders = ignores_folders
+        self._ignores_directories = ignores_directories
         self.template = new_object(request)
         # Only a policy can give different permissions to different object keys. If no policy applies, a caller who may
         # write the archive's key may write any key.
@@ -71,10 +73,10 @@ class _ObjectMapper:
 
         Raises: AccessDenied, and the errors of `_check_file` and `check_key`.
         """
-        if file.is_folder and self._ignores_folders:
+        if file.is_directory and self._ignores_directories:
             return None
         name = file.name.removeprefix("./").lstrip("/")
-        if file.is_folder:
+        if file.is_directory:
             name = name.rstrip("/")
             if name in ("", "."):
                 return None  # the archive's root directory
@@ -100,7 +102,7 @@ def _check_file(file: TarEntry, name: str) -> None:
 
     If the entry's file type or the encoding of its name is the problem, the error explains how to repack the archive.
     """
-    if not (file.is_folder or file.is_regular or file.same_as is not None):
+    if not (file.is_directory or file.is_regular or file.same_as is not None):
         raise InvalidRequest(
             f"{shown(name)} in the archive is a symbolic link, a device or a sparse file, "
             "which cannot become an object. "

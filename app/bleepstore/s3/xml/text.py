@@ -79,9 +79,9 @@ def key_texts(texts: Sequence[str], encode: bool) -> Sequence[str]:
     return joined.decode().split("\0")
 
 
-def document(root: str, *pieces: str) -> bytes:
+def document(root: str, *fragments: str) -> bytes:
     """Return an XML document whose root element is in the S3 namespace, for a successful response."""
-    return "".join((HEAD, f'<{root} xmlns="{NAMESPACE}">', *pieces, f"</{root}>")).encode()
+    return "".join((HEAD, f'<{root} xmlns="{NAMESPACE}">', *fragments, f"</{root}>")).encode()
 
 
 def element(name: str, text: str) -> str:

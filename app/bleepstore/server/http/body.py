@@ -22,7 +22,7 @@ from bleepstore.server.http.transport import Transport
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
 
-PIECE_MAX_BYTES = 1 << 18  # the size of one read from a body that must be decoded (TLS or chunked)
+READ_MAX_BYTES = 1 << 18  # the size of one read from a body that must be decoded (TLS or chunked)
 LOW_WATER_BYTES = 1 << 18  # the hub waits for this many bytes, or the rest of the body, before a thread reads
 FAST_BYTES = 1 << 16  # after reading this many more bytes, a thread that finds no input may wait BRIEF_WAIT_MS once
 BRIEF_WAIT_MS = 2
@@ -45,7 +45,7 @@ class BodyReader:
         self._rest = head.content_length or 0  # bytes of the declared Content-Length that have not been received yet
         self._chunks = ChunkedDecoder(self._source) if head.is_chunked else None
         self._is_plain = not (head.is_chunked or transport.is_secure)
-        self._piece = b""  # decoded but not yet returned, if the body uses TLS or chunked coding
+        self._decoded = b""  # decoded but not yet returned, if the body uses TLS or chunked coding
         self._waited_s = 0.0  # time spent waiting for the client, not yet reported to the rate check
         self._fast_bytes = 0  # received since a thread last waited BRIEF_WAIT_MS for more
         self._failure: S3Error | None = None
@@ -57,7 +57,7 @@ class BodyReader:
     @property
     def is_consumed(self) -> bool:
         """Whether the whole body has been received and handed to the application."""
-        if self._piece:
+        if self._decoded:
             return False
         return self._chunks.is_done if self._chunks else self._rest == 0
 
@@ -83,8 +83,8 @@ class BodyReader:
         with self._translating_errors():
             if self.awaits_continue:
                 self._send_continue()
-            if self._piece:
-                return self._take_piece(max_bytes)
+            if self._decoded:
+                return self._take_decoded(max_bytes)
             if self.is_consumed:
                 return b""
             if self._chunks:
@@ -107,8 +107,8 @@ class BodyReader:
             if self.is_consumed:
                 return False
             if not self._is_plain:
-                self._piece = self._piece or self.receive(PIECE_MAX_BYTES)
-                return bool(self._piece)
+                self._decoded = self._decoded or self.receive(READ_MAX_BYTES)
+                return bool(self._decoded)
             if not self._transport.buffered:
                 self._waited_s += self._transport.wait_paced(self._source.pace, min(self._rest, LOW_WATER_BYTES))
             return True
@@ -122,9 +122,9 @@ class BodyReader:
         Safe to call from any thread. Raises the same errors as `receive`.
         """
         if not self._is_plain:
-            piece = self._take_piece(len(room))
-            room[: len(piece)] = piece
-            return len(piece) or None
+            chunk = self._take_decoded(len(room))
+            room[: len(chunk)] = chunk
+            return len(chunk) or None
         if self.is_consumed:
             return None
         with self._translating_errors():
@@ -137,7 +137,7 @@ class BodyReader:
     def read(self, max_bytes: int) -> bytes:
         """Like `read_into`, but return the available bytes instead of copying them. Return b"" if there are none."""
         if not self._is_plain:
-            return self._take_piece(max_bytes)
+            return self._take_decoded(max_bytes)
         if self.is_consumed:
             return b""
         with self._translating_errors():
@@ -177,8 +177,8 @@ class BodyReader:
         self._fast_bytes = 0
         return self._transport.poll_input(BRIEF_WAIT_MS)
 
-    def _take_piece(self, max_bytes: int) -> bytes:
-        taken, self._piece = self._piece[:max_bytes], self._piece[max_bytes:]
+    def _take_decoded(self, max_bytes: int) -> bytes:
+        taken, self._decoded = self._decoded[:max_bytes], self._decoded[max_bytes:]
         return taken
 
     @contextmanager

@@ -13,7 +13,7 @@ from bleepstore.server.http.transport import Transport
 CHUNK_LINE_MAX_BYTES = 1_024
 CHUNK_MAX_BYTES = 1 << 50
 TRAILERS_MAX_BYTES = 8_190
-PIECES_MAX = 2_048  # the most chunks to join in one call; the buffer may hold thousands of one-byte chunks
+JOINED_CHUNKS_MAX = 2_048  # the most chunks to join in one call; the buffer may hold thousands of one-byte chunks
 
 # A chunk's size line: the size, then optional extensions. A bare CR or LF in an extension would allow request
 # smuggling.
@@ -75,18 +75,18 @@ class ChunkedDecoder:
         A client may send tiny chunks, so the chunks that are already buffered are joined into one result.
         """
         transport = self._source.transport
-        pieces: list[bytes] = []
+        chunks: list[bytes] = []
         room = max_bytes
-        while room and not self.is_done and len(pieces) < PIECES_MAX:
-            if self._rest == 0 and not self._next_chunk(may_wait=not pieces):
+        while room and not self.is_done and len(chunks) < JOINED_CHUNKS_MAX:
+            if self._rest == 0 and not self._next_chunk(may_wait=not chunks):
                 break
-            if self._rest and pieces and transport.buffered == 0:
+            if self._rest and chunks and transport.buffered == 0:
                 break
-            piece = self._source.receive(min(room, self._rest)) if self._rest else b""
-            self._rest -= len(piece)
-            room -= len(piece)
-            pieces.append(piece)
-        return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+            chunk = self._source.receive(min(room, self._rest)) if self._rest else b""
+            self._rest -= len(chunk)
+            room -= len(chunk)
+            chunks.append(chunk)
+        return chunks[0] if len(chunks) == 1 else b"".join(chunks)
 
     def _next_chunk(self, *, may_wait: bool) -> bool:
         """Advance to the data of the next chunk. After the last chunk, advance to the end of the trailers.

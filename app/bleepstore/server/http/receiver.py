@@ -130,16 +130,16 @@ class Receiver:
 
         This needs several recv calls, because each call returns only one record.
         """
-        pieces = [self._sock.recv(min(max_bytes, TLS_RECORD_BYTES))]
-        left = max_bytes - len(pieces[0])
+        chunks = [self._sock.recv(min(max_bytes, TLS_RECORD_BYTES))]
+        left = max_bytes - len(chunks[0])
         self._sock.settimeout(0.0)
-        while left and pieces[-1]:
+        while left and chunks[-1]:
             try:
-                pieces.append(self._sock.recv(min(left, TLS_RECORD_BYTES)))
+                chunks.append(self._sock.recv(min(left, TLS_RECORD_BYTES)))
             except OSError:  # nothing has arrived, or an error that the next call raises again
                 break
-            left -= len(pieces[-1])
-        return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+            left -= len(chunks[-1])
+        return chunks[0] if len(chunks) == 1 else b"".join(chunks)
 
     def receive_paced(self, max_bytes: int, pace: MinTransferRate) -> bytes:
         """Like `receive`, but wait as long as the client meets the minimum rate. Raises: TooSlow, Disconnected."""

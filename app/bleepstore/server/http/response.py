@@ -85,7 +85,7 @@ class Response:
             raise BadResponse("start_response was called twice")
         self._status = status
         self._headers = headers
-        return self._write_piece
+        return self._write_chunk
 
     def send(self, body: Iterable[bytes], *, may_keep: bool) -> bool:
         """Send the whole response. Return whether the connection can be reused.
@@ -107,7 +107,7 @@ class Response:
         elif span is not None and not self._transport.is_secure:
             self._send_span(span, body)
         else:
-            self._send_pieces(body)
+            self._send_chunks(body)
         return self.keeps_alive and not self._left
 
     # -- the body ------------------------------------------------------------------------------------------------
@@ -155,71 +155,71 @@ class Response:
             )
             self.keeps_alive = False
 
-    def _send_pieces(self, body: Iterable[bytes]) -> None:
-        pieces = iter(body)
-        first = next((piece for piece in pieces if piece), b"")
+    def _send_chunks(self, body: Iterable[bytes]) -> None:
+        chunks = iter(body)
+        first = next((chunk for chunk in chunks if chunk), b"")
         self._send_first(first, sum(map(len, body)) if isinstance(body, list | tuple) else None)
-        for piece in self._coalesced(pieces):
-            self._send(self._framed(piece))
+        for chunk in self._coalesced(chunks):
+            self._send(self._framed(chunk))
         if self._is_chunked:
             self._send(b"0\r\n\r\n")
         if self._left:
             _log.error("response.too_short", extra={"missing_bytes": self._left})
 
-    def _send_first(self, piece: bytes, length: int | None = None) -> None:
+    def _send_first(self, chunk: bytes, length: int | None = None) -> None:
         """Send the headers, if they have not been sent yet, and the first chunk of the body, which may be empty.
 
         If both are small, they are sent in one system call.
         """
         head = b"" if self.is_begun else self._make_head(length)
-        framed = self._framed(piece) if piece else b""
+        framed = self._framed(chunk) if chunk else b""
         if len(head) + len(framed) <= JOIN_MAX_BYTES:
             self._begin(head + framed)
         else:
             self._begin(head, more=True)
             self._send(framed)
 
-    def _coalesced(self, pieces: Iterator[bytes]) -> Iterator[bytes]:
+    def _coalesced(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
         """Iterate over the body's chunks, merging small ones if the body's length is known.
 
         If the length is unknown, each chunk is passed on immediately, because the client may be waiting for it.
         """
         if self._left is None:
-            yield from (piece for piece in pieces if piece)
+            yield from (chunk for chunk in chunks if chunk)
             return
         waiting: list[bytes] = []
         size = 0
-        for piece in pieces:
-            waiting.append(piece)
-            size += len(piece)
+        for chunk in chunks:
+            waiting.append(chunk)
+            size += len(chunk)
             if size >= JOIN_MAX_BYTES:
                 yield waiting[0] if len(waiting) == 1 else b"".join(waiting)
                 waiting, size = [], 0
         if size:
             yield b"".join(waiting)
 
-    def _framed(self, piece: bytes) -> bytes:
+    def _framed(self, chunk: bytes) -> bytes:
         """Return a chunk of the body as it must be sent, with chunked transfer coding applied if the response uses it.
 
         Bytes beyond the declared Content-Length are dropped, because the client would read them as the next response.
         """
         if self._is_chunked:
-            return b"%x\r\n%b\r\n" % (len(piece), piece)
+            return b"%x\r\n%b\r\n" % (len(chunk), chunk)
         if self._left is not None:
-            if len(piece) > self._left:
-                _log.error("response.too_long", extra={"surplus_bytes": len(piece) - self._left})
+            if len(chunk) > self._left:
+                _log.error("response.too_long", extra={"surplus_bytes": len(chunk) - self._left})
                 self.keeps_alive = False
-                piece = piece[: self._left]
-            self._left -= len(piece)
-        return piece
+                chunk = chunk[: self._left]
+            self._left -= len(chunk)
+        return chunk
 
-    def _write_piece(self, piece: bytes) -> None:
+    def _write_chunk(self, chunk: bytes) -> None:
         """Send a chunk of the body. This is the legacy `write` callable that WSGI's `start_response` returns.
 
         If an application sends its body this way, the connection is closed after the response.
         """
         if not self._is_bodiless():
-            self._send_first(piece)
+            self._send_first(chunk)
 
     # -- the response head ---------------------------------------------------------------------------------------
 
