@@ -30,7 +30,7 @@ def ask_all(admin: Admin, keys: Keys | None) -> dict[str, int]:
     }  # fmt: skip
 
 
-def test_an_unsigned_request_is_refused_everywhere(admin: Admin) -> None:
+def test_every_operation_rejects_an_unsigned_request(admin: Admin) -> None:
     """S-26. Paths that do not exist return the same error."""
     assert set(ask_all(admin, None).values()) == {401}
     for path in ("/admin/", "/admin/nothing", "/admin/users/x/y/z"):
@@ -38,7 +38,7 @@ def test_an_unsigned_request_is_refused_everywhere(admin: Admin) -> None:
         assert (answer.status, answer.headers["WWW-Authenticate"]) == (401, 'Bearer realm="administration"')
 
 
-def test_users_of_s3_may_do_nothing(admin: Admin, name: str) -> None:
+def test_s3_users_are_denied_every_admin_operation(admin: Admin, name: str) -> None:
     """S-26. This covers users defined in the configuration and users with full access to S3."""
     for keys in (CONFIGURED, user_with(admin, name, "readwrite", "AmazonS3FullAccess")):
         assert set(ask_all(admin, keys).values()) == {403}
@@ -51,7 +51,9 @@ def test_a_policy_allows_its_actions_and_no_others(admin: Admin, name: str) -> N
 
 
 @pytest.mark.parametrize("policy", ["consoleAdmin", "AdministratorAccess"])
-def test_an_administrator_may_do_everything_but_become_root(admin: Admin, name: str, policy: str) -> None:
+def test_an_administrator_may_call_every_operation_but_not_manage_root_keys(
+    admin: Admin, name: str, policy: str
+) -> None:
     keys = user_with(admin, name, policy)
     assert 403 not in ask_all(admin, keys).values()
     assert admin.ask("POST", "/admin/credentials", {"user": "root"}, keys=keys).code == "AccessDenied"
@@ -61,7 +63,7 @@ def test_an_administrator_may_do_everything_but_become_root(admin: Admin, name: 
     assert admin.ask("DELETE", f"/admin/credentials/{made}").status == 204
 
 
-def test_creating_a_user_with_policies_needs_the_right_to_attach_them(admin: Admin, name: str) -> None:
+def test_creating_a_user_with_policies_or_groups_needs_extra_permissions(admin: Admin, name: str) -> None:
     policy = {"Statement": {"Effect": "Allow", "Action": "admin:CreateUser"}, "Version": "2012-10-17"}
     assert admin.ask("PUT", f"/admin/policies/{name}", policy).status == 200
     keys = user_with(admin, name, name)
@@ -70,7 +72,7 @@ def test_creating_a_user_with_policies_needs_the_right_to_attach_them(admin: Adm
     assert admin.ask("POST", "/admin/users", {"name": f"{name}2"}, keys=keys).status == 201
 
 
-def test_a_narrowed_key_of_root_may_do_what_its_policy_allows(admin: Admin) -> None:
+def test_a_root_key_with_a_policy_is_limited_to_that_policy(admin: Admin) -> None:
     policy = {"Statement": {"Effect": "Allow", "Action": "admin:ListUsers"}, "Version": "2012-10-17"}
     made = admin.ask("POST", "/admin/credentials", {"user": "root", "policy": policy}).body
     keys = Keys(made["access_key"], made["secret_key"])
@@ -86,9 +88,7 @@ def test_a_wrong_token_is_refused(admin: Admin, authorization: str) -> None:
     assert admin.ask("GET", "/admin/status", headers={"Authorization": authorization}).status == 401
 
 
-def test_guesses_of_the_token_are_slowed_down_and_the_right_one_is_not(
-    start_server: StartServer, tmp_path: Path
-) -> None:
+def test_wrong_tokens_are_rate_limited_but_the_correct_token_is_not(start_server: StartServer, tmp_path: Path) -> None:
     port = free_port()
     limit = ("--server.limits.address_failures_per_min", "2", "--auth.admin_token", TOKEN)
     start_server("--server.admin_bind", f"127.0.0.1:{port}", *limit, **Clock(tmp_path).fields)
@@ -117,7 +117,7 @@ def test_without_a_token_only_signed_requests_work(start_server: StartServer) ->
     assert other.ask("GET", "/admin/status", keys=ROOT).body["status"] == "ok"
 
 
-def test_on_the_port_of_s3_admin_is_a_bucket(administered: RunningServer, admin: Admin) -> None:
+def test_admin_is_an_ordinary_bucket_name_on_the_s3_port(administered: RunningServer, admin: Admin) -> None:
     answer = raw.request(administered, "GET", "/admin/users")
     assert (answer.status, b"NoSuchBucket" in answer.body) == (404, True)
     administered.client().create_bucket(Bucket="admin")
@@ -128,6 +128,6 @@ def test_on_the_port_of_s3_admin_is_a_bucket(administered: RunningServer, admin:
 
 
 @pytest.mark.parametrize("path", ["/", "/photos", "/photos/k", "//admin/users", "/%61dmin/users", "/metrics", "/admin"])
-def test_the_listener_answers_nothing_of_s3(admin: Admin, path: str) -> None:
+def test_the_admin_listener_does_not_serve_s3_paths(admin: Admin, path: str) -> None:
     for method in ("GET", "PUT", "POST", "DELETE"):
         assert admin.ask(method, path).status == (302 if (method, path) == ("GET", "/") else 404)

@@ -48,7 +48,7 @@ def lists_groups(caller: Caller) -> bool:
         ([allow("*"), {"Effect": "Deny", "NotAction": ["s3:*", "iam:*"], "Resource": "*"}], False),
     ],
 )
-def test_a_statement_names_the_action_or_allows_everything(
+def test_admin_actions_need_an_explicit_or_unrestricted_allow(
     root: Caller, statements: list[Statement], is_allowed: bool
 ) -> None:
     """The statements are tested both as a user's policy and as the policy that limits an access key.
@@ -60,14 +60,14 @@ def test_a_statement_names_the_action_or_allows_everything(
 
 
 @pytest.mark.parametrize("condition", [PAST, HERE, PLAIN])
-def test_conditions_hold(root: Caller, condition: dict[str, Any]) -> None:
+def test_policy_conditions_apply_to_admin_actions(root: Caller, condition: dict[str, Any]) -> None:
     """Fails if `Permissions` does not supply the request's condition values."""
     assert lists_groups(root.user(allow("admin:*", Condition=condition)))
     assert not lists_groups(root.user(allow("*"), deny("admin:*", Condition=condition)))
 
 
 @pytest.mark.full
-def test_address_and_tls_are_those_that_a_trusted_proxy_tells(start_server: StartServer) -> None:
+def test_conditions_use_the_address_and_protocol_from_a_trusted_proxy(start_server: StartServer) -> None:
     """This also applies to tokens from `mc admin prometheus generate`. Fails if `current_request` ignores proxies."""
     port = free_port()
     server = start_server(
@@ -194,7 +194,7 @@ def refuse(root: Caller, action: str, target: str, request: list[Any], *, is_min
 
 
 @pytest.mark.parametrize(("action", "method", "path", "fields"), OURS)
-def test_what_iam_denies_is_refused(
+def test_denying_an_iam_action_blocks_the_equivalent_admin_operation(
     root: Caller, target: str, action: str, method: str, path: str, fields: Any
 ) -> None:
     """Fails if `Permissions.is_denied` returns False."""
@@ -204,12 +204,14 @@ def test_what_iam_denies_is_refused(
 @pytest.mark.parametrize(
     ("action", "path", "fields"), [*MINIOS, *(pytest.param(*each, marks=pytest.mark.full) for each in SEALED)]
 )
-def test_what_iam_denies_is_refused_to_mc(root: Caller, target: str, action: str, path: str, fields: Any) -> None:
+def test_denying_an_iam_action_blocks_the_equivalent_minio_admin_operation(
+    root: Caller, target: str, action: str, path: str, fields: Any
+) -> None:
     request = [OPERATIONS[path.partition("?")[0]].method, path, fields]
     refuse(root, action, target, request, is_minio=True, is_sealed=(action, path, fields) in SEALED)
 
 
-def test_the_tables_have_every_operation_on_identities() -> None:
+def test_the_denial_tables_cover_every_identity_operation() -> None:
     """Every new operation needs a row in the tables above, unless IAM has no equivalent."""
     ours = {operation_of(method, f"/admin/{path}").name for _, method, path, _ in OURS}  # type: ignore[union-attr]
     kinds = ("/admin/users", "/admin/groups", "/admin/policies", "/admin/credentials")
@@ -224,7 +226,7 @@ def test_the_tables_have_every_operation_on_identities() -> None:
     }
 
 
-def test_a_denial_has_iams_resources_and_condition_keys(root: Caller) -> None:
+def test_iam_denials_honour_resources_and_condition_keys(root: Caller) -> None:
     """A denial must not reject more requests in the admin API than it does in IAM."""
     boss = root.user(Path="/bosses/")
     tagged = root.user(**{"Tags.member.1.Key": "locked", "Tags.member.1.Value": "yes"})

@@ -22,7 +22,7 @@ PAGE = (ROOT / "docs/administration.md").read_text()
 TOKEN = "token-of-the-reader-0123456789"
 
 
-def test_the_commands_of_the_page_work(start_server: StartServer, tmp_path: Path) -> None:
+def test_the_documented_admin_commands_work(start_server: StartServer, tmp_path: Path) -> None:
     port = free_port()
     variables = {"BLEEPSTORE_SERVER_ADMIN_BIND": f"127.0.0.1:{port}", "BLEEPSTORE_AUTH_ADMIN_TOKEN": TOKEN}
     server = start_server(environ=variables, workers=1)

@@ -38,7 +38,7 @@ def rows(text: str) -> list[tuple[str, str]]:
     return [(each["kind"], each["change"]) for each in json.loads(text)]
 
 
-def test_what_the_file_says_holds_and_again_changes_nothing(
+def test_apply_creates_the_declared_identities_and_is_idempotent(
     run: Run,
     administered: RunningServer,
     name: str,
@@ -58,7 +58,7 @@ def test_what_the_file_says_holds_and_again_changes_nothing(
     assert s3.list_objects_v2(Bucket=name)["KeyCount"] == 0
 
 
-def test_changes_of_the_file_are_changes_of_the_server(
+def test_apply_updates_policies_and_keys_but_leaves_a_user_disabled(
     run: Run,
     administered: RunningServer,
     admin: Admin,
@@ -84,14 +84,14 @@ def test_changes_of_the_file_are_changes_of_the_server(
         client_of(administered, Keys(f"{name}-key", "another-secret")).put_object(Bucket=name, Key="k")
 
 
-def test_a_refusal_says_why_and_what_was_done_before(run: Run, name: str, tmp_path: Path) -> None:
+def test_a_failed_apply_reports_the_reason_and_the_completed_changes(run: Run, name: str, tmp_path: Path) -> None:
     (tmp_path / "users.yaml").write_text(file_of(name, "no-such-policy"))
     done = run("apply", "users.yaml", "--json")
     assert (done.status, rows(done.out)) == (1, [("policy", "created")])
     assert "no-such-policy" in done.err
 
 
-def test_a_key_of_somebody_else_is_not_taken_from_him(run: Run, name: str, tmp_path: Path) -> None:
+def test_apply_does_not_reassign_another_users_key(run: Run, name: str, tmp_path: Path) -> None:
     (tmp_path / "users.yaml").write_text(file_of(name, "readonly"))
     assert run("apply", "users.yaml").status == 0
     run("users", "add", f"{name}-2")
@@ -115,14 +115,14 @@ def test_a_key_of_somebody_else_is_not_taken_from_him(run: Run, name: str, tmp_p
         ("[]: [", "is not valid YAML"),
     ],
 )
-def test_a_file_that_cannot_be_meant_changes_nothing(run: Run, text: str, reason: str, tmp_path: Path) -> None:
+def test_an_invalid_file_is_rejected_with_the_reason(run: Run, text: str, reason: str, tmp_path: Path) -> None:
     (tmp_path / "users.yaml").write_text(text)
     done = run("apply", "users.yaml")
     assert (done.status, done.out) == (2, "")
     assert reason in done.err
 
 
-def test_it_waits_for_a_server_that_is_still_starting(
+def test_apply_waits_for_a_server_that_is_still_starting(
     run: Run, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The Helm chart's Job relies on this, because it starts at the same time as the server's pod."""

@@ -16,7 +16,7 @@ from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 
 
-def test_a_user_from_his_creation_to_his_end(run: Run, administered: RunningServer, name: str) -> None:
+def test_a_user_is_added_given_a_key_disabled_and_removed(run: Run, administered: RunningServer, name: str) -> None:
     assert run("users", "add", name, "--policy", "readwrite").status == 0
     assert name in run("users", "list").out
     made = json.loads(run("keys", "create", name, "--expires", "90d", "--json").out)
@@ -32,7 +32,7 @@ def test_a_user_from_his_creation_to_his_end(run: Run, administered: RunningServ
     assert gone.err.startswith(f"bleepstore: The user with name {name} cannot be found. (NoSuchEntity, request ")
 
 
-def test_a_secret_and_a_policy_come_from_standard_input_and_files(run: Run, name: str, tmp_path: Path) -> None:
+def test_secrets_and_policies_are_read_from_stdin_and_files(run: Run, name: str, tmp_path: Path) -> None:
     policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}]}
     (tmp_path / "policy.json").write_text(json.dumps(policy), "utf-8-sig")
     run("users", "add", name)
@@ -48,7 +48,7 @@ def test_a_secret_and_a_policy_come_from_standard_input_and_files(run: Run, name
     assert (missing.status, missing.err) == (2, "bleepstore: cannot read no-such-file: No such file or directory\n")
 
 
-def test_groups_and_policies_are_given_and_taken_away(run: Run, name: str) -> None:
+def test_group_members_and_policies_are_added_and_removed(run: Run, name: str) -> None:
     users = [f"{name}-{number}" for number in range(2)]
     for each in users:
         run("users", "add", each)
@@ -65,7 +65,9 @@ def test_groups_and_policies_are_given_and_taken_away(run: Run, name: str) -> No
     assert run("policies", "attach", "readonly").status == 2
 
 
-def test_the_server_tells_its_state(run: Run, administered: RunningServer, name: str) -> None:
+def test_commands_report_status_quotas_storage_config_and_metrics(
+    run: Run, administered: RunningServer, name: str
+) -> None:
     s3 = administered.client()
     s3.create_bucket(Bucket=name)
     s3.put_object(Bucket=name, Key="k", Body=bytes(10_240))
@@ -86,7 +88,7 @@ def test_the_server_tells_its_state(run: Run, administered: RunningServer, name:
     assert "# TYPE bleepstore_workers gauge" in run("metrics").out
 
 
-def test_another_machine_names_the_server_and_signs(
+def test_remote_commands_use_an_explicit_endpoint_and_signed_requests(
     run: Run, admin: Admin, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
     for variable in ("ADMIN_BIND", "PORT", "HOST"):
@@ -107,7 +109,9 @@ def test_another_machine_names_the_server_and_signs(
 @pytest.mark.parametrize(
     ("form", "status"), [("http://{nobody}", 1), ("http://{s3}", 1), ("ftp://{s3}", 2), ("http://{s3}/path", 2)]
 )
-def test_a_wrong_address_is_told(run: Run, administered: RunningServer, form: str, status: int) -> None:
+def test_a_wrong_endpoint_is_reported_in_one_line(
+    run: Run, administered: RunningServer, form: str, status: int
+) -> None:
     endpoint = form.format(nobody=ADDRESS, s3=f"127.0.0.1:{administered.port}")
     done = run("status", "--endpoint", endpoint)
     assert (done.status, done.out) == (status, "")
@@ -115,7 +119,7 @@ def test_a_wrong_address_is_told(run: Run, administered: RunningServer, form: st
     assert endpoint in done.err
 
 
-def test_what_others_have_written_does_not_reach_the_terminal_raw(run: Run, name: str) -> None:
+def test_escape_sequences_in_labels_do_not_reach_the_terminal(run: Run, name: str) -> None:
     run("users", "add", name)
     assert run("keys", "create", name, "--label", "\x1b[2J\x1b]0;title\x07").status == 0
     assert "\x1b" not in run("keys", "list", "--user", name).out

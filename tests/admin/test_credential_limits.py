@@ -40,7 +40,7 @@ def stored(root: Caller, key: Caller) -> Any:
     return done(root.admin("GET", f"credentials/{key.keys.access_key}")).json
 
 
-def test_a_key_inherits_the_policy_and_the_expiry_of_its_maker(root: Caller, bucket: str) -> None:
+def test_a_key_inherits_the_policy_and_expiry_of_its_creator(root: Caller, bucket: str) -> None:
     """Fails if `inheritance.limited` returns the key unchanged."""
     owner, other = root.user(allow("*")).name, root.user(allow("*")).name
     maker, of_root = root.key(owner, *NO_PUT, expires=END), root.key("root", *NO_PUT, expires=END)
@@ -58,7 +58,7 @@ def test_a_key_inherits_the_policy_and_the_expiry_of_its_maker(root: Caller, buc
 
 
 @pytest.mark.full
-def test_so_do_the_keys_that_mc_makes(root: Caller, bucket: str) -> None:
+def test_keys_created_through_the_minio_api_inherit_policy_and_expiry(root: Caller, bucket: str) -> None:
     other, secret = root.user(allow("*")).name, "chosen-by-the-caller"
     maker = root.key(root.user(allow("*")).name, *NO_PUT, expires=END)
     done(maker.minio("PUT", f"add-user?accessKey={other}", {"secretKey": secret}, is_sealed=True))
@@ -71,7 +71,7 @@ def test_so_do_the_keys_that_mc_makes(root: Caller, bucket: str) -> None:
     assert maker.minio("PUT", f"add-user?accessKey={other}", {"secretKey": secret}, is_sealed=True).status == 403
 
 
-def test_a_keys_own_policy_adds_to_the_inherited_ones_until_it_is_replaced(root: Caller, bucket: str) -> None:
+def test_inherited_policies_apply_until_the_keys_policy_is_replaced(root: Caller, bucket: str) -> None:
     owner = root.user(allow("*")).name
     made = root.key(owner, *NO_PUT).key(owner, *NO_GET)
     assert may(made, bucket) == may(made.session("GetSessionToken"), bucket) == set()
@@ -80,7 +80,7 @@ def test_a_keys_own_policy_adds_to_the_inherited_ones_until_it_is_replaced(root:
     assert may(made, bucket) == {"GET", "PUT"}
 
 
-def test_the_policies_of_a_key_are_bounded(root: Caller) -> None:
+def test_the_number_of_policies_on_a_key_is_limited(root: Caller) -> None:
     key = root.user(allow("*"))
     for number in range(LIMITS_MAX):
         key = key.key(key.name, allow("*", Sid=f"s{number}"))
@@ -89,7 +89,9 @@ def test_the_policies_of_a_key_are_bounded(root: Caller) -> None:
 
 
 @pytest.mark.parametrize("limit", [{"policy": document(*NO_PUT)}, {"expires": END}])
-def test_a_key_neither_frees_itself_nor_takes_over_a_wider_one(root: Caller, limit: dict[str, Any]) -> None:
+def test_a_limited_key_cannot_lift_its_limits_or_take_over_a_less_limited_key(
+    root: Caller, limit: dict[str, Any]
+) -> None:
     """Fails if `inheritance.changed` returns the modified key without limiting it."""
     wide = root.user(allow("*"))
     key = root.key(wide.name, **limit)
@@ -104,7 +106,7 @@ def test_a_key_neither_frees_itself_nor_takes_over_a_wider_one(root: Caller, lim
 
 
 @pytest.mark.parametrize("limit", [{"policy": document(*NO_PUT)}, {"expires": END}])
-def test_a_key_does_not_enable_the_user_of_a_wider_one(root: Caller, limit: dict[str, Any]) -> None:
+def test_a_limited_key_cannot_enable_a_user_who_has_a_less_limited_key(root: Caller, limit: dict[str, Any]) -> None:
     """Fails if `inheritance.switched` does not check the user's keys."""
     key, wide = root.key(root.user(allow("*")).name, **limit), root.user()
     narrow, path = key.key(wide.name), f"users/{wide.name}"
@@ -136,7 +138,7 @@ def test_an_operator_sees_inherited_limits_and_removes_them(
     assert (may(made, bucket), rows()) == ({"GET", "PUT"}, {(name, user, "yes", "-", "store", created, "no")})
 
 
-def test_apply_names_limits_that_its_file_does_not(root: Caller, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_apply_reports_inherited_limits(root: Caller, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     maker = root.key(root.user(allow("*")).name, *NO_PUT, expires=END)
     entry = {"access_key": new_name(), "user": maker.name, "secret_key": "x" * 8}
     Path("keys.json").write_text(json.dumps({"keys": [entry]}))
@@ -159,7 +161,7 @@ def test_release_0_2_can_load_a_key_with_several_policies(root: Caller, administ
     assert root.admin("POST", "credentials", {"user": owner, "policy": record["policy"]}).status == 400
 
 
-def test_a_key_with_the_longest_policies_gets_sessions(root: Caller, bucket: str) -> None:
+def test_a_key_with_very_long_policies_can_create_sessions(root: Caller, bucket: str) -> None:
     """Fails if `sessions.packed` always copies the policies, or if `unpacked` ignores the key's creation time."""
     owner, role, long = root.user(allow("*")).name, root.role(allow("*")), allow("*", Sid="x" * 5_900)
     key = root.key(owner, long, *NO_PUT).key(owner, long)
@@ -178,7 +180,7 @@ def test_a_key_with_the_longest_policies_gets_sessions(root: Caller, bucket: str
     assert not any(each.is_valid for each in sessions)
 
 
-def test_the_log_tells_of_a_role_session_that_its_key_leaves_no_rights(
+def test_a_role_session_left_without_permissions_by_its_key_is_logged(
     root: Caller, administered: RunningServer
 ) -> None:
     owner, role = root.user().name, root.role(allow("*"))
@@ -190,7 +192,7 @@ def test_the_log_tells_of_a_role_session_that_its_key_leaves_no_rights(
     assert warning + useful.keys.access_key not in administered.log()
 
 
-def test_sessions_of_roles_keep_the_limits_of_the_key_along_a_chain(root: Caller, bucket: str) -> None:
+def test_chained_role_sessions_keep_the_limits_of_the_original_key(root: Caller, bucket: str) -> None:
     """Fails if `sts_sessions._session` omits the limits of the session's origin."""
     end = (datetime.now(UTC) + timedelta(minutes=30)).strftime("%Y-%m-%dT%H:%M:%S.000Z")
     key, role = root.key(root.user().name, *NO_PUT, expires=end), root.role(allow("*"))
@@ -202,7 +204,7 @@ def test_sessions_of_roles_keep_the_limits_of_the_key_along_a_chain(root: Caller
     assert element(answer, "Expiration") == end
 
 
-def test_a_role_makes_lasting_keys_and_a_session_without_a_role_does_not(root: Caller, bucket: str) -> None:
+def test_keys_inherit_the_expiry_of_a_user_session_but_not_of_a_role_session(root: Caller, bucket: str) -> None:
     """Terraform creates access keys while using a role. Both kinds of session pass their session policy to the key."""
     user = root.user(allow("*"))
     made = user.session("GetSessionToken").assume(root.role(allow("*")), Policy=text(*NO_PUT)).key(user.name)
@@ -212,7 +214,7 @@ def test_a_role_makes_lasting_keys_and_a_session_without_a_role_does_not(root: C
     assert (may(made, bucket), stored(root, made)["expires"]) == ({"GET"}, element(answer, "Expiration"))
 
 
-def test_session_and_federation_tokens_do_nothing_with_identities(root: Caller, bucket: str) -> None:
+def test_session_and_federation_tokens_cannot_manage_identities(root: Caller, bucket: str) -> None:
     """Fails if `Wanted.may_call_iam` is always true."""
     role = root.role()
     for user in (root, root.user(allow("*"))):
@@ -228,7 +230,7 @@ def test_session_and_federation_tokens_do_nothing_with_identities(root: Caller, 
         assert federated.sts("GetAccessKeyInfo", AccessKeyId="A" * 20).status == 403
 
 
-def test_tags_of_a_federated_user_need_their_permission(root: Caller) -> None:
+def test_tagging_a_federated_session_needs_the_tag_session_permission(root: Caller) -> None:
     """Fails if sts:TagSession is not checked."""
     federates = allow("sts:GetFederationToken")
     for caller, status in (

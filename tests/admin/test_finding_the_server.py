@@ -43,7 +43,7 @@ def status(port: int, *options: str) -> int:
 
 
 @pytest.mark.full
-def test_it_works_after_a_plain_make_run(tmp_path: Path) -> None:
+def test_admin_status_finds_a_server_started_by_make_run(tmp_path: Path) -> None:
     server = MakeRun(tmp_path / "data", access_key="bleepstore", secret_key=DEFAULT_SECRET_KEY)
     try:
         assert status(server.start().port) == 0
@@ -53,7 +53,7 @@ def test_it_works_after_a_plain_make_run(tmp_path: Path) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("given", ["ARGS=--config b.yaml", "BLEEPSTORE_CONFIG=b.yaml"])
-def test_make_run_leaves_the_address_to_a_configuration_file(given: str) -> None:
+def test_make_run_does_not_set_admin_bind_when_given_a_config_file(given: str) -> None:
     command = [require("make"), "-C", str(ROOT), "--dry-run", "-o", ".venv/bin/bleepstore", "run", given]
     said = subprocess.run(command, capture_output=True, text=True, check=True).stdout
     assert "bleepstore serve" in said
@@ -61,19 +61,21 @@ def test_make_run_leaves_the_address_to_a_configuration_file(given: str) -> None
 
 
 @pytest.mark.parametrize(("options", "code"), [((), 2), (("--server.admin_bind", "auto"), 1)])
-def test_without_a_server_it_names_config(
+def test_the_error_suggests_the_config_flag_when_no_server_is_found(
     capsys: pytest.CaptureFixture[str], options: tuple[str, ...], code: int
 ) -> None:
     assert status(free_port(), *options) == code
     assert "--config" in capsys.readouterr().err
 
 
-def test_refused_default_keys_name_config(administered: RunningServer, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_error_suggests_the_config_flag_when_default_keys_are_rejected(
+    administered: RunningServer, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert status(free_port(), "--server.admin_bind", administered.environ["BLEEPSTORE_SERVER_ADMIN_BIND"]) == 1
     assert "default keys. If the server has a configuration file, name it with --config" in capsys.readouterr().err
 
 
-def test_a_token_is_not_sent_to_an_address_that_nobody_named() -> None:
+def test_the_admin_token_is_not_sent_to_a_guessed_address() -> None:
     port = free_port()
     with socket.create_server(("127.0.0.1", port + 2)) as other:
         other.setblocking(False)

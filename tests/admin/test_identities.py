@@ -26,7 +26,7 @@ def may_list(server: RunningServer, keys: Keys, bucket: str) -> bool:
     return True
 
 
-def test_a_user_may_do_what_his_policies_allow_until_he_is_disabled(
+def test_policy_and_status_changes_apply_to_a_users_next_request(
     admin: Admin, administered: RunningServer, name: str
 ) -> None:
     """Each change applies to the next request, whichever worker handles it."""
@@ -44,7 +44,7 @@ def test_a_user_may_do_what_his_policies_allow_until_he_is_disabled(
     assert admin.ask("GET", f"/admin/credentials/{keys.access_key}").status == 404
 
 
-def test_a_group_gives_its_policies_to_its_users(admin: Admin, administered: RunningServer, name: str) -> None:
+def test_group_members_inherit_the_groups_policies(admin: Admin, administered: RunningServer, name: str) -> None:
     administered.client().create_bucket(Bucket=name)
     admin.ask("POST", "/admin/groups", {"name": name})
     admin.ask("PUT", f"/admin/groups/{name}/policies/readwrite")
@@ -57,7 +57,7 @@ def test_a_group_gives_its_policies_to_its_users(admin: Admin, administered: Run
     assert not may_list(administered, keys, name)
 
 
-def test_an_access_key_is_narrowed_by_its_policy_and_its_secret_is_shown_once(
+def test_an_access_key_is_limited_by_its_policy_and_its_secret_is_shown_once(
     admin: Admin, administered: RunningServer, name: str
 ) -> None:
     s3 = administered.client()
@@ -80,7 +80,7 @@ def test_an_access_key_is_narrowed_by_its_policy_and_its_secret_is_shown_once(
     assert keys.secret_key not in administered.log()
 
 
-def test_expiry_can_be_set_and_taken_back(admin: Admin, name: str) -> None:
+def test_key_expiry_can_be_set_and_cleared(admin: Admin, name: str) -> None:
     keys = user_with(admin, name)
     path = f"/admin/credentials/{keys.access_key}"
     assert admin.ask("PATCH", path, {"expires": "2099-12-31T23:59:59Z"}).body["expires"] == "2099-12-31T23:59:59.000Z"
@@ -90,7 +90,7 @@ def test_expiry_can_be_set_and_taken_back(admin: Admin, name: str) -> None:
         assert admin.ask("PATCH", path, {"expires": wrong}).code == "ValidationError"
 
 
-def test_listings_go_on_behind_each_page(admin: Admin, name: str) -> None:
+def test_user_listings_are_paginated_in_name_order(admin: Admin, name: str) -> None:
     names = [f"{name}-{number}" for number in range(5)]
     for each in names:
         admin.ask("POST", "/admin/users", {"name": each})
@@ -114,7 +114,7 @@ def test_a_user_with_many_access_keys_can_be_deleted(admin: Admin, name: str) ->
     assert {admin.ask("GET", f"/admin/credentials/{key}").status for key in made} == {404}
 
 
-def test_what_is_in_the_configuration_cannot_be_changed(admin: Admin) -> None:
+def test_configured_identities_and_built_in_policies_cannot_be_modified(admin: Admin) -> None:
     for method, path in (
         ("PATCH", "/admin/users/carl"),
         ("DELETE", "/admin/users/carl"),
@@ -142,19 +142,19 @@ def test_what_is_in_the_configuration_cannot_be_changed(admin: Admin) -> None:
         (b"[" * 100_000, "The body is not JSON"),
     ],
 )
-def test_a_wrong_body_is_refused_with_the_cause(admin: Admin, body: bytes, message: str) -> None:
+def test_an_invalid_body_is_rejected_with_the_reason(admin: Admin, body: bytes, message: str) -> None:
     answer = admin.ask("POST", "/admin/users", body)
     assert answer.status in (400, 404)
     assert message in answer.body["message"]
 
 
-def test_a_body_may_be_saved_by_any_editor(admin: Admin, name: str) -> None:
+def test_a_body_may_be_utf8_with_a_bom_or_utf16(admin: Admin, name: str) -> None:
     text = '{"Version": "2012-10-17",\r\n "Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}]}\r\n'
     for encoding in ("utf-8-sig", "utf-16"):
         assert admin.ask("PUT", f"/admin/policies/{name}", text.encode(encoding)).status == 200
 
 
-def test_large_bodies_and_wrong_paths_are_refused(admin: Admin) -> None:
+def test_oversized_bodies_wrong_methods_and_invalid_parameters_are_rejected(admin: Admin) -> None:
     assert admin.ask("POST", "/admin/users", bytes(300_000)).status == 413
     answer = admin.ask("PUT", "/admin/users")
     assert (answer.status, answer.headers["Allow"]) == (405, "GET, HEAD, POST")

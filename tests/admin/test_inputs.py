@@ -20,7 +20,7 @@ POLICY = {"Version": "2012-10-17", "Statement": [STATEMENT]}
 
 
 @pytest.mark.parametrize("way", [way if way in QUICK else pytest.param(way, marks=pytest.mark.full) for way in WAYS])
-def test_policies_and_secrets_mean_the_same_however_they_are_saved(
+def test_policies_and_secrets_are_read_correctly_however_they_are_saved(
     run: Run, admin: Admin, administered: RunningServer, name: str, tmp_path: Path, way: str
 ) -> None:
     with saved_as(way, json.dumps(POLICY, indent=1), tmp_path / "policy") as path:
@@ -53,7 +53,7 @@ def test_apply_replaces_variables_everywhere_but_in_policies(
     assert admin.ask("GET", f"/admin/credentials/{name}").body["policy"] == POLICY
 
 
-def test_a_syntax_error_in_a_policy_names_its_place(run: Run, name: str) -> None:
+def test_a_policy_syntax_error_reports_the_line_and_column(run: Run, name: str) -> None:
     text = '\n\n{\n "Version": "2012-10-17"\n "Statement": []}\n'
     assert "line 5, column 2" in run("policies", "put", name, "-", stdin=text).err
     assert "line 5 column 2" in run("keys", "create", name, "--policy", "-", stdin=text).err

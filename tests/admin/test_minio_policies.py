@@ -29,7 +29,7 @@ def lists(caller: Caller) -> bool:
 
 
 @pytest.mark.parametrize("value", ["", "app"])
-def test_minios_id_is_stored_as_aws_spells_it(root: Caller, name: str, value: str) -> None:
+def test_minios_upper_case_id_element_is_stored_with_the_aws_spelling(root: Caller, name: str, value: str) -> None:
     """Servers of earlier releases cannot load a policy that contains "ID"."""
     statement = LISTING | {"Sid": ', "ID": stays'}
     assert put(root, name, {"ID": value, **document(statement)}) == 200
@@ -37,14 +37,14 @@ def test_minios_id_is_stored_as_aws_spells_it(root: Caller, name: str, value: st
     assert put(root, name, {"ID": "a", "Id": "b", **document(LISTING)}) == 400
 
 
-def test_a_buckets_policy_may_have_it_too(root: Caller, name: str) -> None:
+def test_a_bucket_policy_may_have_minios_upper_case_id_element(root: Caller, name: str) -> None:
     policy = document(allow("s3:GetObject", f"arn:aws:s3:::{name}/*", Principal="*"))
     done(root.s3("PUT", f"/{name}"))
     done(root.s3("PUT", f"/{name}?policy", json.dumps({"ID": "site", **policy}).encode()))
     assert root.s3("GET", f"/{name}?policy").json == {"Id": "site", **policy}
 
 
-def test_the_admin_apis_take_20_kib_and_iam_keeps_its_limit(root: Caller, name: str) -> None:
+def test_the_admin_apis_accept_20_kib_policies_while_iam_keeps_its_limit(root: Caller, name: str) -> None:
     def of_size(chars: int) -> dict[str, object]:
         rest = chars - len(text(LISTING | {"Sid": ""}).replace(" ", ""))
         return document(LISTING | {"Sid": "x" * rest})
@@ -59,7 +59,7 @@ def test_the_admin_apis_take_20_kib_and_iam_keeps_its_limit(root: Caller, name: 
 
 
 @pytest.mark.parametrize("form", ["{}:admins", "{}/admins", "/{}/admins", "{}/attachments", "{}//../a:policy/b"])
-def test_a_name_with_colons_and_slashes_works_in_every_api(root: Caller, name: str, form: str) -> None:
+def test_a_policy_name_with_colons_and_slashes_works_in_every_api(root: Caller, name: str, form: str) -> None:
     name, user = form.format(name), root.user()
     arn, part = f"{IAM_ARN}policy/{name}", quote(name, safe="")
     assert put(root, name, document(LISTING)) == 200
@@ -78,7 +78,9 @@ def test_a_name_with_colons_and_slashes_works_in_every_api(root: Caller, name: s
     assert root.minio("GET", f"info-canned-policy?name={part}").status == 404
 
 
-def test_the_commands_take_such_a_name(root: Caller, run: Run, name: str, tmp_path: Path) -> None:
+def test_the_cli_accepts_policy_names_with_colons_and_slashes(
+    root: Caller, run: Run, name: str, tmp_path: Path
+) -> None:
     name, user = f"/{name}:staff/admins", root.user()
     (tmp_path / "policy.json").write_text(text(LISTING))
     assert run("policies", "put", name, "policy.json").status == 0
@@ -90,7 +92,9 @@ def test_the_commands_take_such_a_name(root: Caller, run: Run, name: str, tmp_pa
 
 
 @pytest.mark.full
-def test_a_claim_names_such_a_policy_after_export_and_import(start_server: StartServer, tmp_path: Path) -> None:
+def test_an_openid_claim_can_name_an_imported_policy_with_colons_and_slashes(
+    start_server: StartServer, tmp_path: Path
+) -> None:
     old, name = start_server(), "/staff:eu/admins"
     assert put(Caller(old.port, 0, "root", Keys(ACCESS_KEY, SECRET_KEY)), name, document(LISTING)) == 200
     run_command(old, "export", str(tmp_path / "metadata.jsonl"))
@@ -105,7 +109,7 @@ def test_a_claim_names_such_a_policy_after_export_and_import(start_server: Start
             new.kill9()
 
 
-def test_no_two_policies_have_one_arn(root: Caller, name: str) -> None:
+def test_two_policies_cannot_share_an_arn(root: Caller, name: str) -> None:
     """S-26. Otherwise a user who may create policies under one path could shadow another policy."""
 
     def create(last: str) -> int:
@@ -118,12 +122,12 @@ def test_no_two_policies_have_one_arn(root: Caller, name: str) -> None:
         assert element(root.iam("GetPolicy", PolicyArn=arn), "Arn") == arn
 
 
-def test_a_denial_knows_the_policy_by_its_arn(root: Caller, name: str) -> None:
+def test_a_denial_matches_a_policy_name_with_a_slash_by_its_arn(root: Caller, name: str) -> None:
     administrator = root.user(allow("admin:*"), deny("iam:CreatePolicy", f"{IAM_ARN}policy/{name}/*"))
     assert [put(administrator, f"{name}{sign}a", document(LISTING)) for sign in "/:"] == [403, 200]
 
 
-def test_names_that_stay_refused(root: Caller, name: str) -> None:
+def test_reserved_and_malformed_policy_names_are_rejected(root: Caller, name: str) -> None:
     """S-26. A session would mistake a policy named key/1/NAME for a reference to the limits of access key NAME."""
     for each in (f"key/1/{name}", f"{name}/", f"{name} a", "a/" + "b" * 127):
         assert put(root, each, document(LISTING)) == 400

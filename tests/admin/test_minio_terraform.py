@@ -32,7 +32,7 @@ def user(root: Caller) -> Caller:
     return root.user(allow(["iam:ListGroups", "iam:ListRoles"]))
 
 
-def test_a_service_account_without_a_policy_has_the_rights_of_its_user(root: Caller, user: Caller, name: str) -> None:
+def test_a_service_account_without_a_policy_has_its_users_permissions(root: Caller, user: Caller, name: str) -> None:
     fields = {"targetUser": user.name, "accessKey": name, "secretKey": f"{name}-secret", "policy": NO_POLICY}
     done(root.minio("PUT", "add-service-account", fields, is_sealed=True))
     key = Caller(root.port, root.admin_port, user.name, Keys(name, f"{name}-secret"))
@@ -42,7 +42,7 @@ def test_a_service_account_without_a_policy_has_the_rights_of_its_user(root: Cal
 
 
 @pytest.mark.full
-def test_only_who_may_create_keys_removes_the_policy_of_one(root: Caller, user: Caller) -> None:
+def test_removing_a_keys_policy_needs_permission_to_create_keys(root: Caller, user: Caller) -> None:
     """S-26."""
     key, limited = (
         root.key(user.name, allow("iam:ListGroups")),
@@ -65,7 +65,7 @@ def test_a_key_without_a_policy_keeps_the_limits_that_it_inherited(root: Caller,
     assert rights(key) == ["ListGroups"]
 
 
-def test_what_is_gone_is_told_in_the_words_that_the_provider_looks_for(root: Caller, user: Caller, name: str) -> None:
+def test_not_found_errors_use_the_wording_that_the_provider_expects(root: Caller, user: Caller, name: str) -> None:
     said = root.minio("GET", f"info-service-account?accessKey={name}").json["Message"]
     assert said == "The specified service account is not found (Specified service account does not exist)"
     assert "not found" in root.minio("DELETE", f"delete-service-account?accessKey={name}").json["Message"]
@@ -80,7 +80,7 @@ def test_what_is_gone_is_told_in_the_words_that_the_provider_looks_for(root: Cal
 
 
 @pytest.mark.full
-def test_a_user_in_more_groups_than_one_commit_changes_can_be_removed(root: Caller, name: str) -> None:
+def test_a_user_in_the_maximum_number_of_groups_can_be_removed(root: Caller, name: str) -> None:
     user, groups = root.user(), [f"{name}-{number}" for number in range(GROUPS_MAX)]
     for group in groups:
         done(members(root, group, user.name))

@@ -34,18 +34,18 @@ def routes() -> dict[str, tuple[str, str, Any]]:
     return found
 
 
-def test_the_operations_are_those_of_the_routes() -> None:
+def test_documented_operations_match_the_routes() -> None:
     described = {name: (each.method, each.path) for name, each in operations().items()}
     assert described == {name: (method, path) for name, (method, path, _) in routes().items()}
 
 
-def test_an_operation_names_the_actions_that_its_view_asks_for() -> None:
+def test_documented_actions_match_those_that_each_view_requires() -> None:
     assert {name: tuple(each.node["x-iam-action"]) for name, each in operations().items()} == {
         name: view.actions for name, (_, _, view) in routes().items()
     }
 
 
-def test_the_document_is_valid_and_of_this_version() -> None:
+def test_the_document_is_valid_and_has_the_current_version() -> None:
     require_python("openapi_spec_validator", "openapi-spec-validator").validate(document())
     assert document()["info"]["version"] == __version__
     tags = {tag["name"] for tag in document()["tags"]}
@@ -55,7 +55,7 @@ def test_the_document_is_valid_and_of_this_version() -> None:
         assert each.node["description"].endswith(".")
 
 
-def test_every_operation_answers_as_described(admin: Admin, administered: RunningServer, name: str) -> None:
+def test_every_operation_responds_as_documented(admin: Admin, administered: RunningServer, name: str) -> None:
     """Every operation must return a successful response at least once."""
     admin.answered.clear()
     ask = admin.ask
@@ -92,6 +92,6 @@ def test_every_operation_answers_as_described(admin: Admin, administered: Runnin
 
 
 @pytest.mark.parametrize("path", ["/docs/admin.json", "/openapi.json"])
-def test_the_listener_serves_both_documents(admin: Admin, path: str) -> None:
+def test_the_admin_listener_serves_both_openapi_documents(admin: Admin, path: str) -> None:
     answer = admin.ask("GET", path, headers={})
     assert (answer.status, answer.body["openapi"]) == (200, "3.1.0")

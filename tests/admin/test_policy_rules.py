@@ -21,7 +21,7 @@ from tests.support.waiting import wait_until
 OTHER = "111122223333"
 
 
-def test_a_trust_policy_that_names_another_account_trusts_nobody_here(
+def test_a_trust_policy_for_another_account_trusts_no_local_principal(
     root: Caller, administered: RunningServer
 ) -> None:
     """S-26. Fails if `_TrustReader` ignores the account."""
@@ -47,7 +47,9 @@ def test_no_api_replaces_a_built_in_policy(root: Caller) -> None:
 
 
 @pytest.mark.full
-def test_a_stored_replacement_stays_in_force_and_is_reported(start_server: StartServer, run: Run) -> None:
+def test_a_stored_override_of_a_built_in_policy_still_applies_and_is_reported(
+    start_server: StartServer, run: Run
+) -> None:
     """Fails if `delete_policy` relies on the policy's attachment counts, or does not check for attachments at all."""
     port = free_port()
     server = start_server("--server.admin_bind", f"127.0.0.1:{port}", "--auth.admin_token", TOKEN)
@@ -79,7 +81,7 @@ def test_a_stored_replacement_stays_in_force_and_is_reported(start_server: Start
     assert root.admin("GET", "policies/readonly").json["source"] == "built-in"
 
 
-def test_inline_policies_are_measured_together_and_without_white_space(root: Caller) -> None:
+def test_the_inline_policy_size_limit_is_cumulative_and_ignores_white_space(root: Caller) -> None:
     """Fails if white space counts towards the size."""
     user = root.user().name
 

@@ -19,7 +19,7 @@ def used(admin: Admin, name: str) -> tuple[int, int]:
     return quota["size_bytes"], quota["objects"]
 
 
-def test_all_that_a_stored_user_writes_counts_for_him(administered: RunningServer, admin: Admin, name: str) -> None:
+def test_every_write_counts_towards_the_users_quota(administered: RunningServer, admin: Admin, name: str) -> None:
     """The writes count for the user although the account owns the objects. Other users' writes do not count."""
     keys = user_with(admin, name, "readwrite")
     his, root = boto_client(administered.endpoint, *keys), administered.client()
@@ -64,7 +64,7 @@ def test_all_that_a_stored_user_writes_counts_for_him(administered: RunningServe
 
 # The first size is rejected at commit, the second before the body is received.
 @pytest.mark.parametrize("size_bytes", [1_001, 2 << 20])
-def test_a_user_meets_his_quota_and_the_buckets(
+def test_user_and_bucket_quotas_both_reject_oversized_writes(
     administered: RunningServer, admin: Admin, name: str, size_bytes: int
 ) -> None:
     his = boto_client(administered.endpoint, *user_with(admin, name, "readwrite"))
@@ -83,7 +83,7 @@ def test_a_user_meets_his_quota_and_the_buckets(
     assert used(admin, name) == (size_bytes, 1)
 
 
-def test_above_a_lowered_quota_a_large_object_can_be_replaced_by_a_smaller_one(
+def test_an_object_can_shrink_but_not_grow_while_the_bucket_is_over_quota(
     administered: RunningServer, admin: Admin, name: str
 ) -> None:
     """Large bodies are checked before they are received. That check must allow every write that the commit allows."""

@@ -13,7 +13,9 @@ from tests.support.signing import Draft, Keys, sign
 from tests.support.waiting import eventually
 
 
-def test_who_was_refused_what_is_logged(administered: RunningServer, admin: Admin, name: str) -> None:
+def test_rejected_admin_calls_are_audited_with_principal_and_action(
+    administered: RunningServer, admin: Admin, name: str
+) -> None:
     keys = user_with(admin, name, "readonly")
     assert admin.ask("DELETE", f"/admin/users/{name}", keys=keys).code == "AccessDenied"
     draft = Draft("DELETE", f"/minio/admin/v3/remove-user?accessKey={name}", region="")

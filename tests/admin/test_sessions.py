@@ -52,7 +52,7 @@ def test_one_command_revokes_all_sessions_of_a_user(root: Caller, role: str, run
     assert are_valid([user, *others]) == {True}
 
 
-def test_a_revoked_session_gets_nothing_from_memory(root: Caller, name: str) -> None:
+def test_a_revoked_session_gets_no_cached_responses(root: Caller, name: str) -> None:
     done(root.s3("PUT", f"/{name}"))
     done(root.s3("PUT", f"/{name}/k", b"x"))
     session = root.user(allow("s3:*")).session("GetSessionToken")
@@ -61,7 +61,7 @@ def test_a_revoked_session_gets_nothing_from_memory(root: Caller, name: str) -> 
     assert {session.s3("GET", f"/{name}/k").status for _ in range(8)} == {403}
 
 
-def test_a_revocation_after_a_restore_revives_no_session(root: Caller, administered: RunningServer) -> None:
+def test_revoking_again_after_a_restore_invalidates_every_session(root: Caller, administered: RunningServer) -> None:
     """Fails if revocations are identified by a counter."""
     user = root.user()
     path, user_id = f"users/{user.name}/sessions", root.admin("GET", f"users/{user.name}").json["id"]
@@ -76,7 +76,7 @@ def test_a_revocation_after_a_restore_revives_no_session(root: Caller, administe
     assert are_valid([before, after]) == {False}
 
 
-def test_a_revoked_session_is_told_so(root: Caller) -> None:
+def test_the_error_for_a_revoked_session_mentions_the_revocation(root: Caller) -> None:
     session = root.user().session("GetSessionToken")
     done(root.admin("DELETE", f"users/{session.name}/sessions"))
     assert session.s3("GET", "/").code == "InvalidAccessKeyId"
@@ -84,7 +84,7 @@ def test_a_revoked_session_is_told_so(root: Caller) -> None:
         assert b"This session was revoked" in answer.body
 
 
-def test_what_a_role_session_of_release_0_2_makes_ends_with_it(
+def test_credentials_created_by_a_release_0_2_role_session_expire_with_that_session(
     root: Caller, administered: RunningServer, role: str
 ) -> None:
     """Such a session cannot be revoked. Fails if `Identities._untied_origin` gives it no expiry."""
@@ -106,7 +106,7 @@ def test_only_root_revokes_roots_sessions(root: Caller) -> None:
     assert administrator.admin("DELETE", "users/nobody/sessions").status == 404
 
 
-def test_sessions_follow_their_user_and_not_the_name(root: Caller, role: str) -> None:
+def test_sessions_are_tied_to_the_user_id_rather_than_the_name(root: Caller, role: str) -> None:
     """Fails if `Identities._origin` does not compare the user ids."""
     older, user, renamed = root.user(allow("*")), root.user(allow("*")), new_name()
     sessions = sessions_of(user, role)
@@ -121,14 +121,14 @@ def test_sessions_follow_their_user_and_not_the_name(root: Caller, role: str) ->
     assert are_valid(sessions) == {False}
 
 
-def test_a_session_does_not_pass_to_a_role_of_the_same_name(root: Caller, name: str) -> None:
+def test_a_session_is_invalid_after_its_role_is_recreated(root: Caller, name: str) -> None:
     session = root.assume(root.role(name=name))
     done(root.iam("DeleteRole", RoleName=name))
     root.role(name=name)
     assert not session.is_valid
 
 
-def test_every_kind_of_session_writes_within_its_users_quota(root: Caller, role: str, name: str) -> None:
+def test_every_kind_of_session_counts_towards_its_users_quota(root: Caller, role: str, name: str) -> None:
     """Fails if `Principal.writer_id` ignores the session's origin."""
     user = root.user(allow("*"))
     sessions = sessions_of(user, role)
@@ -140,7 +140,7 @@ def test_every_kind_of_session_writes_within_its_users_quota(root: Caller, role:
 
 
 @pytest.mark.full
-def test_tokens_of_release_0_2_work_where_that_is_safe(root: Caller, administered: RunningServer, role: str) -> None:
+def test_release_0_2_tokens_are_accepted_only_where_safe(root: Caller, administered: RunningServer, role: str) -> None:
     """Tokens of release 0.2 contain no unique ids.
 
     A rolling upgrade also requires that release 0.2 can read current tokens.

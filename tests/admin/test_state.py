@@ -17,7 +17,9 @@ from tests.support.waiting import eventually
 IMPORTED_S = time.time()  # before the server starts
 
 
-def test_the_status_tells_what_runs(admin: Admin, administered: RunningServer) -> None:
+def test_status_reports_version_workers_metadata_and_background_tasks(
+    admin: Admin, administered: RunningServer
+) -> None:
     assert eventually(lambda: len(admin.ask("GET", "/admin/status").body["workers"]) == administered.workers)
     status = admin.ask("GET", "/admin/status").body
     assert (status["status"], status["version"]) == ("ok", __version__)
@@ -28,7 +30,7 @@ def test_the_status_tells_what_runs(admin: Admin, administered: RunningServer) -
     assert eventually(lambda: admin.ask("GET", "/admin/status").body["background"]["sweep"]["last_run"])
 
 
-def test_settings_have_their_sources_and_no_secrets(admin: Admin) -> None:
+def test_config_reports_each_settings_source_and_hides_secrets(admin: Admin) -> None:
     answer = admin.ask("GET", "/admin/config")
     settings = {each["name"]: each for each in answer.body["settings"]}
     assert settings["server.workers"] == {"name": "server.workers", "value": 2, "source": "--workers"} or (
@@ -40,7 +42,7 @@ def test_settings_have_their_sources_and_no_secrets(admin: Admin) -> None:
         assert secret not in json.dumps(answer.body)
 
 
-def test_buckets_of_all_owners_are_listed_with_what_they_hold(
+def test_buckets_are_listed_with_owner_versioning_and_usage(
     admin: Admin, administered: RunningServer, name: str
 ) -> None:
     s3 = administered.client()
@@ -55,7 +57,7 @@ def test_buckets_of_all_owners_are_listed_with_what_they_hold(
     assert admin.ask("GET", "/admin/buckets/no-such-bucket").code == "NoSuchBucket"
 
 
-def test_metrics_are_text_for_scrapers(admin: Admin) -> None:
+def test_metrics_are_served_as_prometheus_text_openmetrics_or_json(admin: Admin) -> None:
     headers = {"Authorization": f"Bearer {TOKEN}"}
     for accept in ("text/plain;version=0.0.4", "application/openmetrics-text;version=1.0.0,text/plain;q=0.5"):
         answer = admin.ask("GET", "/admin/metrics", headers={**headers, "Accept": accept})
@@ -65,7 +67,7 @@ def test_metrics_are_text_for_scrapers(admin: Admin) -> None:
     assert {"bleepstore_workers", "bleepstore_s3_operations", "bleepstore_bucket_bytes"} <= names
 
 
-def test_each_request_and_each_change_is_logged_with_who_made_it(
+def test_admin_requests_are_audited_with_their_principal_and_changes_are_logged(
     admin: Admin, administered: RunningServer, name: str
 ) -> None:
     by_root = admin.ask("POST", "/admin/users", {"name": name}, keys=ROOT).headers["x-amz-request-id"]

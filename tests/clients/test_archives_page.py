@@ -45,7 +45,7 @@ def run(server: RunningServer, heading: str) -> str:
 
 
 @pytest.mark.ci
-def test_the_commands(server: RunningServer, tmp_path: Path) -> None:
+def test_the_shell_examples_extract_a_tar_archive(server: RunningServer, tmp_path: Path) -> None:
     (script,) = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
     script = script.replace("127.0.0.1:9000", f"127.0.0.1:{server.port}")
     environ = {
@@ -65,7 +65,7 @@ def test_the_commands(server: RunningServer, tmp_path: Path) -> None:
     assert s3.list_objects_v2(Bucket="photos")["KeyCount"] == 2
 
 
-def test_the_page(server: RunningServer) -> None:
+def test_the_python_examples_upload_read_and_download_archives(server: RunningServer) -> None:
     run(server, "Upload many small files")
     assert run(server, "Read samples in a training loop") == "train/2.jpg 5\ntrain/1.jpg 5\n"
     with urllib.request.urlopen(run(server, "Download a folder").strip()) as answer:

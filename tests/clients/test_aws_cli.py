@@ -43,7 +43,7 @@ def listed(aws: AwsCli, *arguments: str) -> list[str]:
 
 
 @pytest.mark.ci
-def test_buckets_are_made_listed_and_removed(aws: AwsCli, bucket: str) -> None:
+def test_buckets_are_created_listed_and_removed(aws: AwsCli, bucket: str) -> None:
     name = f"{bucket}-own"
     assert b"make_bucket" in aws.run("s3", "mb", f"s3://{name}")
     assert name in [line.split()[-1] for line in aws.run("s3", "ls").decode().splitlines()]
@@ -55,7 +55,7 @@ def test_buckets_are_made_listed_and_removed(aws: AwsCli, bucket: str) -> None:
 
 
 @pytest.mark.ci
-def test_files_are_copied_both_ways_and_on_the_server(aws: AwsCli, bucket: str, tmp_path: Path) -> None:
+def test_files_are_uploaded_downloaded_and_copied_server_side(aws: AwsCli, bucket: str, tmp_path: Path) -> None:
     body = secrets.token_bytes(20 * 1024 * 1024 + 1)  # the CLI sends parts of 8 MiB
     (tmp_path / "large").write_bytes(body)
     aws.run("s3", "cp", "large", f"s3://{bucket}/{ODD_KEY}", "--metadata", "a=1", "--content-type", "text/x")
@@ -72,7 +72,7 @@ def test_files_are_copied_both_ways_and_on_the_server(aws: AwsCli, bucket: str, 
 
 
 @pytest.mark.ci
-def test_pipes(aws: AwsCli, bucket: str) -> None:
+def test_cp_streams_from_stdin_and_to_stdout(aws: AwsCli, bucket: str) -> None:
     body = secrets.token_bytes(9 * 1024 * 1024)  # two parts
     aws.run("s3", "cp", "-", f"s3://{bucket}/k", stdin=body)
     assert aws.run("s3", "cp", f"s3://{bucket}/k", "-") == body
@@ -125,14 +125,14 @@ def test_presigned_urls(aws: AwsCli, bucket: str, tmp_path: Path) -> None:
         assert answer.read() == b"x"
 
 
-def test_the_bucket_may_be_in_the_host_name(service: RunningServer, bucket: str, tmp_path: Path) -> None:
+def test_virtual_hosted_style_addressing(service: RunningServer, bucket: str, tmp_path: Path) -> None:
     aws = AwsCli(service, tmp_path, endpoint=f"http://{DOMAIN}:{service.port}")
     environ = resolving() | configured(tmp_path, "addressing_style = virtual")
     aws.run("s3", "cp", "-", f"s3://{bucket}/{ODD_KEY}", stdin=b"x", environ=environ)
     assert aws.run("s3", "cp", f"s3://{bucket}/{ODD_KEY}", "-", environ=environ) == b"x"
 
 
-def test_a_backup_is_locked_and_expires_when_it_may(aws: AwsCli, bucket: str) -> None:
+def test_a_backup_bucket_protects_locked_versions_and_stores_lifecycle_rules(aws: AwsCli, bucket: str) -> None:
     """This follows backup programs: a bucket with object lock, retained versions, and lifecycle rules for old ones."""
     name = f"{bucket}-locked"
     aws("CreateBucket", Bucket=name, ObjectLockEnabledForBucket=True)

@@ -43,7 +43,9 @@ def test_scenario(scenario: Scenario, admin: Any, bucket: str) -> None:
     ],
     ids=repr,
 )
-def test_settings_of_the_client(options: dict[str, Any], service: RunningServer, bucket: str) -> None:
+def test_objects_round_trip_with_each_client_option(
+    options: dict[str, Any], service: RunningServer, bucket: str
+) -> None:
     client = service.client(**options)
     body = secrets.token_bytes(100_000)
     client.put_object(Bucket=bucket, Key=ODD_KEY, Body=body)
@@ -54,7 +56,7 @@ def test_settings_of_the_client(options: dict[str, Any], service: RunningServer,
     assert len(client.delete_objects(Bucket=bucket, Delete=doomed)["Deleted"]) == 2
 
 
-def test_strangers_read_what_is_public(service: RunningServer, admin: Any, bucket: str) -> None:
+def test_anonymous_users_can_read_only_public_objects(service: RunningServer, admin: Any, bucket: str) -> None:
     stranger = service.client(signature_version=UNSIGNED)
     admin.put_object(Bucket=bucket, Key="public", Body=b"x", ACL="public-read")
     admin.put_object(Bucket=bucket, Key="private", Body=b"x")
@@ -69,7 +71,7 @@ def test_strangers_read_what_is_public(service: RunningServer, admin: Any, bucke
             call(Bucket=bucket, **options)
 
 
-def test_signatures_of_version_2_are_refused_by_name(service: RunningServer) -> None:
+def test_signature_v2_is_rejected_with_advice_to_use_v4(service: RunningServer) -> None:
     with pytest.raises(ClientError, match="AWS4-HMAC-SHA256"):
         service.client(signature_version="s3").list_buckets()
 
@@ -77,7 +79,7 @@ def test_signatures_of_version_2_are_refused_by_name(service: RunningServer) -> 
 # -- Paginators, waiters, resources
 
 
-def test_paginators_see_everything_once(admin: Any, bucket: str) -> None:
+def test_paginators_return_every_entry_exactly_once(admin: Any, bucket: str) -> None:
     names = [f"dir{number % 3}/{number:02}" for number in range(20)]
     for name in names:
         admin.put_object(Bucket=bucket, Key=name, Body=b"")
@@ -99,7 +101,7 @@ def test_paginators_see_everything_once(admin: Any, bucket: str) -> None:
         assert [row["Prefix"] for row in grouped.search("CommonPrefixes[]")] == ["dir0/", "dir1/", "dir2/"], operation
 
 
-def test_bucket_pages(admin: Any, bucket: str) -> None:
+def test_list_buckets_is_paginated(admin: Any, bucket: str) -> None:
     names = [f"{bucket}-{number}" for number in range(5)]
     for name in names:
         admin.create_bucket(Bucket=name)
@@ -108,7 +110,7 @@ def test_bucket_pages(admin: Any, bucket: str) -> None:
     assert [[row["Name"] for row in page["Buckets"]] for page in pages] == [names[:2], names[2:4], names[4:]]
 
 
-def test_parts_paginate(admin: Any, bucket: str) -> None:
+def test_list_parts_is_paginated(admin: Any, bucket: str) -> None:
     upload = {"Bucket": bucket, "Key": "k"}
     upload["UploadId"] = admin.create_multipart_upload(**upload)["UploadId"]
     for number in (1, 2, 5, 10_000):
@@ -117,7 +119,7 @@ def test_parts_paginate(admin: Any, bucket: str) -> None:
     assert [part["PartNumber"] for part in pages.search("Parts[]")] == [1, 2, 5, 10_000]
 
 
-def test_waiters_come_to_an_end(admin: Any, bucket: str) -> None:
+def test_waiters_detect_whether_buckets_and_objects_exist(admin: Any, bucket: str) -> None:
     once = {"Delay": 0, "MaxAttempts": 1}
     admin.put_object(Bucket=bucket, Key="k", Body=b"")
     admin.get_waiter("bucket_exists").wait(Bucket=bucket, WaiterConfig=once)
@@ -128,7 +130,7 @@ def test_waiters_come_to_an_end(admin: Any, bucket: str) -> None:
         admin.get_waiter("object_exists").wait(Bucket=bucket, Key="absent", WaiterConfig=once)
 
 
-def test_resources(service: RunningServer, bucket: str) -> None:
+def test_the_resource_api_manages_a_versioned_bucket(service: RunningServer, bucket: str) -> None:
     import boto3
 
     s3 = boto3.session.Session().resource(
@@ -188,7 +190,7 @@ def test_presigned_urls(signer: Any, bucket: str) -> None:
     assert fetch(get)[0] == 404
 
 
-def test_presigned_headers_are_part_of_the_url(signer: Any, bucket: str) -> None:
+def test_headers_of_a_presigned_upload_must_match_the_signature(signer: Any, bucket: str) -> None:
     params = {"Bucket": bucket, "Key": "k", "ContentType": "text/x", "Metadata": {"a": "1"}}
     url = signer.generate_presigned_url("put_object", Params=params)
     assert fetch(url, "PUT", b"x", {"Content-Type": "text/x"})[0] in (200, 403)
@@ -198,7 +200,7 @@ def test_presigned_headers_are_part_of_the_url(signer: Any, bucket: str) -> None
     assert (head["ContentType"], head["Metadata"]) == ("text/x", {"a": "1"})
 
 
-def test_presigned_parts(signer: Any, bucket: str) -> None:
+def test_parts_can_be_uploaded_with_presigned_urls(signer: Any, bucket: str) -> None:
     upload = {"Bucket": bucket, "Key": "k"}
     upload["UploadId"] = signer.create_multipart_upload(**upload)["UploadId"]
     url = signer.generate_presigned_url("upload_part", Params=upload | {"PartNumber": 1})
@@ -211,7 +213,7 @@ def test_presigned_parts(signer: Any, bucket: str) -> None:
 # -- Races, addresses, keys
 
 
-def test_of_many_conditional_creations_one_wins(admin: Any, bucket: str) -> None:
+def test_exactly_one_concurrent_conditional_create_succeeds(admin: Any, bucket: str) -> None:
     def create(number: int) -> str:
         try:
             admin.put_object(Bucket=bucket, Key="k", Body=b"%d" % number, IfNoneMatch="*")
@@ -226,9 +228,7 @@ def test_of_many_conditional_creations_one_wins(admin: Any, bucket: str) -> None
     assert admin.get_object(Bucket=bucket, Key="k")["Body"].read() == b"%d" % outcomes.index("won")
 
 
-def test_the_bucket_may_be_in_the_host_name(
-    service: RunningServer, bucket: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_virtual_hosted_style_addressing(service: RunningServer, bucket: str, monkeypatch: pytest.MonkeyPatch) -> None:
     resolve = socket.getaddrinfo
     monkeypatch.setattr(socket, "getaddrinfo", lambda host, *rest, **options: resolve("127.0.0.1", *rest, **options))
     client = boto_client(
@@ -251,7 +251,7 @@ def test_the_bucket_may_be_in_the_host_name(
      "a?b=c&d", "\\", "\x01", "a\nb", "\r", "\t", "\x7f", "&<>\"'", "\u00e9", "e\u0301", "日本", "\U0001f600", "\u200b", "x" * 1024, ";", "=", "~", "*", "|"],
     ids=ascii,
 )  # fmt: skip
-def test_every_key_survives(key: str, admin: Any, bucket: str) -> None:
+def test_unusual_keys_can_be_written_listed_copied_and_deleted(key: str, admin: Any, bucket: str) -> None:
     admin.put_object(Bucket=bucket, Key=key, Body=key.encode())
     admin.put_object(Bucket=bucket, Key="other", Body=b"")
     assert admin.get_object(Bucket=bucket, Key=key)["Body"].read() == key.encode()

@@ -28,7 +28,7 @@ CHECKSUM_TYPES = [
 ]
 
 
-def test_files_travel_in_parts_by_several_threads(admin: Any, bucket: str, tmp_path: Path) -> None:
+def test_files_round_trip_with_threaded_multipart_transfers(admin: Any, bucket: str, tmp_path: Path) -> None:
     body = secrets.token_bytes(4 * PART_BYTES + 12_345)
     (tmp_path / "sent").write_bytes(body)
     seen: list[int] = []
@@ -42,7 +42,7 @@ def test_files_travel_in_parts_by_several_threads(admin: Any, bucket: str, tmp_p
     assert (tmp_path / "received").read_bytes() == body
 
 
-def test_what_has_no_length_travels_too(admin: Any, bucket: str) -> None:
+def test_a_stream_of_unknown_length_round_trips(admin: Any, bucket: str) -> None:
     class Pipe(io.RawIOBase):
         def __init__(self, content: bytes) -> None:
             self._content = io.BytesIO(content)
@@ -60,7 +60,7 @@ def test_what_has_no_length_travels_too(admin: Any, bucket: str) -> None:
     assert received.getvalue() == body
 
 
-def test_a_managed_copy_goes_part_by_part(admin: Any, bucket: str) -> None:
+def test_a_managed_copy_uses_multipart(admin: Any, bucket: str) -> None:
     body = secrets.token_bytes(2 * PART_BYTES + 7)
     admin.upload_fileobj(io.BytesIO(body), bucket, ODD_KEY, Config=IN_PARTS)
     admin.copy({"Bucket": bucket, "Key": ODD_KEY}, bucket, "copy", Config=IN_PARTS)
@@ -70,7 +70,7 @@ def test_a_managed_copy_goes_part_by_part(admin: Any, bucket: str) -> None:
 
 
 @pytest.mark.parametrize(("algorithm", "kind"), CHECKSUM_TYPES)
-def test_checksums_of_parts_make_the_objects(algorithm: str, kind: str, admin: Any, bucket: str) -> None:
+def test_part_checksums_combine_into_the_object_checksum(algorithm: str, kind: str, admin: Any, bucket: str) -> None:
     field, where = f"Checksum{algorithm}", {"Bucket": bucket, "Key": "k"}
     bodies = [secrets.token_bytes(PART_BYTES), secrets.token_bytes(1000)]
     made = admin.create_multipart_upload(**where, ChecksumAlgorithm=algorithm, ChecksumType=kind)
@@ -96,7 +96,7 @@ def test_checksums_of_parts_make_the_objects(algorithm: str, kind: str, admin: A
     admin.download_fileobj(bucket, "k", io.BytesIO(), Config=IN_PARTS)  # ranged responses have no checksum
 
 
-def test_the_transfer_manager_in_c(service: RunningServer, bucket: str, tmp_path: Path) -> None:
+def test_files_round_trip_with_the_crt_transfer_manager(service: RunningServer, bucket: str, tmp_path: Path) -> None:
     """awscrt signs, splits and verifies without botocore. boto3's own option for it supports only AWS's endpoints."""
     require_python("awscrt")
     from botocore.session import Session

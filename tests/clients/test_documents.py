@@ -102,7 +102,7 @@ def _at(server: RunningServer, code: str) -> str:
     return code.replace(ADDRESS, f"{server.host}:{server.port}")
 
 
-def test_every_client_that_is_named_is_run() -> None:
+def test_every_documented_client_is_tested_or_exempt() -> None:
     named = set(re.findall(r"^\*\*([^*]+)\*\*", CLIENTS, re.MULTILINE))
     assert named == TESTED | NOT_IN_DEBIAN
 
@@ -129,7 +129,7 @@ def test_aws_cli(fresh: RunningServer, environ: dict[str, str], s3: Any) -> None
         assert answer.read() == b"miaow"
 
 
-def test_a_user_is_added(fresh: RunningServer, environ: dict[str, str], s3: Any) -> None:
+def test_the_example_for_adding_users_works(fresh: RunningServer, environ: dict[str, str], s3: Any) -> None:
     blocks = re.findall(r"^```sh\n(.*?)^```$", _section(USERS, "Adding users"), re.DOTALL | re.MULTILINE)
     assert len(blocks) == 2
     said = shell(_at(fresh, blocks[0]), environ)
@@ -142,7 +142,7 @@ def test_a_user_is_added(fresh: RunningServer, environ: dict[str, str], s3: Any)
     ann.put_object(Bucket="photos", Key="dog.jpg")
 
 
-def test_a_role_is_created_and_assumed(start_server: StartServer, environ: dict[str, str]) -> None:
+def test_the_examples_for_creating_and_assuming_a_role_work(start_server: StartServer, environ: dict[str, str]) -> None:
     """The test uses a separate server, because another test also creates the user ann."""
     server = start_server(access_key=environ["AWS_ACCESS_KEY_ID"], secret_key=environ["AWS_SECRET_ACCESS_KEY"])
     server.client().create_bucket(Bucket="photos")
@@ -159,7 +159,9 @@ def test_a_role_is_created_and_assumed(start_server: StartServer, environ: dict[
     assert "photos" in shell(f"aws --endpoint-url {server.endpoint} s3 ls", as_role)
 
 
-def test_a_user_of_the_configuration_is_let_in(fresh: RunningServer, environ: dict[str, str], s3: Any) -> None:
+def test_the_examples_for_granting_access_to_a_configured_user_work(
+    fresh: RunningServer, environ: dict[str, str], s3: Any
+) -> None:
     shop = boto_client(fresh.endpoint, "shop-key", "another-random-text")
     s3.put_object(Bucket="photos", Key="cat.jpg", Body=b"miaow")
     assert refusal(shop.list_objects_v2, Bucket="photos") == (403, "AccessDenied")
@@ -177,7 +179,7 @@ def test_a_user_of_the_configuration_is_let_in(fresh: RunningServer, environ: di
     ("client", "module", "key"),
     [("boto3", "boto3", "hello.txt"), ("minio-py", "minio", "cat.jpg"), ("pyarrow", "pyarrow", "table.parquet")],
 )
-def test_python(
+def test_the_python_client_examples_upload_an_object(
     client: str, module: str, key: str, fresh: RunningServer, environ: dict[str, str], s3: Any,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:  # fmt: skip
@@ -229,7 +231,7 @@ def test_s3fs(fresh: RunningServer, environ: dict[str, str], s3: Any) -> None:
         subprocess.run(["umount", "--lazy", str(mounted)], check=False, capture_output=True)
 
 
-def test_without_a_client(environ: dict[str, str], s3: Any) -> None:
+def test_the_presign_example_prints_a_working_url(environ: dict[str, str], s3: Any) -> None:
     s3.put_object(Bucket="photos", Key="cat.jpg", Body=b"miaow")
     (command,) = re.findall(r"`(bleepstore presign [^`]+)`", CLIENTS)
     with urllib.request.urlopen(shell(f".venv/bin/{command}", environ).strip(), timeout=PATIENCE_S) as answer:

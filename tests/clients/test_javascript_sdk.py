@@ -29,7 +29,9 @@ def test_scenario(scenario: Scenario, node: NodeSdk, bucket: str) -> None:
 
 
 @pytest.mark.parametrize("streamed", [False, True], ids=["buffer", "stream"])
-def test_uploads_go_in_parts(node: NodeSdk, bucket: str, admin: Any, *, streamed: bool) -> None:
+def test_the_upload_helper_sends_large_bodies_as_multipart(
+    node: NodeSdk, bucket: str, admin: Any, *, streamed: bool
+) -> None:
     body = secrets.token_bytes(2 * PART_BYTES + 17)
     params = {"Bucket": bucket, "Key": ODD_KEY, "Body": body, "ContentType": "text/x"}
     node.request({"upload": params, "options": {"streamed": streamed, "partSize": PART_BYTES, "queueSize": 3}})

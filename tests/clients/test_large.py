@@ -11,7 +11,7 @@ from tests.conftest import StartServer
 
 
 @pytest.mark.parametrize(("scheme", "size"), SIZES)
-def test_a_large_object_comes_back_unchanged(
+def test_a_large_object_round_trips_unchanged(
     scheme: str, size: int, start_server: StartServer, certificate: Path
 ) -> None:
     with one_worker(start_server, scheme, certificate) as (_, client):

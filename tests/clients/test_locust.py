@@ -125,7 +125,7 @@ def locust(service: RunningServer, tmp_path: Path) -> Locust:
 
 
 @pytest.mark.parametrize("scenario", REQUESTS)
-def test_every_request_of_a_scenario_is_made_and_answered(scenario: str, locust: Locust) -> None:
+def test_each_scenario_makes_all_of_its_requests_without_failures(scenario: str, locust: Locust) -> None:
     more = ["--large-size", "6MiB"] if scenario == "Multipart" else []
     run = locust(scenario, *more, wanted=REQUESTS[scenario])
     assert run.code == 0, run.output
@@ -143,7 +143,7 @@ def test_scenarios_are_chosen_by_tags_and_run_in_several_processes(locust: Locus
     assert locust.bucket not in locust.buckets()
 
 
-def test_a_bucket_that_was_there_stays_with_what_is_in_it(locust: Locust) -> None:
+def test_an_existing_bucket_keeps_its_other_objects_and_uploads(locust: Locust) -> None:
     s3 = locust.server.client()
     s3.create_bucket(Bucket=locust.bucket)
     s3.put_object(Bucket=locust.bucket, Key="mine", Body=b"x")
@@ -154,14 +154,14 @@ def test_a_bucket_that_was_there_stays_with_what_is_in_it(locust: Locust) -> Non
     assert [entry["Key"] for entry in s3.list_objects_v2(Bucket=locust.bucket)["Contents"]] == ["mine"]
 
 
-def test_a_wrong_secret_ends_the_run_before_it_begins(locust: Locust) -> None:
+def test_a_wrong_secret_aborts_the_run_during_setup(locust: Locust) -> None:
     run = locust("ReadHeavy", secret_key="another")
     assert (run.code, run.requests) == (1, {}), run.output
     assert "403 SignatureDoesNotMatch" in run.output
     assert "Traceback" not in run.output
 
 
-def test_failures_are_counted_with_their_code(locust: Locust) -> None:
+def test_failures_are_counted_and_reported_with_their_error_code(locust: Locust) -> None:
     run = locust("ReadHeavy", "--no-setup", secret_key="another")
     assert run.code == 1, run.output
     assert run.failures == run.requests
@@ -183,7 +183,7 @@ def test_wrong_content_is_a_failure(locust: Locust) -> None:
     assert "not the answer that was expected" in run.output
 
 
-def test_a_server_with_tls(certificate: Path, tmp_path: Path) -> None:
+def test_the_mixed_scenario_runs_over_tls(certificate: Path, tmp_path: Path) -> None:
     require_python("geventhttpclient", "locust")
     server = RunningServer(tmp_path / "data", args=tls_flags(certificate), scheme="https")
     try:
@@ -194,7 +194,7 @@ def test_a_server_with_tls(certificate: Path, tmp_path: Path) -> None:
     assert set(run.requests) == REQUESTS["Mixed"]
 
 
-def test_the_web_page_starts_and_stops_runs(locust: Locust) -> None:
+def test_the_web_ui_starts_and_stops_runs(locust: Locust) -> None:
     with web_page(locust) as url:
         assert "ReadHeavy" in ask(url)
         ask(
@@ -213,7 +213,7 @@ def test_the_web_page_starts_and_stops_runs(locust: Locust) -> None:
     assert locust.bucket not in locust.buckets()
 
 
-def test_the_scenarios_need_only_locust_and_the_package() -> None:
+def test_the_scenarios_import_only_locust_and_the_server_package() -> None:
     """The scenarios must run with an installed server, without the other directories of this repository."""
     allowed = {*sys.stdlib_module_names, "locust", "gevent", "geventhttpclient"}
     ours = ("bleepstore.auth.", "bleepstore.domain.", "loadtests.scenarios.", "loadtests.presigner")

@@ -68,7 +68,7 @@ def test_buckets(mc: Mc) -> None:
 
 
 @pytest.mark.ci
-def test_copies_up_down_and_within(mc: Mc, files: Path, tmp_path: Path) -> None:
+def test_files_are_uploaded_downloaded_copied_moved_and_removed(mc: Mc, files: Path, tmp_path: Path) -> None:
     name = mc.bucket()
     mc("cp", "--recursive", f"{files}/", f"b/{name}/t/")
     mc("cp", "--recursive", f"b/{name}/t/", f"b/{name}/u/")
@@ -104,7 +104,7 @@ def test_copies_with_a_checksum(mc: Mc, files: Path, algorithm: str) -> None:
 
 
 @pytest.mark.ci
-def test_mirrors(mc: Mc, files: Path, tmp_path: Path) -> None:
+def test_mirror_synchronises_in_both_directions(mc: Mc, files: Path, tmp_path: Path) -> None:
     name, back = mc.bucket(), tmp_path / "back"
     mc("mirror", str(files), f"b/{name}/m")
     mc("mirror", f"b/{name}/m", str(back))
@@ -117,7 +117,7 @@ def test_mirrors(mc: Mc, files: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.ci
-def test_what_is_there(mc: Mc, files: Path) -> None:
+def test_stat_find_du_tree_and_tag_describe_stored_objects(mc: Mc, files: Path) -> None:
     name = mc.bucket()
     mc("cp", "--recursive", "--attr", "Cache-Control=no-cache;who=me", f"{files}/", f"b/{name}/")
     told = mc("stat", f"b/{name}/a.txt")
@@ -150,7 +150,7 @@ def test_versions(mc: Mc, small_files: Path) -> None:
     mc("rb", f"b/{name}")
 
 
-def test_shares(mc: Mc, files: Path) -> None:
+def test_share_creates_working_download_and_upload_links(mc: Mc, files: Path) -> None:
     name = mc.bucket()
     mc("cp", f"{files}/a.txt", f"b/{name}/a.txt")
     told = mc("share", "download", "--expire", "1h", f"b/{name}/a.txt")
@@ -170,7 +170,9 @@ def test_shares(mc: Mc, files: Path) -> None:
     ("access", "reads", "writes"),
     [("download", 200, 403), ("upload", 403, 200), ("public", 200, 200), ("private", 403, 403)],
 )
-def test_access_for_everybody(mc: Mc, small_files: Path, access: str, reads: int, writes: int) -> None:
+def test_anonymous_access_follows_the_canned_policy(
+    mc: Mc, small_files: Path, access: str, reads: int, writes: int
+) -> None:
     name = mc.bucket()
     mc("cp", f"{small_files}/a.txt", f"b/{name}/a.txt")
     mc("anonymous", "set", access, f"b/{name}")
@@ -189,7 +191,7 @@ def test_access_for_everybody(mc: Mc, small_files: Path, access: str, reads: int
 
 
 @pytest.mark.ci
-def test_access_below_a_prefix(mc: Mc, small_files: Path) -> None:
+def test_anonymous_access_can_be_limited_to_a_prefix(mc: Mc, small_files: Path) -> None:
     name = mc.bucket()
     mc("cp", f"{small_files}/a.txt", f"b/{name}/open/a.txt")
     mc("cp", f"{small_files}/a.txt", f"b/{name}/a.txt")
@@ -200,7 +202,7 @@ def test_access_below_a_prefix(mc: Mc, small_files: Path) -> None:
 
 
 @pytest.mark.ci
-def test_the_server_is_seen_to_be_well(mc: Mc) -> None:
+def test_ping_and_ready_report_a_healthy_server(mc: Mc) -> None:
     assert "status=ok" in mc("ping", "b", "--count", "1")
     assert "is ready" in mc("ready", "b")
 

@@ -116,7 +116,7 @@ def iam(mc: Mc) -> Any:
         ("test-access-key", "long-enough-1", "in the server's configuration"),
     ],
 )
-def test_names_and_secrets_that_cannot_be_are_refused_in_words(mc: Mc, name: str, secret: str, said: str) -> None:
+def test_invalid_user_names_and_secrets_are_rejected_with_the_reason(mc: Mc, name: str, secret: str, said: str) -> None:
     assert said in refused(mc, "admin", "user", "add", "b", name, secret)
 
 
@@ -157,7 +157,7 @@ def test_policies_decide_what_users_and_groups_may_do(mc: Mc, policy: Path) -> N
     mc("admin", "user", "remove", "b", "bob")
 
 
-def test_policies_are_told_as_they_were_given(mc: Mc, policy: Path) -> None:
+def test_policies_read_back_unchanged_and_invalid_changes_are_rejected(mc: Mc, policy: Path) -> None:
     mc("admin", "policy", "create", "b", "told", str(policy))
     info = lines(mc, "admin", "policy", "info", "b", "told")[0]["policyInfo"]
     assert info["Policy"] == json.loads(policy.read_text())
@@ -168,7 +168,7 @@ def test_policies_are_told_as_they_were_given(mc: Mc, policy: Path) -> None:
     mc("admin", "policy", "remove", "b", "told")
 
 
-def test_a_policy_may_name_everybody_as_that_of_a_bucket_does(mc: Mc, policy: Path) -> None:
+def test_a_wildcard_principal_in_a_user_policy_applies_only_to_attached_users(mc: Mc, policy: Path) -> None:
     """The policy still grants access only to the users to whom it is attached."""
     document = json.loads(policy.read_text())
     document["Statement"][0]["Principal"] = {"AWS": ["*"]}
@@ -188,7 +188,7 @@ def test_a_policy_may_name_everybody_as_that_of_a_bucket_does(mc: Mc, policy: Pa
     mc("admin", "policy", "remove", "b", "everybody")
 
 
-def test_access_keys_of_a_user(mc: Mc, policy: Path) -> None:
+def test_a_users_access_key_is_created_limited_edited_and_removed(mc: Mc, policy: Path) -> None:
     mc("mb", "--ignore-existing", "b/mine", "b/yours")
     mc("admin", "user", "add", "b", "eve", "eve-secret-1")
     mc("admin", "policy", "attach", "b", "readwrite", "--user", "eve")
@@ -229,7 +229,7 @@ def test_accesskey_info(mc: Mc) -> None:
     assert (told["parentUser"], told["name"], told["accountStatus"]) == (mc.server.access_key, "described", "on")
 
 
-def test_access_keys_by_their_older_name(mc: Mc, policy: Path) -> None:
+def test_access_keys_can_be_managed_with_the_svcacct_commands(mc: Mc, policy: Path) -> None:
     mc("admin", "user", "add", "b", "old", "old-secret-1")
     given = ("--access-key", "old-key", "--secret-key", "old-key-secret", "--description", "of a script")
     mc("admin", "user", "svcacct", "add", "b", "old", *given, "--expiry", "2099-01-01")
@@ -246,7 +246,7 @@ def test_access_keys_by_their_older_name(mc: Mc, policy: Path) -> None:
     mc("admin", "user", "remove", "b", "old")
 
 
-def test_access_keys_of_the_root_user(mc: Mc, policy: Path) -> None:
+def test_only_root_can_manage_roots_access_keys(mc: Mc, policy: Path) -> None:
     """As in MinIO, these keys are listed under root's access key. Other administrators cannot create or change them."""
     root = mc.server.access_key
     mc("admin", "accesskey", "create", "b", "--access-key", "root-2", "--secret-key", "root-secret-2")
@@ -283,7 +283,7 @@ def test_quotas(mc: Mc) -> None:
     assert "NoSuchBucket" in refused(mc, "quota", "info", f"b/{bucket}-absent")
 
 
-def test_what_the_server_holds(mc: Mc, policy: Path) -> None:
+def test_admin_info_reports_usage_state_and_version(mc: Mc, policy: Path) -> None:
     bucket = mc.bucket()
     mc("cp", str(policy), f"b/{bucket}/a")
     told = lines(mc, "admin", "info", "b")[0]["info"]
@@ -294,7 +294,7 @@ def test_what_the_server_holds(mc: Mc, policy: Path) -> None:
     assert "Version: BleepStore" in mc("admin", "info", "b")
 
 
-def test_prometheus_scrapes_with_what_the_client_generates(mc: Mc) -> None:
+def test_a_generated_prometheus_token_works_only_for_authorised_users(mc: Mc) -> None:
     """mc signs the token itself, with the caller's secret key. The server accepts only an administrator's token."""
     mc("admin", "user", "add", "b", "scraper", "scraper-secret")
     scraper = mc.by("scraper", "scraper-secret")
@@ -329,5 +329,5 @@ def scraped(configuration: str) -> bytes:
         ("admin kms key status b", "encryption.keys"),
     ],
 )
-def test_what_is_not_here_is_refused_with_advice(mc: Mc, command: str, said: str) -> None:
+def test_unsupported_commands_are_rejected_with_advice(mc: Mc, command: str, said: str) -> None:
     assert said in refused(mc, *command.split())

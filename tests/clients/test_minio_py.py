@@ -90,7 +90,7 @@ def test_objects(client: Any, bucket: str) -> None:
     assert refusal(client.stat_object, bucket_name=bucket, object_name="absent") == "NoSuchKey"
 
 
-def test_large_and_endless_bodies_go_in_parts(client: Any, bucket: str, tmp_path: Path) -> None:
+def test_large_files_and_streams_of_unknown_length_use_multipart(client: Any, bucket: str, tmp_path: Path) -> None:
     body = secrets.token_bytes(2 * PART_BYTES + 3)
     done = client.put_object(
         bucket_name=bucket, object_name="stream", data=io.BytesIO(body), length=-1, part_size=PART_BYTES
@@ -233,7 +233,7 @@ def test_users_groups_and_policies(root: Any, service: RunningServer) -> None:
     root.user_remove("py-ann")
 
 
-def test_policies_of_ones_own(root: Any, tmp_path: Path) -> None:
+def test_custom_policies_are_added_read_back_and_removed(root: Any, tmp_path: Path) -> None:
     """The policy file may have a byte order mark, which minio-py sends unchanged."""
     policy = {
         "Version": "2012-10-17",
@@ -270,7 +270,7 @@ def test_service_accounts(root: Any, service: RunningServer) -> None:
         root.get_service_account(key)
 
 
-def test_an_access_key_ends_with_its_time(start_server: StartServer, tmp_path: Path) -> None:
+def test_an_access_key_stops_working_when_it_expires(start_server: StartServer, tmp_path: Path) -> None:
     from minio.error import MinioAdminException
 
     clock = Clock(tmp_path)
@@ -295,7 +295,7 @@ def test_quotas(root: Any, bucket: str) -> None:
     assert json.loads(root.bucket_quota_get(bucket))["quota"] == 0
 
 
-def test_a_region_is_refused_in_words(root: Any, service: RunningServer) -> None:
+def test_an_admin_request_signed_with_a_region_is_rejected_with_advice(root: Any, service: RunningServer) -> None:
     """A request that is signed with a region could be an S3 request for a bucket called minio."""
     from minio import MinioAdmin
     from minio.error import MinioAdminException
@@ -308,7 +308,7 @@ def test_a_region_is_refused_in_words(root: Any, service: RunningServer) -> None
         elsewhere.info()
 
 
-def test_the_holder_of_a_session_administers_too(service: RunningServer) -> None:
+def test_session_credentials_work_with_the_admin_api(service: RunningServer) -> None:
     """Request and response bodies are encrypted with the session's secret key."""
     import boto3
     from minio import MinioAdmin

@@ -105,7 +105,7 @@ def test_objects_are_read_copied_and_moved_on_the_server(rclone: Rclone, bucket:
     assert '"count":4' in rclone("size", "--json", f"store:{bucket}")
 
 
-def test_a_stream_without_a_length_goes_in_parts(rclone: Rclone, bucket: str, admin: Any) -> None:
+def test_a_stream_of_unknown_length_uses_multipart(rclone: Rclone, bucket: str, admin: Any) -> None:
     body = secrets.token_bytes(PART_BYTES + 1)
     rclone("rcat", "--streaming-upload-cutoff", "1M", f"store:{bucket}/stream", stdin=body)
     found = admin.get_object(Bucket=bucket, Key="stream")
@@ -113,13 +113,13 @@ def test_a_stream_without_a_length_goes_in_parts(rclone: Rclone, bucket: str, ad
     assert found["ETag"].endswith('-2"')
 
 
-def test_files_move_away(rclone: Rclone, bucket: str, tree: Path) -> None:
+def test_move_uploads_files_and_deletes_the_originals(rclone: Rclone, bucket: str, tree: Path) -> None:
     rclone("move", str(tree), f"store:{bucket}")
     assert [path for path in tree.rglob("*") if path.is_file()] == []
     assert rclone.files(f"store:{bucket}") == sorted(TREE)
 
 
-def test_buckets_links_and_leftovers(rclone: Rclone, bucket: str, admin: Any) -> None:
+def test_buckets_links_and_cleanup_of_incomplete_uploads(rclone: Rclone, bucket: str, admin: Any) -> None:
     name = f"{bucket}-own"
     rclone("mkdir", f"store:{name}")
     assert f"{name}/" in rclone("lsf", "store:").splitlines()

@@ -12,7 +12,7 @@ from tests.support.components import require
 from tests.support.servers import RunningServer
 
 
-def test_a_repository_lives_in_a_bucket(service: RunningServer, bucket: str, tmp_path: Path) -> None:
+def test_backup_check_restore_and_prune_work_in_a_bucket(service: RunningServer, bucket: str, tmp_path: Path) -> None:
     environ = environment(service, tmp_path) | {
         "RESTIC_REPOSITORY": f"s3:{service.endpoint}/{bucket}/restic",
         "RESTIC_PASSWORD": "secret",

@@ -87,7 +87,7 @@ def test_objects(s3cmd: S3cmd, bucket: str, admin: Any) -> None:
     s3cmd("get", "--force", f"s3://{bucket}/moved", "received", expect=64)
 
 
-def test_large_files_go_in_parts(s3cmd: S3cmd, bucket: str, admin: Any) -> None:
+def test_multipart_uploads_are_completed_listed_and_aborted(s3cmd: S3cmd, bucket: str, admin: Any) -> None:
     body = secrets.token_bytes(2 * PART_BYTES + 1)
     (s3cmd.home / "large").write_bytes(body)
     s3cmd("put", "--multipart-chunk-size-mb=5", "large", f"s3://{bucket}/large")
@@ -102,7 +102,7 @@ def test_large_files_go_in_parts(s3cmd: S3cmd, bucket: str, admin: Any) -> None:
     assert upload not in s3cmd("multipart", f"s3://{bucket}")
 
 
-def test_trees(s3cmd: S3cmd, bucket: str) -> None:
+def test_trees_are_synchronised(s3cmd: S3cmd, bucket: str) -> None:
     tree = {"a.txt": b"a", "dir/b c.txt": b"b" * 1000, "dir/deep/ü+%.txt": b""}
     for name, content in tree.items():
         path = s3cmd.home / "tree" / name
@@ -120,7 +120,7 @@ def test_trees(s3cmd: S3cmd, bucket: str) -> None:
     assert s3cmd("ls", f"s3://{bucket}") == ""
 
 
-def test_what_is_not_configured_is_told_as_none(s3cmd: S3cmd, bucket: str) -> None:
+def test_info_shows_none_for_missing_bucket_configurations(s3cmd: S3cmd, bucket: str) -> None:
     told = dict(line.split(":", 1) for line in s3cmd("info", f"s3://{bucket}").splitlines()[1:])
     told = {name.strip(): value.strip() for name, value in told.items()}
     assert told | {"Expiration Rule": "none", "Policy": "none", "CORS": "none", "Payer": "BucketOwner"} == told

@@ -48,7 +48,7 @@ def mounted(service: RunningServer, bucket: str, tmp_path: Path) -> Iterator[Pat
         process.stdout.close()
 
 
-def test_files_live_in_a_bucket(mounted: Path, bucket: str, admin: Any) -> None:
+def test_file_operations_work_on_a_mounted_bucket(mounted: Path, bucket: str, admin: Any) -> None:
     (mounted / "dir/deep").mkdir(parents=True)
     (mounted / "dir/a b ü.txt").write_text("hello")
     large = secrets.token_bytes(25 * 1024 * 1024)

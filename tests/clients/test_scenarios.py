@@ -27,7 +27,7 @@ def test_the_scenarios_use_every_operation() -> None:
     assert scenarios.OPERATIONS - played - listed == set()
 
 
-def test_every_scenario_is_played() -> None:
+def test_every_scenario_is_registered() -> None:
     taking_call = {
         function
         for function in vars(scenarios).values()

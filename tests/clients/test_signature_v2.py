@@ -50,7 +50,7 @@ def fetch(method: str, url: str, body: bytes | None = None, headers: dict[str, s
 
 
 @pytest.mark.ci
-def test_the_urls_that_boto3_makes_unless_told_otherwise(old: RunningServer) -> None:
+def test_boto3s_default_presigned_urls_use_v2_and_are_verified(old: RunningServer) -> None:
     s3 = client(old)
     s3.create_bucket(Bucket="urls")
     s3.put_object(Bucket="urls", Key="a b/é+.txt", Body=b"an object")
@@ -70,7 +70,7 @@ def test_the_urls_that_boto3_makes_unless_told_otherwise(old: RunningServer) -> 
 
 @pytest.mark.ci
 @pytest.mark.parametrize("style", ["path", "virtual"])
-def test_boto3_told_to(old: RunningServer, style: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_boto3_works_with_v2_header_signatures(old: RunningServer, style: str, monkeypatch: pytest.MonkeyPatch) -> None:
     import socket
 
     resolve = socket.getaddrinfo
@@ -121,7 +121,9 @@ def test_s3cmd(old: RunningServer, tmp_path: Path) -> None:
 
 
 @pytest.mark.ci
-def test_urls_and_forms_of_a_boto3_without_options_work(server: RunningServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_v2_urls_and_forms_work_with_default_client_and_server_settings(
+    server: RunningServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Neither the client nor the server has any signature setting."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", server.access_key)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", server.secret_key)
@@ -144,13 +146,13 @@ def test_urls_and_forms_of_a_boto3_without_options_work(server: RunningServer, m
 
 
 @pytest.mark.ci
-def test_headers_need_the_setting_and_the_refusal_says_so(server: RunningServer) -> None:
+def test_v2_header_signatures_are_rejected_by_default_with_advice(server: RunningServer) -> None:
     with pytest.raises(ClientError, match="AWS4-HMAC-SHA256.*allow_v2: true"):
         client(server, signature_version="s3").list_buckets()
 
 
 @pytest.mark.ci
-def test_false_refuses_urls_and_forms_too(start_server: Callable[..., RunningServer]) -> None:
+def test_disabling_allow_v2_also_rejects_urls_and_forms(start_server: Callable[..., RunningServer]) -> None:
     server = start_server("--auth.allow_v2", "false")
     s3 = client(server)
     s3.create_bucket(Bucket="strict")

@@ -73,7 +73,7 @@ def test_boto3_transfers_in_parts(client: Any, bucket: str) -> None:
 
 
 @pytest.mark.ci
-def test_files_are_read_side_by_side(client: Any, bucket: str) -> None:
+def test_concurrent_readers_each_get_their_own_object(client: Any, bucket: str) -> None:
     """Each reader must get the bytes of its own file, over many requests on the same connections."""
     bodies = {f"k{number}": secrets.token_bytes(100_000 + number) for number in range(8)}
     for key, body in bodies.items():

@@ -24,13 +24,16 @@ ELSEWHERE = {
 }
 # Parameters that have the same meaning in every operation, each with the test that covers all operations.
 EVERYWHERE = {
-    "Bucket": "tests/s3/test_unconfigured.py::test_no_bucket_is_no_bucket",
-    "ExpectedBucketOwner": "tests/conformance/test_parameters.py::test_the_expected_owner_is_compared",
-    "ContentMD5": "tests/conformance/test_parameters.py::test_a_body_that_is_not_the_one_of_its_md5_changes_nothing",
-    "RequestPayer": "tests/s3/test_public_access_settings.py::test_others_than_the_owner_must_agree_to_pay",
-    "ChecksumAlgorithm": "tests/conformance/test_headers.py::test_every_checksum_is_compared",
+    "Bucket": "tests/s3/test_unconfigured.py::test_unsupported_operation_on_a_missing_bucket_returns_no_such_bucket",
+    "ExpectedBucketOwner": "tests/conformance/test_parameters.py::test_a_wrong_expected_bucket_owner_is_rejected",
+    "ContentMD5": "tests/conformance/test_parameters.py::test_a_content_md5_mismatch_leaves_the_object_unchanged",
+    "RequestPayer": "tests/s3/test_public_access_settings.py::test_requester_pays_needs_consent_of_non_owners",
+    "ChecksumAlgorithm": "tests/conformance/test_headers.py::test_every_checksum_algorithm_is_verified",
 }
-_WITHOUT_MEANING = (NO_EFFECT, "tests/conformance/test_headers.py::test_what_has_no_meaning_here_has_no_effect")
+_WITHOUT_MEANING = (
+    NO_EFFECT,
+    "tests/conformance/test_headers.py::test_inapplicable_parameters_are_accepted_and_ignored",
+)
 _EVENT_HOLD = (REFUSED, "tests/conformance/test_headers.py::test_event_holds_are_refused")
 OF_PARAMETERS = {
     "MFA": _WITHOUT_MEANING,
@@ -42,9 +45,12 @@ OF_PARAMETERS = {
     "ObjectLockEventHoldDurationYears": _EVENT_HOLD,
 }
 OF_UNCONFIGURED = {
-    "GET": (NOTHING, "tests/s3/test_unconfigured.py::test_what_was_never_configured_is_not_found"),
-    "DELETE": (NOTHING, "tests/s3/test_unconfigured.py::test_deleting_what_is_absent_is_no_error"),
-    "PUT": (REFUSED, "tests/s3/test_unconfigured.py::test_changes_are_refused_by_name_without_reading_their_body"),
+    "GET": (NOTHING, "tests/s3/test_unconfigured.py::test_unset_bucket_configuration_is_not_found"),
+    "DELETE": (NOTHING, "tests/s3/test_unconfigured.py::test_deleting_an_unsupported_configuration_succeeds"),
+    "PUT": (
+        REFUSED,
+        "tests/s3/test_unconfigured.py::test_unsupported_writes_are_rejected_by_name_without_parsing_the_body",
+    ),
 }
 OF_UNCONFIGURED["POST"] = OF_UNCONFIGURED["PUT"]
 
@@ -89,7 +95,10 @@ def rows(shown: Mapping[tuple[str, str], str]) -> Iterator[Row]:
     for name, operation in sorted(operations().items()):
         if name in ELSEWHERE:
             yield Row(
-                name, "", ELSEWHERE[name], "tests/s3/test_unconfigured.py::test_every_operation_of_aws_has_its_rule"
+                name,
+                "",
+                ELSEWHERE[name],
+                "tests/s3/test_unconfigured.py::test_every_aws_operation_has_a_matching_route",
             )
         elif name in absent:
             yield Row(name, "", *OF_UNCONFIGURED[absent[name]])

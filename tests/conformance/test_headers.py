@@ -65,7 +65,7 @@ def refused(call: Any, **arguments: Any) -> int:
     return int(caught.value.response["ResponseMetadata"]["HTTPStatusCode"])
 
 
-def test_an_object_is_described_by_whoever_writes_it(s3: Any, bucket: str) -> None:
+def test_put_copy_and_multipart_store_object_headers_and_grants(s3: Any, bucket: str) -> None:
     described = {**DESCRIBED, "Expires": EXPIRES, "WebsiteRedirectLocation": "/there"}
     s3.put_object(Bucket=bucket, Key="put", Body=b"x", **described)
     upload = s3.create_multipart_upload(Bucket=bucket, Key="parts", **described, **grants(s3))
@@ -97,7 +97,7 @@ def test_acls_are_replaced_by_grants_in_headers(s3: Any, bucket: str) -> None:
     assert {"READ_ACP", "WRITE_ACP"} <= permissions(s3.get_object_acl(Bucket=bucket, Key="k"))
 
 
-def test_a_copy_asks_about_its_source_and_its_destination(s3: Any, bucket: str) -> None:
+def test_copies_check_source_and_destination_preconditions(s3: Any, bucket: str) -> None:
     etag = s3.put_object(Bucket=bucket, Key="k", Body=PART)["ETag"]
     before, after = datetime.now(UTC) - timedelta(days=1), datetime.now(UTC) + timedelta(hours=1)
     upload = s3.create_multipart_upload(Bucket=bucket, Key="parts")["UploadId"]
@@ -119,7 +119,7 @@ def test_a_copy_asks_about_its_source_and_its_destination(s3: Any, bucket: str) 
     assert refused(s3.copy_object, **copy, Key="fresh", IfMatch='"x"') == 412
 
 
-def test_a_signed_url_chooses_the_headers_of_the_answer(s3: Any, bucket: str) -> None:
+def test_get_and_head_honour_response_overrides_ranges_and_preconditions(s3: Any, bucket: str) -> None:
     etag = s3.put_object(Bucket=bucket, Key="k", Body=b"0123456789")["ETag"]
     wanted = {f"Response{name}": value for name, value in DESCRIBED.items() if name != "Metadata"}
     for read in (s3.get_object, s3.head_object):
@@ -133,7 +133,7 @@ def test_a_signed_url_chooses_the_headers_of_the_answer(s3: Any, bucket: str) ->
 
 
 @pytest.mark.parametrize("algorithm", CHECKSUM_ALGORITHMS)
-def test_every_checksum_is_compared(s3: Any, bucket: str, algorithm: str) -> None:
+def test_every_checksum_algorithm_is_verified(s3: Any, bucket: str, algorithm: str) -> None:
     """This covers the checksums of objects, of parts, and of complete multipart objects."""
     name = f"Checksum{algorithm}"
     right, wrong = ({name: checksum_of(algorithm, body)} for body in (b"body", b"other"))
@@ -157,7 +157,7 @@ def test_every_checksum_is_compared(s3: Any, bucket: str, algorithm: str) -> Non
     assert found[name].startswith(whole[name])
 
 
-def test_parts_are_described_page_by_page(s3: Any, bucket: str) -> None:
+def test_parts_of_an_sse_c_upload_are_listed_and_paginated(s3: Any, bucket: str) -> None:
     customer = customer_key(b"k")
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     upload = {"Bucket": bucket, "Key": "a b", "ChecksumAlgorithm": "SHA256"}
@@ -179,7 +179,7 @@ def test_parts_are_described_page_by_page(s3: Any, bucket: str) -> None:
     assert [part["PartNumber"] for part in found["ObjectParts"]["Parts"]] == [2]
 
 
-def test_an_upload_replaces_only_what_it_names(s3: Any, bucket: str) -> None:
+def test_complete_multipart_upload_honours_if_match(s3: Any, bucket: str) -> None:
     etag = s3.put_object(Bucket=bucket, Key="k", Body=b"old")["ETag"]
     where = {"Bucket": bucket, "Key": "k"}
     where["UploadId"] = s3.create_multipart_upload(**where)["UploadId"]
@@ -189,7 +189,7 @@ def test_an_upload_replaces_only_what_it_names(s3: Any, bucket: str) -> None:
     assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"new"
 
 
-def test_a_deletion_names_size_and_time(s3: Any, bucket: str) -> None:
+def test_delete_honours_size_and_modification_time_preconditions(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"four")
     modified = s3.head_object(Bucket=bucket, Key="k")["LastModified"]
     assert refused(s3.delete_object, Bucket=bucket, Key="k", IfMatchSize=5) == 412
@@ -200,7 +200,7 @@ def test_a_deletion_names_size_and_time(s3: Any, bucket: str) -> None:
     assert refused(s3.head_object, Bucket=bucket, Key="k") == 404
 
 
-def test_a_key_of_the_service_has_a_context(s3: Any, bucket: str) -> None:
+def test_sse_kms_accepts_an_encryption_context_and_a_bucket_key(s3: Any, bucket: str) -> None:
     context = base64.b64encode(b'{"team": "a"}').decode()
     asked = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "one", "SSEKMSEncryptionContext": context}
     s3.put_object(Bucket=bucket, Key="k", Body=b"x", BucketKeyEnabled=True, **asked)
@@ -212,7 +212,7 @@ def test_a_key_of_the_service_has_a_context(s3: Any, bucket: str) -> None:
         assert (found["SSEKMSKeyId"], found["Body"].read()) == ("one", b"x")
 
 
-def test_a_hold_is_of_one_version(s3: Any) -> None:
+def test_a_legal_hold_protects_only_its_own_version(s3: Any) -> None:
     bucket = f"headers-{secrets.token_hex(6)}"
     s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
     first, second = (s3.put_object(Bucket=bucket, Key="k", Body=b"x")["VersionId"] for _ in range(2))
@@ -221,7 +221,7 @@ def test_a_hold_is_of_one_version(s3: Any) -> None:
     s3.delete_object(Bucket=bucket, Key="k", VersionId=second)
 
 
-def test_small_objects_move_by_the_rule_of_the_bucket(s3: Any, bucket: str) -> None:
+def test_the_minimum_object_size_for_transitions_reads_back(s3: Any, bucket: str) -> None:
     rule = {"Status": "Enabled", "Filter": {"Prefix": ""}, "Expiration": {"Days": 1}}
     s3.put_bucket_lifecycle_configuration(
         Bucket=bucket,
@@ -232,7 +232,7 @@ def test_small_objects_move_by_the_rule_of_the_bucket(s3: Any, bucket: str) -> N
     assert found["TransitionDefaultMinimumObjectSize"] == "varies_by_storage_class"
 
 
-def test_what_has_no_meaning_here_has_no_effect(s3: Any) -> None:
+def test_inapplicable_parameters_are_accepted_and_ignored(s3: Any) -> None:
     """BleepStore has no MFA devices, and it aborts an upload regardless of when the upload was initiated."""
     bucket, mfa = f"headers-{secrets.token_hex(6)}", "arn:aws:iam::000000000000:mfa/me 123456"
     s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
@@ -261,7 +261,7 @@ def test_event_holds_are_refused(s3: Any, bucket: str) -> None:
         assert refused(call, Bucket=bucket, Key="new", **arguments, **hold) == 501
 
 
-def test_an_annotation_is_deleted_from_the_version_that_is_named(s3: Any, bucket: str) -> None:
+def test_an_annotation_is_deleted_from_the_specified_version(s3: Any, bucket: str) -> None:
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     stored = s3.put_object(Bucket=bucket, Key="k", Body=b"x")
     where = {"Bucket": bucket, "Key": "k", "AnnotationName": "a"}
@@ -273,7 +273,7 @@ def test_an_annotation_is_deleted_from_the_version_that_is_named(s3: Any, bucket
     assert refused(s3.get_object_annotation, **where) == 404
 
 
-def test_a_rename_asks_about_both_keys(s3: Any, bucket: str) -> None:
+def test_rename_checks_source_and_destination_preconditions(s3: Any, bucket: str) -> None:
     old, new = (s3.put_object(Bucket=bucket, Key=key, Body=key.encode())["ETag"] for key in ("old", "new"))
     before, after = datetime.now(UTC) - timedelta(days=1), datetime.now(UTC) + timedelta(hours=1)
     rename = {"Bucket": bucket, "Key": "new", "RenameSource": "old"}

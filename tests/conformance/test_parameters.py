@@ -32,7 +32,7 @@ def target_of(rule: Rule, bucket: str) -> str:
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_the_expected_owner_is_compared(server: RunningServer, s3: Any, bucket: str, rule: Rule) -> None:
+def test_a_wrong_expected_bucket_owner_is_rejected(server: RunningServer, s3: Any, bucket: str, rule: Rule) -> None:
     """If the bucket has a different owner, every operation is rejected before it has any effect."""
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept")
     headers = {"x-amz-expected-bucket-owner": "123456789012"}
@@ -59,7 +59,7 @@ WITH_MD5 = [
 
 
 @pytest.mark.parametrize("rule", WITH_MD5)
-def test_a_body_that_is_not_the_one_of_its_md5_changes_nothing(
+def test_a_content_md5_mismatch_leaves_the_object_unchanged(
     server: RunningServer, s3: Any, bucket: str, rule: Rule
 ) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept")

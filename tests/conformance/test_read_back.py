@@ -51,7 +51,7 @@ def s3(server: RunningServer) -> Any:
 
 
 @pytest.mark.parametrize("service", ["s3", "s3control", "iam"])
-def test_every_member_has_an_example_or_a_reason(service: str) -> None:
+def test_every_request_member_has_an_example_or_an_exemption(service: str) -> None:
     supported, examples = {
         "s3": (
             set(operations()) - {rule.operation for rule in unconfigured.bp.rules} - {"CreateSession"},
@@ -77,7 +77,7 @@ def test_every_member_has_an_example_or_a_reason(service: str) -> None:
 
 @pytest.mark.ci
 @pytest.mark.parametrize("example", read_back.S3, ids=lambda example: example.operation)
-def test_s3(s3: Any, example: Example) -> None:
+def test_s3_request_members_read_back_or_are_rejected(s3: Any, example: Example) -> None:
     operation, members = example.operation, example.members
     where = prepare(s3, operation)
     if example.refusal:
@@ -107,7 +107,7 @@ def test_s3(s3: Any, example: Example) -> None:
 
 
 @pytest.mark.ci
-def test_s3_control(server: RunningServer, s3: Any) -> None:
+def test_s3_control_request_members_read_back(server: RunningServer, s3: Any) -> None:
     control, account = client_of(server, "s3control"), "000000000000"
     # The SDK prefixes the host name with the account id, which does not work with an IP address.
     control.meta.events.register(
@@ -121,7 +121,7 @@ def test_s3_control(server: RunningServer, s3: Any) -> None:
 
 
 @pytest.mark.ci
-def test_iam(server: RunningServer) -> None:
+def test_iam_request_members_read_back(server: RunningServer) -> None:
     iam, key_id = client_of(server, "iam"), ""
     for example, read, read_with in read_back.IAM:
         members = {**example.members, **({"AccessKeyId": key_id} if "AccessKeyId" in example.members else {})}

@@ -18,7 +18,7 @@ def written() -> list[tuple[str, str, str]]:
     ]
 
 
-def test_it_has_every_operation_and_parameter() -> None:
+def test_the_table_lists_every_operation_and_parameter() -> None:
     """If this fails, regenerate the table as described in tests/README.md."""
     found = Counter(name for name, _, _ in written() if name.startswith(("**", "·")))
     expected = Counter(str(row).split(" | ")[0].removeprefix("| ") for row in rows({}))
@@ -26,13 +26,13 @@ def test_it_has_every_operation_and_parameter() -> None:
     assert len(operations()) > 100
 
 
-def test_its_tests_exist() -> None:
+def test_every_test_named_in_the_table_exists() -> None:
     tests = {test.strip("`") for _, _, test in written() if "::" in test}
     assert len(tests) > 100
     for path, _, name in (test.partition("::") for test in tests):
         assert f"def {name}(" in (ROOT / "tests" / path).read_text(), (path, name)
 
 
-def test_nothing_is_left_without_a_test() -> None:
+def test_no_row_of_the_table_is_untested() -> None:
     assert [name for name, state, _ in written() if state == UNSEEN] == []
     assert len(EVERYWHERE) == sum(name.endswith("of every operation") for name, _, _ in written())

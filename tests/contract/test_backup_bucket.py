@@ -10,7 +10,7 @@ from bleepstore.domain.types import BlobRef
 from tests.support.servers import RunningServer
 
 
-def test_uploads_of_killed_backups_are_aborted_and_no_others(
+def test_clean_up_aborts_only_the_abandoned_uploads_of_backups(
     server: RunningServer, bucket: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", server.access_key)

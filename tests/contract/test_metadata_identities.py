@@ -58,13 +58,13 @@ MUTANTS: dict[Seed, Finder] = {
 
 
 @pytest.mark.parametrize("seed", MUTANTS, ids=lambda seed: seed.__name__)
-def test_a_seeded_fault_is_found(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_contract_detects_an_injected_fault(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
     assert first_failure(IdentityContract, MemoryStore, MUTANTS[seed]) is None, "the test fails without the fault"
     seed(Patch(monkeypatch))
     assert first_failure(IdentityContract, MemoryStore, MUTANTS[seed]) is not None
 
 
-def test_an_engine_without_identities_says_so() -> None:
+def test_an_engine_without_identity_support_reads_as_empty_and_rejects_changes() -> None:
     engine = Identities()
     assert (engine.keeps_identities, engine.identity("user", "ann"), engine.identities("user", "", 10)) == (
         False,

@@ -37,7 +37,7 @@ class TestMemory(MetadataContract):
         return engine.open()
 
 
-def test_versions_of_a_release_without_counters_are_counted_at_the_start() -> None:
+def test_migration_rebuilds_missing_usage_counters() -> None:
     keyspace = MemoryKeyspace()
     store = KeyValueStore(keyspace, inline_max_bytes=1_000)
     store.open()
@@ -55,7 +55,7 @@ def test_versions_of_a_release_without_counters_are_counted_at_the_start() -> No
     assert list(store.verify()) == []
 
 
-def test_usage_is_told_without_reading_versions() -> None:
+def test_usage_is_reported_without_reading_versions() -> None:
     keyspace = MemoryKeyspace()
     scene = Scene(KeyValueStore(keyspace, inline_max_bytes=1_000))
     bucket = scene.bucket(Versioning.ENABLED)

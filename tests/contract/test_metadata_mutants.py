@@ -395,7 +395,7 @@ MUTANTS: dict[Seed, Finder] = {
 
 
 @pytest.mark.parametrize("seed", MUTANTS, ids=lambda seed: seed.__name__)
-def test_a_seeded_fault_is_found(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_contract_detects_an_injected_fault(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
     assert first_failure(MetadataContract, MemoryStore, MUTANTS[seed]) is None, "the test fails without the fault"
     seed(Patch(monkeypatch))
     assert first_failure(MetadataContract, MemoryStore, MUTANTS[seed]) is not None

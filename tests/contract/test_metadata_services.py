@@ -125,14 +125,14 @@ class OnCosmos(Contract):
 class TestCosmosInShort(OnCosmos, Reopening, NotesContract, IdentityContract, RoundTripContract, DurableContract):
     """A subset of the contract. The emulator is slow, so the rest runs nightly."""
 
-    def test_an_account_that_shows_old_rows_is_refused(self) -> None:
+    def test_an_account_without_strong_consistency_is_rejected(self) -> None:
         from bleepstore.metadata.engines.cosmos import CosmosKeyspace
 
         with emulators.cosmos("Session") as weak, pytest.raises(MetadataUnavailable) as refused:
             CosmosKeyspace("database", "container", connection_string=weak).prepare()
         assert "Set it to Strong" in refused.value.advice
 
-    def test_a_missing_container_is_not_taken_for_an_empty_one(self, cosmos: str) -> None:
+    def test_a_missing_container_is_unavailable_rather_than_empty(self, cosmos: str) -> None:
         from bleepstore.metadata.engines.cosmos import CosmosKeyspace
 
         with (
@@ -156,7 +156,7 @@ class TestCosmosInShort(OnCosmos, Reopening, NotesContract, IdentityContract, Ro
                 posted = {target.strip("/").rpartition("/")[2] for method, target in proxy.seen if method == "POST"}
                 assert bool(posted & {"dbs", "colls", "sprocs"}) == creates
 
-    def test_many_threads_get_whole_pages(self, cosmos: str) -> None:
+    def test_concurrent_scans_return_complete_results(self, cosmos: str) -> None:
         """The client library mixes up the result pages of concurrent queries that share a client."""
         from bleepstore.metadata.engines.cosmos import CosmosKeyspace
 

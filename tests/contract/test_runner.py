@@ -23,14 +23,14 @@ def test_a_mutant_with_an_outdated_signature_is_refused(monkeypatch: pytest.Monk
         Patch(monkeypatch).setattr(Listings, "list_current", lambda self, query: None)
 
 
-def test_a_mutant_that_calls_with_an_outdated_signature_is_not_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_type_error_inside_a_mutant_does_not_count_as_detection(monkeypatch: pytest.MonkeyPatch) -> None:
     lease = KeyValueStore.lease
     Patch(monkeypatch).setattr(KeyValueStore, "lease", lambda *args: lease(*args[:-1]))
     with pytest.raises(TypeError, match="ttl_ms"):
         first_failure(MetadataContract, MemoryStore, LEASES)
 
 
-def test_an_error_counts_only_if_the_mutant_names_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_exception_counts_as_detection_only_if_expected(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: object) -> None:
         raise SlowDown
 
@@ -40,14 +40,14 @@ def test_an_error_counts_only_if_the_mutant_names_it(monkeypatch: pytest.MonkeyP
     assert isinstance(first_failure(MetadataContract, MemoryStore, LEASES._replace(error=SlowDown)), SlowDown)
 
 
-def test_an_assertion_in_the_product_does_not_count(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_assertion_in_production_code_does_not_count_as_detection(monkeypatch: pytest.MonkeyPatch) -> None:
     too_large = Batch(writes={b"%d" % number: b"" for number in range(BATCH_MAX + 1)})
     Patch(monkeypatch).setattr(KeyValueStore, "lease", lambda *_: MemoryKeyspace().commit(b"scope", too_large))
     with pytest.raises(AssertionError):
         first_failure(MetadataContract, MemoryStore, LEASES)
 
 
-def test_only_the_named_test_counts(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_a_failure_of_the_named_test_counts_as_detection(monkeypatch: pytest.MonkeyPatch) -> None:
     Patch(monkeypatch).setattr(KeyValueStore, "lease", lambda *_: True)
     assert isinstance(first_failure(MetadataContract, MemoryStore, LEASES), AssertionError)
     assert first_failure(MetadataContract, MemoryStore, Finder("test_a_bucket_id_is_never_used_again")) is None

@@ -66,7 +66,7 @@ def endpoint(request: pytest.FixtureRequest) -> str:
     return server.endpoint
 
 
-def test_leaving_aborts_an_upload_in_parts(endpoint: str, tmp_path: Path) -> None:
+def test_closing_an_uncommitted_writer_aborts_its_multipart_upload(endpoint: str, tmp_path: Path) -> None:
     storage = opened(endpoint, tmp_path)
     with storage.create() as writer:
         writer.write(LARGE)
@@ -76,7 +76,7 @@ def test_leaving_aborts_an_upload_in_parts(endpoint: str, tmp_path: Path) -> Non
 
 
 @pytest.mark.ci
-def test_only_uploads_that_nobody_goes_on_with_are_cleaned_up(server: RunningServer, tmp_path: Path) -> None:
+def test_only_abandoned_uploads_are_cleaned_up(server: RunningServer, tmp_path: Path) -> None:
     storage = hasty(server.endpoint, tmp_path)
     dead, living = storage.create(), storage.create()
     dead.write(LARGE)
@@ -122,7 +122,7 @@ def test_uploads_of_other_programs_are_left_alone(endpoint: str, tmp_path: Path)
     storage.close()
 
 
-def test_a_bucket_that_has_vanished_is_no_empty_one(endpoint: str, tmp_path: Path) -> None:
+def test_a_deleted_bucket_is_unavailable_rather_than_empty(endpoint: str, tmp_path: Path) -> None:
     client = client_of(endpoint)
     client.create_bucket(Bucket="to-vanish")
     storage = opened(endpoint, tmp_path, bucket="to-vanish")
@@ -153,7 +153,7 @@ def test_a_bucket_that_has_vanished_is_no_empty_one(endpoint: str, tmp_path: Pat
     storage.close()
 
 
-def test_a_writer_may_be_as_slow_as_the_server_lets_a_client_be(tmp_path: Path) -> None:
+def test_the_abandoned_upload_timeout_allows_for_the_slowest_permitted_client(tmp_path: Path) -> None:
     config = config_of("http://127.0.0.1:1", tmp_path)
     storage = AwsStorage.from_config(config)
     slowest_s = PART_BYTES / config.server.limits.body_min_bytes_per_s
@@ -171,7 +171,9 @@ def test_a_writer_may_be_as_slow_as_the_server_lets_a_client_be(tmp_path: Path) 
         ({"access_key_id": ""}, "access_key_id and secret_access_key"),
     ],
 )
-def test_settings_that_cannot_be_right_are_refused(tmp_path: Path, settings: dict[str, str], complaint: str) -> None:
+def test_a_missing_bucket_or_incomplete_credentials_are_configuration_errors(
+    tmp_path: Path, settings: dict[str, str], complaint: str
+) -> None:
     with pytest.raises(ConfigError, match=complaint):
         make_storage("http://127.0.0.1:1", tmp_path, **settings)
 
@@ -185,7 +187,7 @@ def test_settings_that_cannot_be_right_are_refused(tmp_path: Path, settings: dic
     ],
 )
 @pytest.mark.ci
-def test_what_the_service_refuses_is_told_with_what_to_do(
+def test_upstream_rejection_is_reported_with_advice(
     server: RunningServer, tmp_path: Path, settings: dict[str, str], advice: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     storage = opened(server.endpoint, tmp_path, **settings)
@@ -204,7 +206,7 @@ def test_what_the_service_refuses_is_told_with_what_to_do(
 
 @pytest.mark.parametrize("region", ["", "eu-central-9"])
 @pytest.mark.ci
-def test_a_region_that_is_missing_or_wrong_is_what_the_service_says(
+def test_a_missing_or_wrong_region_is_discovered_from_the_service(
     server: RunningServer, tmp_path: Path, region: str
 ) -> None:
     storage = opened(server.endpoint, tmp_path, region=region)
@@ -214,16 +216,14 @@ def test_a_region_that_is_missing_or_wrong_is_what_the_service_says(
 
 
 @pytest.mark.ci
-def test_a_bucket_in_the_host_name_is_asked_for_by_path_where_there_is_no_host_name(
-    server: RunningServer, tmp_path: Path
-) -> None:
+def test_virtual_hosted_style_falls_back_to_path_style_for_an_ip_address(server: RunningServer, tmp_path: Path) -> None:
     storage = opened(server.endpoint, tmp_path, use_path_style="false")
     assert read_all(storage.read(put(storage, SHORT))) == SHORT
     storage.close()
 
 
 @pytest.mark.ci
-def test_credentials_that_nobody_gave_are_asked_for(
+def test_missing_credentials_are_reported_and_looked_up_again_later(
     server: RunningServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_PROFILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"):

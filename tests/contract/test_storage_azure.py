@@ -94,15 +94,13 @@ class TestAzureThroughFaults(RemoteContract):
     def make_impatient(self, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr("bleepstore.storage.azure.backend.READ_TIMEOUT_S", 2 * SILENCE_S)  # the emulator is slow
 
-    def test_the_service_may_take_long_over_a_list_of_blocks(
-        self, persistent: RemoteStorage, proxy: FaultProxy
-    ) -> None:
+    def test_a_slow_put_block_list_is_not_retried(self, persistent: RemoteStorage, proxy: FaultProxy) -> None:
         proxy.add(Fault(late(4 * SILENCE_S), "PUT", ("comp=blocklist",), times=ALWAYS))
         assert read_all(persistent.read(put(persistent, LARGE))) == LARGE
         assert proxy.count("PUT", "comp=blocklist") == 1
 
 
-def test_a_connection_string_may_hold_a_shared_access_signature(
+def test_a_shared_access_signature_works_and_is_never_logged(
     azurite: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     emulators.create_azure_container(azurite, "blobs")
@@ -129,7 +127,7 @@ def test_a_connection_string_may_hold_a_shared_access_signature(
     assert "sig=" not in told
 
 
-def test_blocks_of_a_writer_that_gives_up_are_dropped(azurite: str, tmp_path: Path) -> None:
+def test_an_aborted_write_leaves_no_uncommitted_blocks(azurite: str, tmp_path: Path) -> None:
     with FaultProxy(azurite) as proxy:
         storage = make(proxy.url, tmp_path, azurite)
         storage.open()

@@ -49,7 +49,7 @@ def storage(tokens: AzureTokens, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
         made.close()
 
 
-def test_a_managed_identity_is_asked_for_once_and_used(storage: ObjectStorage, tokens: AzureTokens) -> None:
+def test_a_managed_identity_token_is_requested_once_and_reused(storage: ObjectStorage, tokens: AzureTokens) -> None:
     refs = {put(storage, SHORT) for _ in range(3)}
     assert [read_all(storage.read(ref)) for ref in refs] == [SHORT] * 3
     assert {each.ref for each in storage.scan(1 << 50)} == refs
@@ -57,7 +57,7 @@ def test_a_managed_identity_is_asked_for_once_and_used(storage: ObjectStorage, t
     assert "resource=https://storage.azure.com" in unquote(tokens.asked[0])
 
 
-def test_without_a_token_it_is_unavailable_and_says_what_to_look_at(
+def test_a_denied_token_request_makes_storage_unavailable_and_logs_advice(
     storage: ObjectStorage, tokens: AzureTokens, caplog: pytest.LogCaptureFixture
 ) -> None:
     tokens.is_unwilling = True
@@ -69,7 +69,7 @@ def test_without_a_token_it_is_unavailable_and_says_what_to_look_at(
     assert not storage.check().ok
 
 
-def test_a_token_that_makes_no_sense_is_a_matter_for_the_operator(
+def test_a_malformed_token_makes_storage_unavailable_and_logs_advice(
     storage: ObjectStorage, tokens: AzureTokens, caplog: pytest.LogCaptureFixture
 ) -> None:
     """Azure's library does not catch the ValueError that a malformed token causes."""
@@ -85,7 +85,7 @@ def _reasons(caplog: pytest.LogCaptureFixture) -> list[str]:
     return [record.__dict__["reason"] for record in caplog.records if record.name == "bleepstore.storage"]
 
 
-def test_a_certificate_that_nobody_vouches_for_is_refused(
+def test_an_untrusted_certificate_is_rejected(
     storage: ObjectStorage, tokens: AzureTokens, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(retry, "FIRST_PAUSE_S", 0.01)

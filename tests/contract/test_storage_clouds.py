@@ -43,7 +43,7 @@ FLAGS = {
 
 
 @pytest.mark.parametrize("name", FLAGS)
-def test_nothing_connects_or_starts_a_thread_before_it_is_needed(name: str) -> None:
+def test_creating_and_opening_a_backend_makes_no_connections_or_threads(name: str) -> None:
     flags = {"storage.backend": name, **FLAGS[name]}
     ended = subprocess.run(
         [sys.executable, "-c", OPENS.format(root=str(ROOT), name=name, flags=flags)], capture_output=True, text=True
@@ -62,7 +62,7 @@ def test_nothing_connects_or_starts_a_thread_before_it_is_needed(name: str) -> N
         (Azure(container="c", connection_string="very secret"), "storage.azure.connection_string: not a"),
     ],
 )
-def test_settings_of_azure_that_cannot_be(settings: Azure, complaint: str) -> None:
+def test_invalid_azure_settings_are_rejected_without_leaking_secrets(settings: Azure, complaint: str) -> None:
     with pytest.raises(ConfigError, match=complaint) as caught:
         registry.object_storage("azure", Config(storage=Storage(azure=settings))).open()
     assert "very secret" not in str(caught.value)

@@ -70,7 +70,7 @@ class TestGcpStorage(LastingStorageContract):
         return storage
 
 
-def test_a_certificate_that_nobody_vouches_for_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_untrusted_certificate_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(retry, "FIRST_PAUSE_S", 0.01)
     with emulators.fake_gcs(scheme="https") as endpoint:
         settings = Gcp(bucket="blobs", endpoint_url=endpoint)
@@ -134,7 +134,7 @@ class TestGcpResumable:
         made.close()
 
     @pytest.mark.parametrize("odd", [0, 1, UNIT_BYTES], ids=["two parts", "and a byte", "and a unit"])
-    def test_an_upload_of_chunks_is_one_object(self, storage: ObjectStorage, odd: int) -> None:
+    def test_a_chunked_upload_reads_back_as_one_object(self, storage: ObjectStorage, odd: int) -> None:
         content = os.urandom(2 * PART_BYTES + odd)
         assert read_all(storage.read(put(storage, content))) == content
 
@@ -151,7 +151,7 @@ class TestGcpResumable:
             (2, PART_BYTES),
         ],
     )
-    def test_a_chunk_that_breaks_off_is_gone_on_with(
+    def test_an_interrupted_chunk_is_resumed(
         self, proxy: ResumableProxy, storage: ObjectStorage, chunk: int, came: int
     ) -> None:
         """A chunk that arrived completely is not sent again. This is the case of a timeout after a successful write."""
@@ -164,7 +164,7 @@ class TestGcpResumable:
         assert proxy.chunks == (3 if came == PART_BYTES else 4)
         assert read_all(storage.read(ref)) == content
 
-    def test_a_session_that_is_gone_is_an_error_and_nothing_is_there(
+    def test_a_lost_upload_session_fails_the_commit_and_stores_nothing(
         self, proxy: ResumableProxy, storage: ObjectStorage
     ) -> None:
         with storage.create() as writer:
@@ -174,14 +174,14 @@ class TestGcpResumable:
                 writer.commit()
         assert list(storage.scan(FAR_FUTURE_MS)) == []
 
-    def test_an_upload_that_is_given_up_is_cancelled(self, proxy: ResumableProxy, storage: ObjectStorage) -> None:
+    def test_closing_an_uncommitted_writer_cancels_its_upload(
+        self, proxy: ResumableProxy, storage: ObjectStorage
+    ) -> None:
         with storage.create() as writer:
             writer.write(bytes(2 * PART_BYTES))
         assert (proxy.aborted, proxy.sessions) == (1, {})
 
-    def test_bytes_that_were_changed_on_their_way_are_never_acknowledged(
-        self, proxy: ResumableProxy, storage: ObjectStorage
-    ) -> None:
+    def test_a_corrupted_upload_is_never_acknowledged(self, proxy: ResumableProxy, storage: ObjectStorage) -> None:
         with storage.create() as writer:
             writer.write(bytes(2 * PART_BYTES))
             (session,) = wait_until(lambda: [each for each in proxy.sessions.values() if each.content], "a chunk")

@@ -106,7 +106,7 @@ def make(settings: Gcp) -> ObjectStorage:
     return registry.object_storage("gcp", Config(storage=Storage(gcp=settings)))
 
 
-def test_a_token_is_asked_for_once_and_goes_with_every_request(
+def test_a_token_is_requested_once_and_sent_with_every_request(
     storage: ObjectStorage, proxy: FaultProxy, tokens: TokenService
 ) -> None:
     bearers: list[str] = []
@@ -125,7 +125,7 @@ def test_a_token_is_asked_for_once_and_goes_with_every_request(
 
 
 @pytest.mark.parametrize("outcome", ["refused", "away"])
-def test_without_a_token_it_is_unavailable(
+def test_storage_is_unavailable_without_a_token(
     storage: ObjectStorage,
     proxy: FaultProxy,
     tokens: TokenService,
@@ -146,7 +146,7 @@ def test_without_a_token_it_is_unavailable(
     assert proxy.seen == []
 
 
-def test_credentials_that_are_not_there_are_a_mistake_of_the_configuration(
+def test_a_missing_bucket_or_bad_credentials_file_is_a_configuration_error(
     tmp_path: Path,
 ) -> None:
     with pytest.raises(ConfigError, match=r"storage.gcp.bucket"):
@@ -160,7 +160,7 @@ def test_credentials_that_are_not_there_are_a_mistake_of_the_configuration(
     assert "very secret" not in str(caught.value)
 
 
-def test_default_credentials_are_looked_for_again_where_there_were_none(
+def test_missing_default_credentials_are_looked_up_again_later(
     fake_gcs: str, account: Path, tokens: TokenService, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name in ("GOOGLE_APPLICATION_CREDENTIALS", "CLOUDSDK_CONFIG", "STORAGE_EMULATOR_HOST"):
@@ -182,9 +182,7 @@ def test_default_credentials_are_looked_for_again_where_there_were_none(
 
 
 @pytest.mark.parametrize("outcome", ["refused", "away"])
-def test_without_a_token_metadata_are_unavailable_and_unchanged(
-    tokens: TokenService, account: Path, outcome: str
-) -> None:
+def test_firestore_is_unavailable_without_a_token(tokens: TokenService, account: Path, outcome: str) -> None:
     from bleepstore.metadata.engines.firestore import FirestoreKeyspace
 
     tokens.status = 400
@@ -201,7 +199,7 @@ def test_without_a_token_metadata_are_unavailable_and_unchanged(
     keyspace.close()
 
 
-def test_metadata_name_the_setting_of_credentials_that_are_wrong(tmp_path: Path) -> None:
+def test_a_bad_firestore_credentials_file_is_reported_with_the_setting_name(tmp_path: Path) -> None:
     from bleepstore.metadata.engines.firestore import FirestoreKeyspace
 
     wrong = tmp_path / "wrong.json"

@@ -99,13 +99,13 @@ def writer(root: Path) -> Iterator[subprocess.Popen[str]]:
     process.stdout.close()
 
 
-def test_a_blob_lies_under_two_levels_of_its_reference(local: LocalStorage, root: Path) -> None:
+def test_a_blob_is_stored_two_directories_deep_by_reference_prefix(local: LocalStorage, root: Path) -> None:
     ref = put(local, SHORT)
     assert len(ref) == 32
     assert (root / "blobs" / ref[0] / ref[1] / ref).read_bytes() == SHORT
 
 
-def test_a_span_has_a_descriptor_of_its_own_that_no_child_inherits(local: LocalStorage) -> None:
+def test_each_file_span_has_its_own_non_inheritable_descriptor(local: LocalStorage) -> None:
     ref = put(local, SHORT)
     spans = [local.read(ref, 3, 4) for _ in range(2)]
     assert [span for span in spans if isinstance(span, FileSpan)] == spans
@@ -115,7 +115,7 @@ def test_a_span_has_a_descriptor_of_its_own_that_no_child_inherits(local: LocalS
     assert [read_all(span) for span in spans] == [SHORT[3:7]] * 2
 
 
-def test_nothing_is_left_open_whatever_happens(local: LocalStorage) -> None:
+def test_failed_and_abandoned_operations_leak_no_file_descriptors(local: LocalStorage) -> None:
     ref = put(local, SHORT)
     before = open_files()
     for start, length in ((0, 0), (0, 99), (99, None)):
@@ -137,7 +137,9 @@ SIZES = (1, 4_095, 4_096, 4_097, MIB - 1, MIB, MIB + 1, MIB + 4_096, 5 * MIB + 4
 
 
 @pytest.mark.parametrize("size", SIZES)
-def test_a_file_need_not_end_with_a_page(local: LocalStorage, root: Path, size: int) -> None:
+def test_unaligned_sizes_are_stored_exactly_and_preallocation_is_released(
+    local: LocalStorage, root: Path, size: int
+) -> None:
     content = os.urandom(size)
     for hint in (None, size):
         ref = put(local, content, size_hint=hint)
@@ -146,7 +148,7 @@ def test_a_file_need_not_end_with_a_page(local: LocalStorage, root: Path, size: 
         assert path.stat().st_blocks * 512 < size + 2 * 4_096 + MIB // 8, "what was set aside is given back"
 
 
-def test_bytes_go_past_the_page_cache_where_the_file_system_can_do_that(local: LocalStorage, root: Path) -> None:
+def test_writes_use_direct_io_where_supported(local: LocalStorage, root: Path) -> None:
     with local.create() as writer:
         writer.write(bytes(2 * MIB + 1))
         (path,) = (root / "tmp").glob("*/" + "?" * 32)
@@ -164,7 +166,7 @@ def test_bytes_go_past_the_page_cache_where_the_file_system_can_do_that(local: L
 
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.full
-def test_a_file_system_that_only_writes_through_its_cache_will_do(tmp_path: Path, size: int) -> None:
+def test_a_file_system_without_direct_io_is_supported(tmp_path: Path, size: int) -> None:
     require_root()
     if subprocess.run([require("mount"), "-t", "ramfs", "ramfs", str(tmp_path)], check=False).returncode:
         pytest.skip("component missing: ramfs mounts. Get it by: run where mount(2) is allowed")
@@ -180,7 +182,7 @@ def test_a_file_system_that_only_writes_through_its_cache_will_do(tmp_path: Path
 
 
 @pytest.mark.parametrize("size", SIZES)
-def test_an_operator_may_want_the_cache(root: Path, size: int) -> None:
+def test_blobs_round_trip_with_direct_io_disabled(root: Path, size: int) -> None:
     storage = LocalStorage(str(root), reserve_bytes=0, writes_directly=False)
     storage.open()
     content = os.urandom(size)
@@ -196,13 +198,13 @@ class OddBuffers(Buffers):
 
 
 @pytest.mark.parametrize("size", SIZES)
-def test_a_direct_write_that_is_refused_goes_through_the_cache(local: LocalStorage, size: int) -> None:
+def test_a_rejected_direct_write_falls_back_to_the_page_cache(local: LocalStorage, size: int) -> None:
     local.buffers = OddBuffers()
     content = os.urandom(size)
     assert read_all(local.read(put(local, content))) == content
 
 
-def test_writers_that_wait_give_their_memory_back_where_many_do(local: LocalStorage) -> None:
+def test_paused_writers_release_their_buffers_when_buffers_are_scarce(local: LocalStorage) -> None:
     writers = [local.create() for _ in range(3 * SCARCE_ABOVE)]
     contents = [os.urandom(9_000) for _ in writers]
     for writer, content in zip(writers, contents, strict=True):
@@ -216,7 +218,7 @@ def test_writers_that_wait_give_their_memory_back_where_many_do(local: LocalStor
     assert local.buffers.lent == 0
 
 
-def test_a_writer_that_is_dropped_keeps_its_memory_from_others(local: LocalStorage) -> None:
+def test_a_discarded_writers_buffer_is_not_reused(local: LocalStorage) -> None:
     """The thread that was filling the buffer may not know yet that the writer was discarded."""
     with local.create() as writer:
         room = writer.room()
@@ -230,7 +232,7 @@ def test_a_writer_that_is_dropped_keeps_its_memory_from_others(local: LocalStora
     assert local.buffers.lent == 0
 
 
-def test_a_name_that_the_kernel_remembers_is_opened_at_once(root: Path, local: LocalStorage) -> None:
+def test_open_cached_opens_a_path_in_the_kernels_cache(root: Path, local: LocalStorage) -> None:
     ref = put(local, SHORT)
     path = str(root / "blobs" / ref[0] / ref[1] / ref)
     fd = open_cached(path)
@@ -241,7 +243,7 @@ def test_a_name_that_the_kernel_remembers_is_opened_at_once(root: Path, local: L
     assert open_cached(path + "x") is None
 
 
-def test_a_file_that_lost_its_end_is_never_sent(local: LocalStorage, root: Path) -> None:
+def test_reading_a_truncated_file_fails(local: LocalStorage, root: Path) -> None:
     ref = put(local, SHORT)
     os.truncate(root / "blobs" / ref[0] / ref[1] / ref, 5)
     with pytest.raises(InternalError):
@@ -251,7 +253,7 @@ def test_a_file_that_lost_its_end_is_never_sent(local: LocalStorage, root: Path)
 @pytest.mark.parametrize(
     "ref", ["", "../../../secret", "/etc/passwd", "a" * 31, "A" * 32, "a" * 33, "a" * 31 + "\n", "٣" * 32, ".." * 16]
 )
-def test_nothing_but_a_reference_becomes_a_path(local: LocalStorage, root: Path, ref: str) -> None:
+def test_a_malformed_reference_is_never_used_as_a_path(local: LocalStorage, root: Path, ref: str) -> None:
     (root.parent / "secret").write_text("not a blob")
     for call in (local.read, local.delete):
         with pytest.raises(BlobMissing):
@@ -259,7 +261,7 @@ def test_nothing_but_a_reference_becomes_a_path(local: LocalStorage, root: Path,
     assert (root.parent / "secret").exists()
 
 
-def test_scan_passes_over_what_is_no_blob(local: LocalStorage, root: Path) -> None:
+def test_scan_skips_files_that_are_not_blobs(local: LocalStorage, root: Path) -> None:
     ref = put(local, SHORT)
     other = secrets.token_hex(16)
     places = [
@@ -297,7 +299,7 @@ def test_a_killed_writer_leaves_nothing_once_cleaned_up(root: Path, writer: subp
     storage.close()
 
 
-def test_two_that_clean_up_at_once_do_not_stumble(root: Path, local: LocalStorage) -> None:
+def test_two_backends_clean_up_a_dead_writers_file_only_once(root: Path, local: LocalStorage) -> None:
     dead = root / "tmp" / f"1-{'d' * 16}"
     dead.mkdir()
     (dead / ("e" * 32)).write_text("x")
@@ -309,7 +311,7 @@ def test_two_that_clean_up_at_once_do_not_stumble(root: Path, local: LocalStorag
     assert len(os.listdir(root / "tmp")) == 2  # this backend's directory and the stray file
 
 
-def test_a_start_that_meets_somebody_cleaning_up_takes_another_directory(
+def test_open_creates_another_temporary_directory_if_clean_up_removes_the_first(
     root: Path, local: LocalStorage, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A temporary directory is unlocked for a moment after its creation, so a clean-up can remove it."""
@@ -350,7 +352,7 @@ def test_a_lock_is_not_inherited_by_a_child_process(root: Path) -> None:
 
 
 @pytest.mark.full
-def test_writes_stop_at_the_reserve_and_deletes_go_on(small_mount: Path) -> None:
+def test_writes_stop_at_the_reserve_while_reads_and_deletes_continue(small_mount: Path) -> None:
     clock = [0.0]
     storage = LocalStorage(str(small_mount / "objects"), reserve_bytes=4 * MIB, monotonic=lambda: clock[0])
     storage.open()
@@ -371,7 +373,7 @@ def test_writes_stop_at_the_reserve_and_deletes_go_on(small_mount: Path) -> None
 
 
 @pytest.mark.full
-def test_a_full_disk_at_the_start_can_still_be_read_and_freed(small_mount: Path) -> None:
+def test_a_disk_that_is_full_at_startup_still_allows_reads_and_deletes(small_mount: Path) -> None:
     clock = [0.0]
     storage = LocalStorage(str(small_mount / "objects"), reserve_bytes=0, monotonic=lambda: clock[0])
     storage.open()
@@ -389,7 +391,7 @@ def test_a_full_disk_at_the_start_can_still_be_read_and_freed(small_mount: Path)
 
 
 @pytest.mark.full
-def test_a_read_only_file_system_serves_reads_and_says_that_it_takes_no_writes(small_mount: Path) -> None:
+def test_a_read_only_file_system_serves_reads_and_rejects_writes(small_mount: Path) -> None:
     """R-14: a server that restarts on a read-only file system must not end up in a crash loop."""
     clock = [0.0]
     storage = LocalStorage(str(small_mount / "objects"), reserve_bytes=0, monotonic=lambda: clock[0])
@@ -418,7 +420,7 @@ def test_a_read_only_file_system_serves_reads_and_says_that_it_takes_no_writes(s
     ids=["EIO", "ENOSPC", "EDQUOT", "EMFILE"],
 )
 @pytest.mark.parametrize("failing", [1, 2], ids=["of the file", "of its directory"])
-def test_a_sync_that_fails_gives_no_reference_and_is_not_tried_again(
+def test_a_failed_fsync_fails_the_commit_and_is_not_retried(
     local: LocalStorage, root: Path, monkeypatch: pytest.MonkeyPatch, number: int, answer: type[Exception], failing: int
 ) -> None:
     """After a failed fsync the kernel marks the dirty pages clean, so a successful retry proves nothing."""
@@ -443,13 +445,13 @@ def test_a_sync_that_fails_gives_no_reference_and_is_not_tried_again(
     assert temporary_files(root) == []
 
 
-def test_a_place_where_nothing_can_be_made_refuses_to_open(tmp_path: Path) -> None:
+def test_open_fails_if_the_root_directory_cannot_be_created(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(ServiceUnavailable, match=r"file/objects: .* File exists"):
         LocalStorage(str(tmp_path / "file" / "objects")).open()
 
 
-def test_a_write_that_hangs_makes_everybody_else_unhealthy_at_once(root: Path) -> None:
+def test_a_hung_write_probe_fails_other_health_checks_without_blocking_them(root: Path) -> None:
     """The thread that runs the write probe is stuck in the kernel, but readiness checks must not block on it."""
     clock = [0.0]
     storage = LocalStorage(str(root), monotonic=lambda: clock[0])
@@ -472,12 +474,12 @@ def test_a_write_that_hangs_makes_everybody_else_unhealthy_at_once(root: Path) -
     storage.close()
 
 
-def test_the_reserve_fits_the_disk() -> None:
+def test_the_default_reserve_scales_with_the_disk_size() -> None:
     sizes = {64 * MIB: 16 * MIB, GIB: 128 * MIB, 10 * GIB: 512 * MIB, 20 * GIB: GIB, 1000 * GIB: GIB}
     assert {size: default_reserve_bytes(size) for size in sizes} == sizes
 
 
-def test_configuration_reaches_the_back_end() -> None:
+def test_the_default_config_gives_a_shared_backend_with_a_60_s_grace_period() -> None:
     storage = LocalStorage.from_config(Config())
     assert storage.garbage_grace_s == 60
     assert storage.shared

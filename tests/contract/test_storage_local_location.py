@@ -46,7 +46,7 @@ def make(root: Path, clock: list[float] | None = None) -> LocalStorage:
 
 
 @pytest.mark.full
-def test_a_disk_that_is_unmounted_while_serving(tmp_path: Path) -> None:
+def test_an_unmounted_disk_is_unavailable_until_remounted(tmp_path: Path) -> None:
     require_root()
     disk, mount = tmp_path / "disk", tmp_path / "mount"
     disk.mkdir()
@@ -86,7 +86,7 @@ def test_a_disk_that_is_unmounted_while_serving(tmp_path: Path) -> None:
         unmount(mount)
 
 
-def test_another_directory_in_its_place_is_not_ours_until_it_is_opened(local: LocalStorage, root: Path) -> None:
+def test_a_replaced_root_directory_is_unavailable_until_reopened(local: LocalStorage, root: Path) -> None:
     ref = put(local, SHORT)
     root.rename(root.with_name("old"))
     shutil.copytree(root.with_name("old"), root)
@@ -103,7 +103,7 @@ def test_another_directory_in_its_place_is_not_ours_until_it_is_opened(local: Lo
 # -- external clean-ups ------------------------------------------------------------------------------------------
 
 
-def test_empty_directories_that_were_removed_are_made_again(local: LocalStorage, root: Path) -> None:
+def test_removed_empty_directories_are_recreated(local: LocalStorage, root: Path) -> None:
     for _ in range(3):
         local.delete(put(local, SHORT))
         tidy_up(root / "blobs")
@@ -113,7 +113,7 @@ def test_empty_directories_that_were_removed_are_made_again(local: LocalStorage,
         local.delete(ref)
 
 
-def test_writers_bear_somebody_who_tidies_up_all_the_time(local: LocalStorage, root: Path) -> None:
+def test_writers_tolerate_concurrent_removal_of_empty_directories(local: LocalStorage, root: Path) -> None:
     """A writer gives up after ten attempts, so each race runs too few clean-ups to exhaust them."""
     kept: list[str] = []
 
@@ -131,7 +131,7 @@ def test_writers_bear_somebody_who_tidies_up_all_the_time(local: LocalStorage, r
     assert {blob.ref for blob in local.scan(FAR_FUTURE_MS)} == set(kept)
 
 
-def test_a_directory_that_is_removed_just_before_a_blob_moves_in_is_made_again(
+def test_a_directory_removed_just_before_the_rename_is_recreated(
     local: LocalStorage, root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rename, targets = os.rename, list[str]()
@@ -147,7 +147,7 @@ def test_a_directory_that_is_removed_just_before_a_blob_moves_in_is_made_again(
     assert len(targets) == 4
 
 
-def test_a_temporary_directory_that_was_removed_is_made_again(local: LocalStorage, root: Path) -> None:
+def test_a_removed_temporary_directory_is_recreated(local: LocalStorage, root: Path) -> None:
     with local.create() as writer:
         writer.write(LONG)
         for each in (root / "tmp").iterdir():
@@ -170,7 +170,7 @@ def tidy_up(directory: Path) -> None:
 # -- foreign files -----------------------------------------------------------------------------------------------
 
 
-def test_only_what_has_a_name_of_ours_is_removed(root: Path, local: LocalStorage) -> None:
+def test_clean_up_leaves_foreign_files_alone(root: Path, local: LocalStorage) -> None:
     dead = root / "tmp" / f"4711-{'0' * 16}"
     strange = [
         root / "tmp" / "trial" / "metadata.db",
@@ -244,7 +244,7 @@ def test_directories_of_an_older_version_become_private(root: Path) -> None:
 # -- network file systems ----------------------------------------------------------------------------------------
 
 
-def test_a_file_system_without_locks_is_named(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_file_lock_support_is_reported(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(fd: int, operation: int) -> None:
         raise OSError(errno.ENOLCK, os.strerror(errno.ENOLCK))
 
@@ -257,7 +257,9 @@ def test_a_file_system_without_locks_is_named(root: Path, monkeypatch: pytest.Mo
     storage.close()
 
 
-def test_a_rename_whose_answer_was_lost_has_happened(local: LocalStorage, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_rename_repeated_after_a_lost_nfs_reply_succeeds(
+    local: LocalStorage, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """After a lost reply, an NFS client repeats the rename and gets "no such file"."""
     rename = os.rename
 
@@ -269,7 +271,7 @@ def test_a_rename_whose_answer_was_lost_has_happened(local: LocalStorage, monkey
     assert read_all(local.read(put(local, SHORT))) == SHORT
 
 
-def test_a_stale_handle_means_that_the_place_is_gone(
+def test_a_stale_nfs_handle_means_the_storage_location_is_gone(
     local: LocalStorage, root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ref = put(local, SHORT)
@@ -283,7 +285,7 @@ def test_a_stale_handle_means_that_the_place_is_gone(
         local.read(ref)
 
 
-def test_a_start_that_meets_somebody_cleaning_up_gets_its_directory(root: Path, local: LocalStorage) -> None:
+def test_creating_a_temporary_directory_survives_concurrent_clean_ups(root: Path, local: LocalStorage) -> None:
     """Each start races with clean-ups. A start gives up after ten attempts, so the race has fewer clean-ups."""
     held: list[LockedDirectory] = []
     for _ in range(30):
@@ -296,7 +298,7 @@ def test_a_start_that_meets_somebody_cleaning_up_gets_its_directory(root: Path, 
 
 
 @pytest.mark.full
-def test_what_root_makes_below_a_directory_that_is_still_roots_is_the_servers(root: Path, local: LocalStorage) -> None:
+def test_directories_created_by_root_get_the_owner_of_the_blobs_directory(root: Path, local: LocalStorage) -> None:
     """Another thread has just created the parent directory as root, and has not yet changed its owner."""
     require_root()
     blobs = root / "blobs"

@@ -27,7 +27,7 @@ class TestMemoryStorage(StorageContract):
         return MemoryStorage(size_max_bytes=4 << 20)
 
 
-def test_bytes_that_are_still_being_written_count_and_are_given_back() -> None:
+def test_uncommitted_bytes_count_towards_the_size_limit_until_discarded() -> None:
     storage = MemoryStorage(size_max_bytes=100)
     with storage.create() as writer:
         writer.write(bytes(90))
@@ -40,7 +40,7 @@ def test_bytes_that_are_still_being_written_count_and_are_given_back() -> None:
         storage.create()
 
 
-def test_the_time_of_a_blob_is_the_clock_that_was_given() -> None:
+def test_a_blobs_modification_time_comes_from_the_injected_clock() -> None:
     storage = MemoryStorage(now_ms=lambda: 42)
     put(storage, SHORT)
     assert [each.modified_ms for each in storage.scan(43)] == [42]
@@ -66,7 +66,7 @@ def snapshots_at(path: Path, **options: float) -> MemoryStorage:
 CONTENTS = [b"", b"x", SHORT, LONG, os.urandom(CHUNK_BYTES), os.urandom(2 * CHUNK_BYTES)]
 
 
-def test_what_was_saved_is_there_at_the_next_start(tmp_path: Path) -> None:
+def test_saved_blobs_are_restored_at_the_next_start(tmp_path: Path) -> None:
     path = tmp_path / "snapshot"
     first = snapshots_at(path)
     refs = {put(first, content): content for content in CONTENTS}
@@ -89,7 +89,7 @@ def test_what_was_saved_is_there_at_the_next_start(tmp_path: Path) -> None:
     second.close()
 
 
-def test_a_mark_is_kept_from_one_start_to_the_next(tmp_path: Path) -> None:
+def test_the_ownership_marker_survives_a_restart(tmp_path: Path) -> None:
     path = tmp_path / "snapshot"
     first = snapshots_at(path)
     ref = put(first, LONG)
@@ -110,7 +110,7 @@ def test_a_mark_is_kept_from_one_start_to_the_next(tmp_path: Path) -> None:
     second.close()
 
 
-def test_a_mark_without_a_snapshot_says_nothing(tmp_path: Path) -> None:
+def test_the_ownership_marker_is_ignored_if_the_snapshot_is_missing(tmp_path: Path) -> None:
     path = tmp_path / "snapshot"
     storage = snapshots_at(path)
     storage.write_mark(b"mine")  # writing an empty store's marker also creates the snapshot
@@ -123,7 +123,7 @@ def test_a_mark_without_a_snapshot_says_nothing(tmp_path: Path) -> None:
     assert len(list(MemoryStorage(snapshot_path=str(path)).scan(FAR_FUTURE_MS))) == 1
 
 
-def test_a_disk_that_vanishes_gets_no_new_directory(tmp_path: Path) -> None:
+def test_the_snapshot_directory_is_not_recreated_when_its_disk_vanishes(tmp_path: Path) -> None:
     disk = tmp_path / "mount"
     storage = snapshots_at(disk / "snapshot")
     storage.write_mark(b"mine")
@@ -164,7 +164,7 @@ def test_snapshots_are_private(tmp_path: Path) -> None:
         os.umask(before)
 
 
-def test_opening_again_after_a_close_keeps_what_came_since_the_snapshot(tmp_path: Path) -> None:
+def test_reopening_keeps_changes_made_since_the_snapshot(tmp_path: Path) -> None:
     storage = snapshots_at(tmp_path / "snapshot", size_max_bytes=len(LONG) * 2)
     old = put(storage, LONG)
     storage.save()
@@ -177,7 +177,7 @@ def test_opening_again_after_a_close_keeps_what_came_since_the_snapshot(tmp_path
     storage.close()
 
 
-def test_room_that_a_snapshot_takes_counts(tmp_path: Path) -> None:
+def test_restored_blobs_count_towards_the_size_limit(tmp_path: Path) -> None:
     first = snapshots_at(tmp_path / "snapshot")
     put(first, bytes(1_000))
     first.save()
@@ -188,7 +188,7 @@ def test_room_that_a_snapshot_takes_counts(tmp_path: Path) -> None:
     second.close()
 
 
-def test_it_is_saved_by_itself_now_and_then(tmp_path: Path) -> None:
+def test_snapshots_are_saved_periodically(tmp_path: Path) -> None:
     path = tmp_path / "snapshot"
     storage = snapshots_at(path, snapshot_interval_s=0.01)
     put(storage, SHORT)
@@ -197,7 +197,7 @@ def test_it_is_saved_by_itself_now_and_then(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("cut", [0, 5, 30, -1, -30], ids=lambda cut: f"cut {cut}")
-def test_half_a_snapshot_is_refused_and_kept(tmp_path: Path, cut: int) -> None:
+def test_a_truncated_snapshot_is_rejected_and_left_untouched(tmp_path: Path, cut: int) -> None:
     path = tmp_path / "snapshot"
     storage = snapshots_at(path)
     put(storage, LONG)
@@ -211,7 +211,7 @@ def test_half_a_snapshot_is_refused_and_kept(tmp_path: Path, cut: int) -> None:
 
 
 @pytest.mark.parametrize("at", [3, 25, 40, 45, 50, 60, 1_000_000, -20, -1])
-def test_a_flipped_bit_is_noticed(tmp_path: Path, at: int) -> None:
+def test_a_flipped_bit_in_a_snapshot_is_detected(tmp_path: Path, at: int) -> None:
     path = tmp_path / "snapshot"
     storage = snapshots_at(path)
     put(storage, LONG)
@@ -251,7 +251,7 @@ storage.save()
     [("_crc", 3, 1), ("rename", 1, 1), ("sync_directory", 1, 3)],
     ids=["while it writes", "before the rename", "after the rename"],
 )
-def test_killed_while_saving_leaves_a_whole_snapshot(tmp_path: Path, step: str, fatal_call: int, blobs: int) -> None:
+def test_a_kill_while_saving_leaves_a_complete_snapshot(tmp_path: Path, step: str, fatal_call: int, blobs: int) -> None:
     path = tmp_path / "snapshot"
     died = subprocess.run(
         [sys.executable, "-c", KILLED_WHILE_SAVING, str(path), step, str(fatal_call)],
@@ -268,7 +268,7 @@ def test_killed_while_saving_leaves_a_whole_snapshot(tmp_path: Path, step: str, 
     storage.close()
 
 
-def test_a_disk_that_is_full_is_logged_and_tried_again(tmp_path: Path) -> None:
+def test_saving_fails_if_the_snapshot_directory_cannot_be_created(tmp_path: Path) -> None:
     (tmp_path / "in the way").write_text("a file where a directory should be")
     storage = MemoryStorage(snapshot_path=str(tmp_path / "in the way" / "snapshot"))
     put(storage, SHORT)

@@ -117,7 +117,7 @@ def places(tmp_path: Path) -> Iterator[MultiBackend]:
     made.close()
 
 
-def test_a_reference_says_where_its_blob_is(places: MultiBackend) -> None:
+def test_a_reference_identifies_its_backend(places: MultiBackend) -> None:
     refs = {name: put(storage, name.encode()) for name, storage in places.members().items()}
     assert list(refs) == [MAIN, "cold", "warm"]
     assert ":" not in refs[MAIN]
@@ -135,12 +135,12 @@ def test_a_reference_says_where_its_blob_is(places: MultiBackend) -> None:
     assert list(places.scan(FAR_FUTURE_MS)) == []
 
 
-def test_together_they_are_as_careful_as_the_most_careful(places: MultiBackend) -> None:
+def test_combined_backends_use_the_most_conservative_sharing_and_grace_period(places: MultiBackend) -> None:
     assert not places.shared
     assert places.garbage_grace_s == 600
 
 
-def test_bytes_on_a_back_end_that_is_not_configured_are_left_alone(places: MultiBackend) -> None:
+def test_blobs_on_an_unconfigured_backend_are_unavailable_and_not_deleted(places: MultiBackend) -> None:
     lost = BlobRef("gone:0123456789abcdef0123456789abcdef")
     with pytest.raises(ServiceUnavailable, match="gone.*not configured"):
         places.read(lost)
@@ -151,7 +151,7 @@ def test_bytes_on_a_back_end_that_is_not_configured_are_left_alone(places: Multi
     assert "gone" in health.detail
 
 
-def test_a_back_end_without_others_beside_it_leaves_their_bytes_alone() -> None:
+def test_a_single_backend_treats_blobs_of_other_backends_as_unavailable() -> None:
     lost = BlobRef("gone:0123456789abcdef0123456789abcdef")
     holder = MemoryStorage().holder(lost)
     assert holder.name == "gone"
@@ -160,14 +160,14 @@ def test_a_back_end_without_others_beside_it_leaves_their_bytes_alone() -> None:
         holder.read(lost)
 
 
-def test_a_reference_of_one_is_none_of_another(places: MultiBackend) -> None:
+def test_a_reference_is_not_valid_on_another_backend(places: MultiBackend) -> None:
     ref = put(places, SHORT)
     for name in ("cold", "warm"):
         with pytest.raises(InternalError):
             places.read(BlobRef(f"{name}:{ref}"))
 
 
-def test_one_that_is_away_keeps_no_other_from_work() -> None:
+def test_an_unavailable_backend_does_not_block_the_others() -> None:
     away, now_s = AwayStorage(), [0.0]
     main, cold = MemoryStorage(), NamedBackend("cold", away, monotonic=lambda: now_s[0])
     places = MultiBackend(main, {"cold": away, "warm": MemoryStorage()})
@@ -203,7 +203,7 @@ class MisconfiguredStorage(MemoryStorage):
             raise ConfigError("storage.cold.credentials_file: no such file: /run/secrets/key")
 
 
-def test_one_whose_settings_do_not_work_keeps_no_other_from_work(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_misconfigured_backend_does_not_block_the_others(caplog: pytest.LogCaptureFixture) -> None:
     wrong, now_s = MisconfiguredStorage(), [0.0]
     places = MultiBackend(MemoryStorage(), {"cold": wrong})
     places.open()
@@ -222,10 +222,10 @@ def test_one_whose_settings_do_not_work_keeps_no_other_from_work(caplog: pytest.
 
 
 @pytest.mark.parametrize("name", ["a", "cold", "cold-2", "a" * 32])
-def test_names(name: str) -> None:
+def test_valid_backend_names_are_accepted(name: str) -> None:
     assert is_name(name)
 
 
 @pytest.mark.parametrize("name", ["", "Cold", "2cold", "-cold", "co:ld", "co_ld", "cöld", "a" * 33, "cold\n"])
-def test_what_is_no_name(name: str) -> None:
+def test_invalid_backend_names_are_rejected(name: str) -> None:
     assert not is_name(name)

@@ -85,7 +85,7 @@ def chunks_in(path: str) -> int:
 
 
 @pytest.mark.parametrize("size", [CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, 2 * CHUNK_BYTES, 3 * CHUNK_BYTES - 1])
-def test_sizes_around_a_chunk(storage: SqliteStorage, path: str, size: int) -> None:
+def test_sizes_near_chunk_boundaries_round_trip(storage: SqliteStorage, path: str, size: int) -> None:
     content = os.urandom(size)
     ref = put(storage, content)
     assert read_all(storage.read(ref)) == content
@@ -110,7 +110,7 @@ def test_a_long_blob_is_read_chunk_by_chunk(storage: SqliteStorage) -> None:
     write_and_read_a_long_blob(storage, 4)
 
 
-def test_what_is_deleted_goes_when_nobody_can_read_it_any_more(path: str) -> None:
+def test_a_deleted_blobs_chunks_are_kept_until_the_reader_grace_period_ends(path: str) -> None:
     clock_ms = 1_000_000
     storage = SqliteStorage(path, reserve_bytes=0, readers_max_s=60, now_ms=lambda: clock_ms)
     storage.open()
@@ -128,7 +128,7 @@ def test_what_is_deleted_goes_when_nobody_can_read_it_any_more(path: str) -> Non
     storage.close()
 
 
-def test_a_reader_who_is_later_than_that_gets_an_error_and_no_short_body(path: str) -> None:
+def test_a_reader_past_the_grace_period_gets_an_error_instead_of_a_short_body(path: str) -> None:
     clock_ms = 1_000_000
     storage = SqliteStorage(path, reserve_bytes=0, readers_max_s=60, now_ms=lambda: clock_ms)
     storage.open()
@@ -167,7 +167,7 @@ os.kill(os.getpid(), signal.SIGKILL)
 """
 
 
-def test_what_a_killed_writer_left_is_cleaned_up_and_the_living_goes_on(storage: SqliteStorage, path: str) -> None:
+def test_clean_up_removes_a_killed_writers_chunks_and_spares_a_live_writer(storage: SqliteStorage, path: str) -> None:
     with storage.create() as writer:
         writer.write(LONG)
         died = subprocess.run([sys.executable, "-c", DYING_WRITER, path], cwd=ROOT, check=False)
@@ -181,7 +181,7 @@ def test_what_a_killed_writer_left_is_cleaned_up_and_the_living_goes_on(storage:
     assert read_all(storage.read(ref)) == LONG
 
 
-def test_a_writer_that_was_taken_for_dead_cannot_commit(storage: SqliteStorage, path: str) -> None:
+def test_a_writer_presumed_dead_cannot_commit(storage: SqliteStorage, path: str) -> None:
     with storage.create() as writer:
         writer.write(LONG)
         connection = apsw.Connection(path)
@@ -193,7 +193,7 @@ def test_a_writer_that_was_taken_for_dead_cannot_commit(storage: SqliteStorage, 
 
 
 @pytest.mark.parametrize("count", [20, pytest.param(40, marks=pytest.mark.full)])
-def test_writers_of_several_processes_take_turns(path: str, count: int) -> None:
+def test_concurrent_writer_processes_lose_no_blobs(path: str, count: int) -> None:
     program = """
 import sys
 from bleepstore.storage.sqlite import database as sqlite_file
@@ -215,7 +215,7 @@ for number in range(int(sys.argv[2])):
     storage.close()
 
 
-def test_threads_that_write_while_others_read(storage: SqliteStorage) -> None:
+def test_concurrent_threads_read_back_their_own_blobs(storage: SqliteStorage) -> None:
     contents = [os.urandom(size) for size in (10, CHUNK_BYTES, 3 * CHUNK_BYTES + 7)] * 4
     wrong: list[int] = []
 
@@ -228,7 +228,7 @@ def test_threads_that_write_while_others_read(storage: SqliteStorage) -> None:
     assert wrong == []
 
 
-def test_a_file_that_is_not_ours_is_refused(tmp_path: Path) -> None:
+def test_a_foreign_database_or_non_database_file_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "other.db"
     connection = apsw.Connection(str(path))
     connection.execute("PRAGMA user_version = 7")

@@ -46,7 +46,9 @@ def storage(path: Path) -> Iterator[SqliteStorage]:
 
 @pytest.mark.parametrize("ends", [("-wal",), ("-shm",), ("-wal", "-shm")])
 @pytest.mark.parametrize("is_killed", [True, False])
-def test_nothing_is_lost_with_the_files_that_sqlite_makes(path: Path, ends: tuple[str, ...], is_killed: bool) -> None:
+def test_deleting_the_wal_or_shm_file_loses_no_acknowledged_blobs(
+    path: Path, ends: tuple[str, ...], is_killed: bool
+) -> None:
     """R-05: data written to a deleted file would be gone at the next start, along with earlier acknowledged writes."""
     marked = SqliteStorage(str(path))
     marked.write_mark(b"mine")
@@ -91,7 +93,7 @@ print(*refs)
 )
 
 
-def test_nothing_is_acknowledged_into_a_file_that_was_removed(storage: SqliteStorage, path: Path) -> None:
+def test_writes_fail_after_the_database_file_is_removed(storage: SqliteStorage, path: Path) -> None:
     put(storage, SHORT)
     path.unlink()
     for content in (SHORT, LONG):
@@ -108,7 +110,7 @@ def test_nothing_is_acknowledged_into_a_file_that_was_removed(storage: SqliteSto
     assert read_all(storage.read(ref)) == LONG
 
 
-def test_a_name_that_changes_late_is_noticed_too(
+def test_removal_of_the_wal_is_detected_after_earlier_checks_passed(
     storage: SqliteStorage, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sqlite_files, "TICK_MAX_S", 0.0)
@@ -154,7 +156,7 @@ def blobs_in(path: Path) -> set[str]:
     return found
 
 
-def test_the_log_of_a_killed_server_is_not_replayed_onto_a_backup(path: Path) -> None:
+def test_a_killed_servers_wal_is_not_replayed_onto_a_restored_backup(path: Path) -> None:
     """R-05: replaying the WAL would mix the two databases and corrupt the backup's data."""
     old = write_and_die(path, 300)
     assert blobs_in(path) == old
@@ -177,7 +179,7 @@ def test_the_log_of_a_killed_server_is_not_replayed_onto_a_backup(path: Path) ->
     assert len(blobs_in(path)) == 600, "and the former files are whole"
 
 
-def test_after_an_end_in_good_order_the_file_alone_has_everything(path: Path) -> None:
+def test_the_main_file_is_complete_after_the_final_checkpoint(path: Path) -> None:
     """Operators copy the main file without its WAL."""
     refs = write_and_die(path, 40)
     SqliteStorage(str(path)).settle(10)
@@ -190,14 +192,14 @@ def test_after_an_end_in_good_order_the_file_alone_has_everything(path: Path) ->
 
 
 @pytest.mark.parametrize("count", [1, 40, pytest.param(400, marks=pytest.mark.full)])
-def test_a_killed_servers_own_log_is_replayed(path: Path, count: int) -> None:
+def test_a_killed_servers_own_wal_is_replayed(path: Path, count: int) -> None:
     refs: set[str] = set()
     for _ in range(3):
         refs |= write_and_die(path, count)
     assert blobs_in(path) == refs
 
 
-def test_the_file_of_another_store_does_not_get_the_log_either(path: Path) -> None:
+def test_the_wal_is_not_replayed_onto_another_stores_file(path: Path) -> None:
     write_and_die(path, 300)
     other = path.parent.with_name("other") / "objects.db"
     theirs = write_and_die(other, 300)
@@ -207,14 +209,14 @@ def test_the_file_of_another_store_does_not_get_the_log_either(path: Path) -> No
         blobs_in(path)
 
 
-def test_a_new_file_is_none_that_was_replaced(path: Path) -> None:
+def test_a_deleted_database_is_recreated_despite_a_leftover_wal(path: Path) -> None:
     write_and_die(path, 300)
     path.unlink()
     new = write_and_die(path, 300)
     assert blobs_in(path) == new
 
 
-def test_a_link_to_the_file_will_do(tmp_path: Path) -> None:
+def test_the_database_path_may_be_a_symlink(tmp_path: Path) -> None:
     (tmp_path / "disk").mkdir()
     (tmp_path / "objects.db").symlink_to(tmp_path / "disk" / "real.db")
     for content in (SHORT, LONG):
@@ -226,7 +228,7 @@ def test_a_link_to_the_file_will_do(tmp_path: Path) -> None:
     assert (tmp_path / "disk" / "real.db").stat().st_size
 
 
-def test_a_file_that_was_replaced_is_used_once_it_is_opened(storage: SqliteStorage, path: Path) -> None:
+def test_a_replaced_database_file_is_used_only_after_reopening(storage: SqliteStorage, path: Path) -> None:
     storage.write_mark(b"mine")
     ref = put(storage, SHORT)
     other = SqliteStorage(str(path.with_name("other.db")), reserve_bytes=0)
@@ -247,7 +249,7 @@ def test_a_file_that_was_replaced_is_used_once_it_is_opened(storage: SqliteStora
         storage.read(ref)
 
 
-def test_a_writer_whose_lock_was_removed_is_refused_and_the_next_is_not(storage: SqliteStorage, path: Path) -> None:
+def test_a_writer_whose_lock_was_removed_fails_but_later_writers_succeed(storage: SqliteStorage, path: Path) -> None:
     """R-05: an acknowledged blob is always complete, even if objects.db.writers is deleted."""
     other = SqliteStorage(str(path), reserve_bytes=0)
     other.open()
@@ -270,7 +272,7 @@ def test_a_writer_whose_lock_was_removed_is_refused_and_the_next_is_not(storage:
     other.close()
 
 
-def test_a_writer_that_is_cleaned_up_cannot_commit_in_the_middle_of_that(
+def test_a_writer_cannot_commit_while_its_chunks_are_being_cleaned_up(
     storage: SqliteStorage, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """R-05: chunks are deleted in batches, and a commit between two batches would publish an incomplete blob."""
@@ -296,7 +298,7 @@ def test_a_writer_that_is_cleaned_up_cannot_commit_in_the_middle_of_that(
     other.close()
 
 
-def test_only_what_has_a_name_of_ours_is_removed_beside_the_file(storage: SqliteStorage, path: Path) -> None:
+def test_clean_up_leaves_foreign_files_in_the_writers_directory_alone(storage: SqliteStorage, path: Path) -> None:
     put(storage, LONG)
     strange = path.with_name("objects.db.writers") / "notes" / "mine.txt"
     strange.parent.mkdir()
@@ -306,7 +308,7 @@ def test_only_what_has_a_name_of_ours_is_removed_beside_the_file(storage: Sqlite
 
 
 @pytest.mark.parametrize(("around", "others"), [(0o755, 0o077), (0o2775, 0o007)], ids=["private", "of a group"])
-def test_files_are_private_new_and_old(path: Path, around: int, others: int) -> None:
+def test_new_and_existing_files_are_made_private(path: Path, around: int, others: int) -> None:
     before = os.umask(0)
     try:
         path.parent.mkdir()
@@ -329,7 +331,7 @@ def test_files_are_private_new_and_old(path: Path, around: int, others: int) -> 
         os.umask(before)
 
 
-def test_a_missing_directory_is_no_missing_blob(storage: SqliteStorage, path: Path) -> None:
+def test_writes_and_deletes_fail_when_the_data_directory_disappears(storage: SqliteStorage, path: Path) -> None:
     ref = put(storage, SHORT)
     path.parent.rename(path.parent.with_name("away"))
     path.parent.mkdir()
@@ -347,7 +349,7 @@ def rows_in(path: Path) -> tuple[int, int]:
 
 
 @pytest.mark.full
-def test_what_root_notes_the_owner_of_the_directory_can_read(path: Path) -> None:
+def test_files_created_by_root_belong_to_the_directorys_owner(path: Path) -> None:
     require_root()
     path.parent.mkdir()
     os.chown(path.parent, 12_345, 12_345)

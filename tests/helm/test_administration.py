@@ -39,7 +39,9 @@ def apply(chart: Rendered, pod: PodServer, place: Path, secrets: dict[str, Any])
 
 
 @pytest.mark.ci
-def test_users_may_do_what_their_policies_say(start_pod: Any, secrets: dict[str, Any], tmp_path: Path) -> None:
+def test_the_job_creates_users_limited_by_their_policies(
+    start_pod: Any, secrets: dict[str, Any], tmp_path: Path
+) -> None:
     pod = start_pod("embedded-users")
     chart = pod.sandbox.chart
     for run in range(2):  # an install and an upgrade
@@ -92,7 +94,7 @@ def test_the_job_trusts_the_servers_own_certificate(start_pod: Any, secrets: dic
     assert "demo-bleepstore-admin.storage.svc" in names
 
 
-def test_other_pods_administer_with_the_token(start_pod: Any) -> None:
+def test_the_admin_api_accepts_the_generated_token(start_pod: Any) -> None:
     pod = start_pod("default", "--set=admin.enabled=true")
     token = (pod.sandbox.place / "auth/admin-token").read_text()
     assert len(token) == 40
@@ -103,7 +105,7 @@ def test_other_pods_administer_with_the_token(start_pod: Any) -> None:
         assert json.load(answer)["status"] == "ok"
 
 
-def test_in_the_pod_commands_need_no_settings(start_pod: Any) -> None:
+def test_admin_commands_work_in_the_pod_without_settings(start_pod: Any) -> None:
     """`kubectl exec s3-bleepstore-0 -- bleepstore admin status` must work with the default values."""
     pod = start_pod("default")
     command = pod.sandbox.command(pod.sandbox.chart.container, ["admin", "status"])
@@ -113,7 +115,7 @@ def test_in_the_pod_commands_need_no_settings(start_pod: Any) -> None:
 
 
 @pytest.mark.parametrize("major", MAJORS)
-def test_without_users_and_administration_nothing_is_opened(major: int) -> None:
+def test_default_values_render_no_admin_service_port_or_job(major: int) -> None:
     chart = rendered(major, "default")
     assert [each["metadata"]["name"] for each in chart.of("Service")] == ["demo-bleepstore", "demo-bleepstore-headless"]
     assert "admin" not in {each["name"] for each in chart.container["ports"]}
@@ -121,7 +123,7 @@ def test_without_users_and_administration_nothing_is_opened(major: int) -> None:
 
 
 @pytest.mark.parametrize("major", MAJORS)
-def test_no_route_leads_to_administration(major: int) -> None:
+def test_the_admin_api_is_not_exposed_outside_the_cluster(major: int) -> None:
     chart = with_values(
         major,
         {
@@ -139,7 +141,7 @@ def test_no_route_leads_to_administration(major: int) -> None:
     assert [each["name"] for each in chart.one("Service", "demo-bleepstore")["spec"]["ports"]] == ["s3"]
 
 
-def test_a_parent_chart_that_changes_a_user_does_not_restart_the_server() -> None:
+def test_changing_a_users_secret_does_not_restart_the_server() -> None:
     def checksums(secret: str) -> Any:
         values = {"users": [{"accessKey": "ann", "secretKey": secret, "policy": "readwrite"}]}
         return with_values(4, values).workload["spec"]["template"]["metadata"]["annotations"]

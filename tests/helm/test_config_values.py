@@ -47,7 +47,7 @@ def takes(schema: Any, value: object) -> bool:
 
 
 @pytest.mark.parametrize("name", BUCKET_NAMES)
-def test_a_bucket_has_a_name_that_the_server_takes(name: str, schema: Any) -> None:
+def test_the_schema_and_the_server_accept_the_same_bucket_names(name: str, schema: Any) -> None:
     try:
         check_bucket_name(name)
         expected = True
@@ -58,7 +58,7 @@ def test_a_bucket_has_a_name_that_the_server_takes(name: str, schema: Any) -> No
 
 
 @pytest.mark.parametrize("key", ACCESS_KEYS)
-def test_an_access_key_is_one_that_the_server_takes(key: str, schema: Any) -> None:
+def test_the_schema_and_the_server_accept_the_same_access_keys(key: str, schema: Any) -> None:
     expected = bool(key) and printable(key) is None and not {"/", ",", "\x7f"} & set(key)
     assert takes(schema["auth"]["properties"]["accessKey"], key) == expected
     assert takes(schema["users"]["items"]["properties"]["accessKey"], key) == expected
@@ -102,7 +102,7 @@ def leaves(node: dict[str, Any], prefix: str) -> dict[str, Any]:
     return found
 
 
-def test_what_other_values_decide_stays_so_without_the_schema() -> None:
+def test_config_cannot_override_chart_managed_settings_even_without_the_schema() -> None:
     chart = rendered(4, None, "--skip-schema-validation", "--set=config.server.port=1,config.server.region=here")
     assert chart.config["server"]["port"] == 9000
     assert chart.config["server"]["region"] == "here"

@@ -57,7 +57,7 @@ def differences(schema: Any, values: Any, path: str) -> Any:
             yield from differences(inner, value, f"{path}{name}.")
 
 
-def test_the_servers_settings_are_either_in_config_or_decided_by_other_values() -> None:
+def test_every_server_setting_is_either_in_config_or_managed_by_the_chart() -> None:
     config = json.loads((CHART / "values.schema.json").read_text())["properties"]["config"]
     for path in all_settings():
         place: Any = config
@@ -68,17 +68,17 @@ def test_the_servers_settings_are_either_in_config_or_decided_by_other_values() 
         assert any(path == name or path.startswith(name) for path in all_settings()), f"{name} is no setting"
 
 
-def test_the_chart_is_of_this_release() -> None:
+def test_the_app_version_and_image_tag_match_the_release() -> None:
     assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == __version__
     assert rendered(4, "default").container["image"] == f"bleepstore:{__version__}"
 
 
-def test_the_load_test_has_the_locust_that_the_tests_run_with() -> None:
+def test_the_load_test_image_matches_the_locked_locust_version() -> None:
     tag = yaml.safe_load((CHART / "values.yaml").read_text())["loadtest"]["image"]["tag"]
     assert f"\nlocust=={tag} " in (ROOT / "requirements-dev.lock").read_text()
 
 
-def test_the_pod_says_all_that_the_image_says() -> None:
+def test_the_pod_sets_every_bleepstore_variable_of_the_image() -> None:
     """The pod sets all of the image's BLEEPSTORE_ variables itself, so the image's defaults do not matter."""
     given = {each["name"] for each in rendered(4, "default").container["env"]}
     ours = {name for name in image_environment() if name.startswith("BLEEPSTORE_")}

@@ -19,7 +19,7 @@ SERVER = {
 }
 
 
-def test_a_certificate_has_the_names_of_the_domain_and_of_the_service() -> None:
+def test_the_certificate_covers_the_domains_and_the_service_names() -> None:
     assert rendered(4, "embedded-tls").one("Certificate")["spec"] == {
         "secretName": "demo-bleepstore-tls",
         "issuerRef": {"name": "ca", "kind": "Issuer", "group": "cert-manager.io"},
@@ -42,7 +42,7 @@ def test_a_certificate_has_the_names_of_the_domain_and_of_the_service() -> None:
     }
 
 
-def test_a_public_authority_is_asked_for_public_names_only() -> None:
+def test_a_certificate_from_a_public_issuer_has_only_public_names() -> None:
     assert rendered(4, "embedded-exposed").one("Certificate")["spec"] == {
         "secretName": "objects-tls",
         "issuerRef": {"name": "letsencrypt", "kind": "ClusterIssuer"},
@@ -57,7 +57,7 @@ def test_a_public_authority_is_asked_for_public_names_only() -> None:
     }
 
 
-def test_a_route_takes_the_domains_and_the_buckets_in_them() -> None:
+def test_the_http_route_matches_the_domains_and_their_bucket_subdomains() -> None:
     assert rendered(4, "embedded-tls").one("HTTPRoute", "demo-bleepstore")["spec"] == {
         "parentRefs": [{"name": "public", "namespace": "gateways", "sectionName": "https"}],
         "hostnames": ["s3.example.com", "*.s3.example.com", "objects.example.com", "*.objects.example.com"],
@@ -70,7 +70,7 @@ def test_a_route_takes_the_domains_and_the_buckets_in_them() -> None:
     }
 
 
-def test_a_pod_monitor_asks_the_port_that_speaks_tls() -> None:
+def test_the_pod_monitor_scrapes_the_s3_port_over_tls() -> None:
     monitor = rendered(4, "embedded-tls").one("PodMonitor")
     assert monitor["metadata"]["labels"]["release"] == "prometheus"
     assert monitor["spec"] == {
@@ -88,7 +88,7 @@ def test_a_pod_monitor_asks_the_port_that_speaks_tls() -> None:
     }
 
 
-def test_a_service_monitor_has_the_token() -> None:
+def test_the_service_monitor_scrapes_with_the_bearer_token() -> None:
     assert rendered(4, "monitored").one("ServiceMonitor")["spec"] == {
         "namespaceSelector": {"matchNames": [NAMESPACE]},
         "selector": {"matchLabels": SERVER | {"bleepstore/service": "headless"}},
@@ -106,7 +106,7 @@ def test_a_service_monitor_has_the_token() -> None:
     }
 
 
-def test_without_a_wildcard_only_the_domain_itself_leads_here() -> None:
+def test_disabling_the_ingress_wildcard_omits_bucket_subdomains() -> None:
     chart = rendered(4, "embedded-exposed", "--set=ingress.wildcard=false")
     assert [each["host"] for each in chart.one("Ingress")["spec"]["rules"]] == [
         "s3.example.com",

@@ -74,7 +74,7 @@ def test_helm_test_puts_gets_presigns_and_lists(chart: Rendered, server: Running
         ),
     ],
 )
-def test_helm_test_finds_a_server_that_is_not_right(
+def test_helm_test_fails_on_a_wrong_key_or_disabled_authentication(
     flags: tuple[str, ...], environ: dict[str, str], found: str, chart: Rendered,
     start_server: Callable[..., RunningServer], tmp_path: Path,
 ) -> None:  # fmt: skip
@@ -86,7 +86,7 @@ def test_helm_test_finds_a_server_that_is_not_right(
     assert found in done.stderr
 
 
-def test_helm_test_does_not_ask_an_open_server_for_refusals(
+def test_helm_test_passes_when_the_chart_disables_authentication(
     start_server: Callable[..., RunningServer], tmp_path: Path
 ) -> None:
     chart = rendered(4, "loadtest", "--set=config.auth.enabled=false")
@@ -96,7 +96,7 @@ def test_helm_test_does_not_ask_an_open_server_for_refusals(
     assert done.returncode == 0, done.stderr
 
 
-def test_the_load_test_runs_as_its_job_has_it(chart: Rendered, server: RunningServer, tmp_path: Path) -> None:
+def test_the_load_test_job_runs_as_rendered(chart: Rendered, server: RunningServer, tmp_path: Path) -> None:
     """The three containers run in order and share volumes.
 
     Locust imports the server's code that the first one copied.
@@ -134,7 +134,7 @@ def search_path(sandbox: Sandbox, container: Manifest) -> str:
     return f"{mounts[code]}:{sandbox.place}"
 
 
-def test_a_load_that_fails_is_a_job_that_fails(chart: Rendered, server: RunningServer, tmp_path: Path) -> None:
+def test_a_failing_load_test_fails_the_job(chart: Rendered, server: RunningServer, tmp_path: Path) -> None:
     require_locust()
     spec = chart.one("Job")["spec"]["template"]["spec"]
     sandbox = Sandbox(chart, spec, tmp_path / "pod", {}).fill()
@@ -145,7 +145,7 @@ def test_a_load_that_fails_is_a_job_that_fails(chart: Rendered, server: RunningS
     assert "SignatureDoesNotMatch" in done.stderr + done.stdout
 
 
-def test_the_load_tests_need_nothing_of_the_server_but_plain_python() -> None:
+def test_the_load_tests_import_none_of_the_servers_dependencies() -> None:
     """Locust's image has none of the server's packages."""
     code = (
         "import sys, loadtests.presigner, bleepstore.auth.signing, bleepstore.auth.credentials\n"
@@ -155,7 +155,7 @@ def test_the_load_tests_need_nothing_of_the_server_but_plain_python() -> None:
     assert done.stdout.strip() == ""
 
 
-def test_each_revision_has_a_job_of_its_own_and_names_are_never_too_long() -> None:
+def test_the_job_name_includes_the_revision_and_all_names_fit_63_characters() -> None:
     long = rendered(4, "loadtest", f"--set=fullnameOverride={'x' * 80}")
     for each in long.manifests:
         assert len(each["metadata"]["name"]) <= 63

@@ -42,14 +42,14 @@ def versions(package: Any) -> list[str]:
 
 
 @pytest.mark.ci
-def test_there_are_sets_of_values_enough() -> None:
+def test_there_are_enough_value_sets() -> None:
     assert len(VALUE_SETS) >= SETS_MIN
 
 
 @pytest.mark.ci
 @pytest.mark.parametrize("major", MAJORS)
 @pytest.mark.parametrize("values", VALUE_SETS)
-def test_helm_finds_nothing_to_complain_of(major: int, values: str) -> None:
+def test_helm_lint_reports_no_warnings_or_errors(major: int, values: str) -> None:
     said = helm(
         major, "lint", "--strict", str(CHART), "--kube-version", KUBERNETES, "--values", str(VALUES / f"{values}.yaml")
     ).stdout
@@ -58,7 +58,7 @@ def test_helm_finds_nothing_to_complain_of(major: int, values: str) -> None:
 
 
 @pytest.mark.parametrize("values", VALUE_SETS)
-def test_every_kubernetes_takes_what_either_helm_renders(values: str, validator: Any) -> None:
+def test_manifests_are_valid_for_every_kubernetes_and_helm_version(values: str, validator: Any) -> None:
     """Each version validates the objects rendered for it. An object that was already validated is skipped."""
     looked_at = 0
     for version in versions(validator):
@@ -75,7 +75,7 @@ def test_every_kubernetes_takes_what_either_helm_renders(values: str, validator:
 
 @pytest.mark.ci
 @pytest.mark.parametrize("values", VALUE_SETS)
-def test_one_kubernetes_takes_what_helm_4_renders(values: str, validator: Any) -> None:
+def test_helm_4_manifests_are_valid_for_one_kubernetes_version(values: str, validator: Any) -> None:
     """This is a quick version of the previous test."""
     manifests = rendered(4, values).manifests
     assert len(manifests) >= 5
@@ -103,7 +103,7 @@ def check(manifest: Manifest, version: str, validator: Any) -> None:
 
 
 @pytest.mark.ci
-def test_a_field_that_does_not_exist_is_found(validator: Any) -> None:
+def test_the_validator_rejects_an_unknown_field(validator: Any) -> None:
     """This control shows that the validator can fail."""
     manifest = json.loads(json.dumps(rendered(4, "default").workload))
     manifest["spec"]["template"]["spec"]["containers"][0]["imagePullPolicies"] = "Always"
@@ -113,7 +113,7 @@ def test_a_field_that_does_not_exist_is_found(validator: Any) -> None:
 
 @pytest.mark.ci
 @pytest.mark.parametrize("values", VALUE_SETS)
-def test_both_helms_render_the_same(values: str) -> None:
+def test_helm_3_and_4_render_the_same_manifests(values: str) -> None:
     three, four = (rendered(major, values).manifests for major in MAJORS)
     assert [without_random(each) for each in three] == [without_random(each) for each in four]
 
@@ -126,7 +126,7 @@ def without_random(manifest: Manifest) -> Manifest:
 
 
 @pytest.mark.ci
-def test_the_wait_before_the_end_is_what_the_cluster_can_do() -> None:
+def test_the_pre_stop_hook_matches_the_kubernetes_version() -> None:
     """The `sleep` action exists since Kubernetes 1.30. On older versions, the hook waits with the image's Python."""
     old, new = (rendered(4, "default", kubernetes=version).container for version in ("1.29.0", "1.30.0"))
     assert old["lifecycle"]["preStop"]["exec"]["command"][0] == "python"
@@ -134,7 +134,7 @@ def test_the_wait_before_the_end_is_what_the_cluster_can_do() -> None:
 
 
 @pytest.mark.ci
-def test_the_volume_has_what_was_asked_for() -> None:
+def test_persistence_values_reach_the_volume_claim() -> None:
     (claim,) = rendered(4, "embedded-exposed").workload["spec"]["volumeClaimTemplates"]
     assert claim["spec"]["storageClassName"] == "fast"
     assert claim["spec"]["resources"]["requests"]["storage"] == "100Gi"
@@ -147,7 +147,7 @@ def test_the_volume_has_what_was_asked_for() -> None:
 
 
 @pytest.mark.ci
-def test_who_may_reach_the_server_is_said_and_its_own_pods_always_may() -> None:
+def test_the_network_policy_admits_the_configured_peers_and_the_releases_pods() -> None:
     s3, metrics = rendered(4, "embedded-exposed").one("NetworkPolicy")["spec"]["ingress"]
     own, others = s3["from"]
     assert own["podSelector"]["matchLabels"] == {
@@ -160,12 +160,12 @@ def test_who_may_reach_the_server_is_said_and_its_own_pods_always_may() -> None:
 
 @pytest.mark.ci
 @pytest.mark.parametrize(("values", "egress"), [("embedded-exposed", []), ("gateway-aws", [{}])])
-def test_only_a_gateway_has_somewhere_to_go(values: str, egress: list[object]) -> None:
+def test_the_network_policy_allows_egress_only_in_gateway_mode(values: str, egress: list[object]) -> None:
     assert rendered(4, values).one("NetworkPolicy")["spec"]["egress"] == egress
 
 
 @pytest.mark.ci
-def test_the_service_has_what_was_asked_for() -> None:
+def test_service_values_reach_the_service() -> None:
     exposed = rendered(4, "embedded-exposed").one("Service", "objects")
     assert exposed["metadata"]["annotations"]["example.com/lb"] == "internal"
     assert exposed["spec"]["type"] == "LoadBalancer"
@@ -175,7 +175,7 @@ def test_the_service_has_what_was_asked_for() -> None:
 
 
 @pytest.mark.ci
-def test_the_pod_has_what_was_asked_for() -> None:
+def test_scheduling_and_update_values_reach_the_workload() -> None:
     pod = rendered(4, "embedded-openshift").pod
     assert (pod["priorityClassName"], pod["runtimeClassName"]) == ("important", "gvisor")
     assert pod["nodeSelector"] == {"kubernetes.io/arch": "amd64"}

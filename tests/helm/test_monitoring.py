@@ -19,13 +19,13 @@ SWITCHES = {"files/rules.yaml": "metrics.prometheusRule", "files/dashboard.json"
 
 @pytest.mark.ci
 @pytest.mark.parametrize("major", MAJORS)
-def test_the_rules_are_the_files_with_those_of_the_values_behind(major: int) -> None:
+def test_rule_groups_from_values_follow_the_bundled_rules(major: int) -> None:
     groups = rendered(major, "monitored").one("PrometheusRule")["spec"]["groups"]
     assert groups[:-1] == RULES["groups"]
     assert groups[-1]["name"] == "ours"
 
 
-def test_promtool_takes_the_rules(tmp_path: Path) -> None:
+def test_promtool_accepts_the_rules(tmp_path: Path) -> None:
     """The Prometheus operator passes the object's spec to Prometheus as a rules file."""
     file = tmp_path / "rules.yaml"
     file.write_text(yaml.safe_dump(rendered(4, "monitored").one("PrometheusRule")["spec"]))
@@ -36,7 +36,7 @@ def test_promtool_takes_the_rules(tmp_path: Path) -> None:
 
 @pytest.mark.ci
 @pytest.mark.parametrize("major", MAJORS)
-def test_the_dashboard_is_the_file(major: int) -> None:
+def test_the_dashboard_config_map_matches_the_bundled_file(major: int) -> None:
     found = rendered(major, "monitored").one("ConfigMap", "demo-bleepstore-dashboard")
     assert found["metadata"]["namespace"] == "grafana"
     assert found["metadata"]["labels"]["grafana_dashboard"] == "1"
@@ -47,7 +47,7 @@ def test_the_dashboard_is_the_file(major: int) -> None:
 
 
 @pytest.mark.parametrize("path", SWITCHES)
-def test_a_chart_that_lost_a_file_says_so(path: str, tmp_path: Path) -> None:
+def test_a_missing_rules_or_dashboard_file_is_reported(path: str, tmp_path: Path) -> None:
     shutil.copytree(CHART, tmp_path / "bleepstore")
     (tmp_path / "bleepstore" / path).unlink()
     with pytest.raises(Refused, match=f"{path} is not in this chart"):

@@ -58,7 +58,7 @@ def test_values_of_examples_render(section: str, major: int) -> None:
     assert {each["kind"] for each in chart.manifests} - usual == EXAMPLES[section]
 
 
-def test_the_line_for_openshift_leaves_the_user_to_the_cluster() -> None:
+def test_the_openshift_example_lets_the_cluster_assign_user_and_group_ids() -> None:
     line = re.search(r"`(--set podSecurityContext\.runAsUser=null[^`]*)`", (CHART / "README.md").read_text())
     assert line
     words = line[1].split()
@@ -67,7 +67,7 @@ def test_the_line_for_openshift_leaves_the_user_to_the_cluster() -> None:
     assert chart.pod["securityContext"]["runAsNonRoot"] is True
 
 
-def test_every_value_that_the_readmes_name_exists() -> None:
+def test_every_value_named_in_the_readme_exists() -> None:
     values = yaml.safe_load((CHART / "values.yaml").read_text())
     text = (CHART / "README.md").read_text().partition("## Values")[0]
     named = set(re.findall(r"`([a-z][A-Za-z]+\.[A-Za-z.]+)[:`]", text))

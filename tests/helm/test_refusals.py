@@ -166,7 +166,7 @@ UNKNOWN: list[tuple[dict[str, Any], str]] = [
 @pytest.mark.parametrize(
     ("values", "reason"), REASONED, ids=lambda each: ",".join(each) if isinstance(each, dict) else ""
 )
-def test_what_cannot_work_is_refused_with_the_reason(major: int, values: dict[str, Any], reason: str) -> None:
+def test_unworkable_values_are_rejected_with_the_reason(major: int, values: dict[str, Any], reason: str) -> None:
     with pytest.raises(Refused) as refusal:
         with_values(major, values)
     assert reason in " ".join(str(refusal.value).split())
@@ -174,20 +174,20 @@ def test_what_cannot_work_is_refused_with_the_reason(major: int, values: dict[st
 
 @pytest.mark.parametrize("major", MAJORS)
 @pytest.mark.parametrize(("values", "name"), UNKNOWN, ids=lambda each: ",".join(each) if isinstance(each, dict) else "")
-def test_what_does_not_exist_is_refused_by_the_schema(major: int, values: dict[str, Any], name: str) -> None:
+def test_the_schema_rejects_unknown_and_invalid_values(major: int, values: dict[str, Any], name: str) -> None:
     with pytest.raises(Refused) as refusal:
         with_values(major, values)
     assert "don't meet the specifications of the schema" in str(refusal.value)
     assert name in str(refusal.value)
 
 
-def test_the_schema_is_not_all_that_refuses_two_pods() -> None:
+def test_two_sqlite_replicas_are_rejected_even_without_schema_validation() -> None:
     """A user who skips schema validation still gets the reason."""
     with pytest.raises(Refused, match="is not possible, because SQLite"):
         rendered(4, None, "--set=replicas=2", "--skip-schema-validation")
 
 
-def test_the_chart_knows_the_engines_that_the_server_has() -> None:
+def test_the_chart_lists_the_same_engines_and_backends_as_the_server() -> None:
     """A new engine in the server needs a new entry in the chart's list. Until then, the chart rejects it."""
     text = (CHART / "templates/_engines.tpl").read_text()
     lists = {

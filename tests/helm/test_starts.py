@@ -54,7 +54,7 @@ def test_the_server_accepts_the_configuration(
     assert (done.returncode, done.stderr) == (0, "")
 
 
-def test_a_name_that_the_server_does_not_know_is_found(tmp_path: Path, secrets: dict[str, dict[str, str]]) -> None:
+def test_config_check_rejects_an_unknown_variable(tmp_path: Path, secrets: dict[str, dict[str, str]]) -> None:
     """This control shows that the previous test can fail."""
     sandbox = boxed(
         rendered(4, "default", "--set=extraEnv[0].name=BLEEPSTORE_SERVER_PROT,extraEnv[0].value=1"), tmp_path, secrets
@@ -67,7 +67,7 @@ def test_a_name_that_the_server_does_not_know_is_found(tmp_path: Path, secrets: 
 
 
 @pytest.mark.ci
-def test_as_it_is_installed_it_takes_objects_and_its_probes_answer(start_pod: Any) -> None:
+def test_default_install_stores_objects_and_passes_its_probes(start_pod: Any) -> None:
     pod = start_pod("default")
     access_key, secret_key = keys_of(pod)
     assert access_key == "bleepstore"
@@ -91,7 +91,7 @@ def keys_of(pod: PodServer) -> tuple[str, str]:
     return (place / "access-key").read_text(), (place / "secret-key").read_text()
 
 
-def test_users_and_buckets_are_those_of_the_values(start_pod: Any) -> None:
+def test_users_and_buckets_are_created_from_the_values(start_pod: Any) -> None:
     pod = start_pod("embedded-exposed", "--set=config.server.region=us-east-1", workers=2)
     root = boto_client(pod.endpoint, "admin", "a-long-random-text")
     assert [each["Name"] for each in root.list_buckets()["Buckets"]] == ["logs", "photos"]
@@ -114,7 +114,7 @@ def test_users_and_buckets_are_those_of_the_values(start_pod: Any) -> None:
         assert [each["Name"] for each in user.list_buckets()["Buckets"]] == [f"{name}s-own"]
 
 
-def test_with_a_certificate_it_speaks_tls_on_every_port(start_pod: Any) -> None:
+def test_s3_and_probe_ports_use_tls_with_a_certificate(start_pod: Any) -> None:
     pod = start_pod("embedded-tls", scheme="https")
     for probe in ("startupProbe", "readinessProbe"):
         asked = pod.sandbox.chart.container[probe]["httpGet"]
@@ -125,7 +125,7 @@ def test_with_a_certificate_it_speaks_tls_on_every_port(start_pod: Any) -> None:
     assert (pod.sandbox.place / "data" / "objects.db").is_file()
 
 
-def test_keys_that_are_there_already_are_taken(start_pod: Any) -> None:
+def test_root_keys_come_from_an_existing_secret(start_pod: Any) -> None:
     pod = start_pod("embedded-openshift")
     boto_client(pod.endpoint, "openshift-root", "openshift-secret-text").create_bucket(Bucket="photos")
 
@@ -137,7 +137,7 @@ def test_master_keys_come_from_a_secret(start_pod: Any) -> None:
     assert s3.put_object(Bucket="photos", Key="k", Body=b"k")["ServerSideEncryption"] == "AES256"
 
 
-def test_metrics_are_for_whoever_has_the_token(start_pod: Any) -> None:
+def test_metrics_require_the_token_and_probes_do_not(start_pod: Any) -> None:
     pod = start_pod("monitored")
     (endpoint,) = pod.sandbox.chart.one("ServiceMonitor")["spec"]["endpoints"]
     assert endpoint["authorization"]["credentials"] == {"name": "scraper", "key": "token"}
@@ -162,7 +162,7 @@ def test_a_gateway_keeps_bytes_in_the_service_and_metadata_on_its_volume(start_p
     assert get(f"{pod.probes_at}/readyz")[0] == 200
 
 
-def test_an_engine_of_a_plug_in_is_used_and_nothing_is_kept_in_the_pod(start_pod: Any, moto: str) -> None:
+def test_plug_in_engine_is_used_and_the_pod_stores_no_database(start_pod: Any, moto: str) -> None:
     """The plug-in's engine persists nothing. The point is that the chart's values select a package's entry point."""
     variables = {
         "AWS_ENDPOINT_URL_S3": moto,

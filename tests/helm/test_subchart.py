@@ -54,7 +54,7 @@ def parent(tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("major", MAJORS)
-def test_a_parent_chart_has_it_twice(major: int, parent: Path) -> None:
+def test_parent_chart_can_include_the_subchart_twice(major: int, parent: Path) -> None:
     helm(major, "dependency", "build", str(parent))
     assert "[ERROR]" not in helm(major, "lint", "--strict", str(parent), "--kube-version", KUBERNETES).stdout
     both = rendered(major, chart=parent)
@@ -87,7 +87,7 @@ def config_of(chart: Rendered, name: str) -> Any:
 
 
 @pytest.mark.parametrize("major", MAJORS)
-def test_a_parents_wrong_value_is_refused_too(major: int, parent: Path) -> None:
+def test_invalid_values_from_a_parent_chart_are_rejected(major: int, parent: Path) -> None:
     helm(major, "dependency", "build", str(parent))
     with pytest.raises(Refused, match="SQLite"):
         rendered(major, None, "--set=cold.replicas=2", chart=parent)
@@ -95,7 +95,7 @@ def test_a_parents_wrong_value_is_refused_too(major: int, parent: Path) -> None:
         rendered(major, None, "--set=cold.bucket=photos", chart=parent)
 
 
-def test_a_parent_can_leave_it_out(parent: Path) -> None:
+def test_parent_chart_can_disable_the_subchart(parent: Path) -> None:
     helm(4, "dependency", "build", str(parent))
     assert rendered(4, None, "--set=bleepstore.enabled=false,cold.enabled=false", chart=parent).manifests == ()
 
@@ -108,14 +108,14 @@ def test_a_parent_can_leave_it_out(parent: Path) -> None:
         ("nameOverride=demo", "demo"),  # the chart's name is not repeated if the release name contains it
     ],
 )
-def test_names_are_those_that_were_asked_for(settings: str, name: str) -> None:
+def test_name_overrides_apply_to_the_workload_and_services(settings: str, name: str) -> None:
     chart = rendered(4, None, f"--set={settings}")
     assert chart.workload["metadata"]["name"] == name
     assert {each["metadata"]["name"] for each in chart.of("Service")} == {name, f"{name}-headless"}
 
 
 @pytest.mark.parametrize("major", MAJORS)
-def test_the_package_has_everything(major: int, tmp_path: Path) -> None:
+def test_packaged_chart_renders_like_its_directory(major: int, tmp_path: Path) -> None:
     """The output of `helm package` must render like the chart's directory, including the load tests."""
     helm(major, "package", str(CHART), "--destination", str(tmp_path))
     (archive,) = tmp_path.glob("bleepstore-*.tgz")

@@ -97,20 +97,20 @@ def test_a_generated_key_is_kept(major: int, cluster: Any) -> None:
 
 
 @pytest.mark.parametrize("major", MAJORS)
-def test_the_first_install_makes_one(major: int, cluster: Any) -> None:
+def test_first_install_generates_a_random_secret_key(major: int, cluster: Any) -> None:
     url = cluster(has_secret=False)
     made = {secret_key(major, url) for _ in range(2)}
     assert len(made) == 2
     assert all(len(base64.b64decode(key)) == 40 for key in made)
 
 
-def test_a_key_that_is_given_takes_the_place_of_the_kept_one(cluster: Any) -> None:
+def test_explicit_secret_key_replaces_the_generated_key(cluster: Any) -> None:
     key = secret_key(4, cluster(has_secret=True), "--set=auth.secretKey=a-new-one")
     assert base64.b64decode(key) == b"a-new-one"
 
 
 @pytest.mark.parametrize("major", MAJORS)
-def test_an_upgrade_may_reuse_the_values_of_a_chart_that_lacked_some(major: int) -> None:
+def test_upgrade_can_reuse_old_values_that_lack_newer_sections(major: int) -> None:
     """`helm upgrade --reuse-values` uses the old chart's defaults, which lack the newer values."""
     secret = "--set=auth.secretKey=a-long-random-text"
     without = rendered(major, None, secret, "--set=website=null,encryption=null,admin=null,identitiesJob=null")

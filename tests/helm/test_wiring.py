@@ -51,7 +51,7 @@ def selectors(chart: Rendered) -> Iterator[tuple[str, dict[str, str]]]:
         yield "topologySpreadConstraints", each["labelSelector"]["matchLabels"]
 
 
-def test_what_pods_refer_to_is_there(chart: Rendered, values: str) -> None:
+def test_every_object_that_a_pod_references_exists(chart: Rendered, values: str) -> None:
     there = {(each["kind"], each["metadata"]["name"]): each for each in chart.manifests}
     given = GIVEN.get(values, set())
     for pod, spec in pod_specs(chart.manifests):
@@ -92,7 +92,7 @@ def keys_of(source: Manifest) -> set[str]:
     return {item["key"] for item in source.get("items", [])}
 
 
-def test_what_is_mounted_is_a_volume_and_no_volume_is_left_over(chart: Rendered) -> None:
+def test_every_mount_has_a_volume_and_every_volume_is_mounted(chart: Rendered) -> None:
     claims = {each["metadata"]["name"] for each in chart.workload["spec"].get("volumeClaimTemplates", [])}
     for pod, spec in pod_specs(chart.manifests):
         there = {each["name"] for each in spec["volumes"]} | (claims if spec is chart.pod else set())
@@ -105,7 +105,7 @@ def test_what_is_mounted_is_a_volume_and_no_volume_is_left_over(chart: Rendered)
             assert not any(one.startswith(f"{other}/") for one in paths for other in paths), pod
 
 
-def test_ports_have_names_that_lead_somewhere(chart: Rendered) -> None:
+def test_port_references_name_container_ports(chart: Rendered) -> None:
     ports = {each["name"] for each in chart.container["ports"]}
     for service in chart.of("Service"):
         assert {each["targetPort"] for each in service["spec"]["ports"]} <= ports
@@ -118,7 +118,7 @@ def test_ports_have_names_that_lead_somewhere(chart: Rendered) -> None:
         assert {each["port"] for each in monitor["spec"]["podMetricsEndpoints"]} <= ports
 
 
-def test_a_service_monitor_finds_one_service_and_a_port_of_it(chart: Rendered) -> None:
+def test_service_monitor_selects_one_service_and_an_existing_port(chart: Rendered) -> None:
     for monitor in chart.of("ServiceMonitor"):
         wanted = monitor["spec"]["selector"]["matchLabels"].items()
         (service,) = [each for each in chart.of("Service") if wanted <= each["metadata"]["labels"].items()]
@@ -151,7 +151,7 @@ def kind_of(host: str) -> str:
     return "website" if host.startswith(("*.web.", "www.")) else "s3"
 
 
-def test_a_certificate_covers_what_is_served_with_it(chart: Rendered) -> None:
+def test_certificate_covers_every_ingress_host(chart: Rendered) -> None:
     for ingress in chart.of("Ingress"):
         certificate = chart.one("Certificate")["spec"]
         for tls in ingress["spec"]["tls"]:
@@ -160,7 +160,7 @@ def test_a_certificate_covers_what_is_served_with_it(chart: Rendered) -> None:
             assert set(tls["hosts"]) == {each["host"] for each in ingress["spec"]["rules"]}
 
 
-def test_the_workload_and_what_scales_it_are_of_one_kind(chart: Rendered) -> None:
+def test_autoscaler_disruption_budget_and_replicas_match_the_workload(chart: Rendered) -> None:
     for scaler in chart.of("HorizontalPodAutoscaler"):
         target = scaler["spec"]["scaleTargetRef"]
         assert (target["kind"], target["name"]) == (chart.workload["kind"], chart.workload["metadata"]["name"])
@@ -192,13 +192,13 @@ def test_every_pod_is_restricted(chart: Rendered) -> None:
             assert context["capabilities"] == {"drop": ["ALL"]}, pod
 
 
-def test_there_is_time_to_end(chart: Rendered) -> None:
+def test_grace_period_covers_pre_stop_wait_and_shutdown_timeout(chart: Rendered) -> None:
     """The grace period must cover both the wait before SIGTERM and the server's shutdown timeout."""
     stop = chart.container.get("lifecycle", {}).get("preStop", {}).get("sleep", {"seconds": 0})["seconds"]
     assert chart.pod["terminationGracePeriodSeconds"] > stop + chart.config["server"]["shutdown_timeout_s"]
 
 
-def test_every_object_says_whose_it_is(chart: Rendered, values: str) -> None:
+def test_every_object_has_the_release_label_a_namespace_and_a_unique_name(chart: Rendered, values: str) -> None:
     for each in chart.manifests:
         if "helm.sh/chart" in each["metadata"].get("labels", {}):
             assert each["metadata"]["labels"]["app.kubernetes.io/instance"] == "demo"
@@ -210,7 +210,7 @@ def test_every_object_says_whose_it_is(chart: Rendered, values: str) -> None:
     assert len(set(names)) == len(names)
 
 
-def test_no_secret_is_where_everybody_may_read(chart: Rendered) -> None:
+def test_secret_values_appear_only_in_secrets(chart: Rendered) -> None:
     secrets = {"a-long-random-text", "anns-secret-text", "carls-secret-text", "secret-that-reads", "secret-of-the-tool"}
     for each in chart.manifests:
         if each["kind"] != "Secret":

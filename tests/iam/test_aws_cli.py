@@ -48,7 +48,7 @@ def test_a_user_is_created_used_and_deleted(account: Account, name: str, tmp_pat
         asked(aws, "get-user", "--user-name", name)
 
 
-def test_lists_go_on_over_pages(account: Account, name: str, tmp_path: Path) -> None:
+def test_list_groups_paginates(account: Account, name: str, tmp_path: Path) -> None:
     groups = [f"{name}-{number}" for number in range(5)]
     for group in groups:
         account.root.create_group(GroupName=group, Path=f"/{name}/")

@@ -36,7 +36,7 @@ def by(key_id: str) -> dict[str, str]:
     return {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": key_id}
 
 
-def test_the_manuals_policy_admits_only_its_key(s3: Any, bucket: str) -> None:
+def test_documented_bucket_policy_allows_only_the_required_key(s3: Any, bucket: str) -> None:
     section = MANUAL.read_text().partition("## Require a key")[2]
     policy = json.loads(re.findall(r"```json\n(.*?)```", section, re.DOTALL)[0].replace(":::wages", f":::{bucket}"))
     s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps(policy))
@@ -74,5 +74,5 @@ def test_a_key_whose_name_ends_like_the_default_is_not_the_default(s3: Any, buck
         ("abcd", AT_AWS, False),
     ],
 )
-def test_which_ids_name_a_stored_key(given: str, stored: str, expected: bool) -> None:
+def test_key_id_matches_only_spellings_of_the_stored_key(given: str, stored: str, expected: bool) -> None:
     assert names_key(given, stored) is expected

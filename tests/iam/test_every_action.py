@@ -97,7 +97,7 @@ ODD = st.one_of(
 
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(data=st.data())
-def test_no_input_makes_an_action_fail(account: Account, data: st.DataObject) -> None:
+def test_no_input_causes_a_server_error(account: Account, data: st.DataObject) -> None:
     action = data.draw(st.sampled_from(NAMES))
     shape = MODEL.operation_model(action).input_shape
     names = ["Marker", *(shape.members if shape is not None else ())]

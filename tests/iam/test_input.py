@@ -25,7 +25,7 @@ def trust(*arns: str) -> str:
     return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
 
 
-def test_an_unknown_principal_in_a_trust_policy_is_named(account: Account, name: str) -> None:
+def test_unknown_principal_in_a_trust_policy_is_named_in_the_error(account: Account, name: str) -> None:
     for arn in (f"{ARN}:user/{name}", f"{ARN}:role/{name}", "somebody"):
         with pytest.raises(ClientError, match=f'Invalid principal in policy: "AWS":"{arn}"') as refused:
             account.root.create_role(RoleName=name, AssumeRolePolicyDocument=trust(arn))
@@ -45,7 +45,7 @@ def test_two_roles_may_trust_each_other(account: Account, name: str) -> None:
 @pytest.mark.parametrize(
     "text", ["\ufeff" + policy("s3:*"), policy("s3:*").replace(",", ",\r\n"), f"\r\n{policy('s3:*')}\r\n"]
 )
-def test_a_policy_from_any_editor_works_like_a_clean_one(account: Account, name: str, text: str) -> None:
+def test_policy_with_a_byte_order_mark_or_crlf_is_accepted(account: Account, name: str, text: str) -> None:
     user = account.user()
     account.root.put_user_policy(UserName=user.name, PolicyName="p", PolicyDocument=text)
     user.s3.create_bucket(Bucket=name)
@@ -74,7 +74,7 @@ def test_names_paths_and_documents_are_checked(account: Account, name: str) -> N
     assert code_of(iam.attach_user_policy, UserName=plain, PolicyArn="x" * 30) == "ValidationError"
 
 
-def test_what_others_refer_to_is_not_deleted(account: Account, name: str) -> None:
+def test_deleting_a_user_group_or_policy_in_use_is_a_delete_conflict(account: Account, name: str) -> None:
     iam, user = account.root, account.user()
     iam.create_group(GroupName=name)
     iam.add_user_to_group(GroupName=name, UserName=user.name)
@@ -85,7 +85,7 @@ def test_what_others_refer_to_is_not_deleted(account: Account, name: str) -> Non
     assert code_of(iam.delete_policy, PolicyArn=own) == "DeleteConflict"
 
 
-def test_a_renamed_user_keeps_his_keys_and_a_renamed_group_its_members(account: Account, name: str) -> None:
+def test_renamed_user_keeps_their_keys_and_renamed_group_keeps_its_members(account: Account, name: str) -> None:
     iam, user = account.root, account.user()
     iam.create_group(GroupName=name)
     iam.add_user_to_group(GroupName=name, UserName=user.name)
@@ -98,7 +98,7 @@ def test_a_renamed_user_keeps_his_keys_and_a_renamed_group_its_members(account: 
     assert code_of(iam.get_group, GroupName=name) == "NoSuchEntity"
 
 
-def test_wrong_parameters_say_which(account: Account) -> None:
+def test_invalid_parameters_are_identified_in_the_error(account: Account) -> None:
     for body, status, said in (
         (b"Action=GetRole&Version=2010-05-08", 400, b"the parameter RoleName"),
         (b"Action=ListUsers&Version=2010-05-08&MaxItems=0", 400, b"MaxItems is a whole number from 1 to 1000"),

@@ -53,7 +53,7 @@ def deny_puts(s3: Any, bucket: str, condition: object) -> None:
     s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
 
 
-def test_a_request_and_a_buckets_default_name_the_key(s3: Any, bucket: str) -> None:
+def test_arn_spelling_selects_the_key_in_requests_and_bucket_defaults(s3: Any, bucket: str) -> None:
     assert put(s3, bucket, "arn:aws:kms:second")["SSEKMSKeyId"] == "second"
     assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"bytes"
     for key_id in ("arn:aws:kms:", "arn:aws:kms:third", "arn:aws:kms:arn:aws:kms:second"):
@@ -64,7 +64,9 @@ def test_a_request_and_a_buckets_default_name_the_key(s3: Any, bucket: str) -> N
     assert found["ApplyServerSideEncryptionByDefault"] == DEFAULT
 
 
-def test_a_rename_counts_as_encrypted_by_such_a_default(s3: Any, bucket: str, account: Account) -> None:
+def test_rename_treats_the_key_as_the_bucket_default_when_spelt_as_an_arn(
+    s3: Any, bucket: str, account: Account
+) -> None:
     set_default(s3, bucket)
     deny_puts(s3, bucket, {"Null": {KEY_ID: "false"}})
     user = account.user("AmazonS3FullAccess")
@@ -82,7 +84,7 @@ def test_a_buckets_policy_denies_a_key_in_both_spellings(s3: Any, bucket: str, a
     put(user.s3, bucket, "arn:aws:kms:first")
 
 
-def test_a_denial_of_kms_holds_for_both(bucket: str, account: Account) -> None:
+def test_kms_deny_applies_to_both_spellings(bucket: str, account: Account) -> None:
     """S-26."""
     user = account.user("AmazonS3FullAccess")
     user.allow(account, "kms:GenerateDataKey", effect="Deny", resource="arn:aws:kms:*:*:key/second")

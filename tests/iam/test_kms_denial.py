@@ -137,7 +137,7 @@ def is_refused(way: Callable[[Scene], object], scene: Scene) -> bool:
 @pytest.mark.parametrize(
     "name", [each if each in COMMON else pytest.param(each, marks=pytest.mark.full) for each in WAYS]
 )
-def test_each_way_is_refused_by_the_denials_that_concern_it(
+def test_each_operation_is_denied_only_by_the_kms_actions_it_needs(
     account: Account, users: dict[str, User], name: str
 ) -> None:
     """Fails if `s3/access/kms.py` allows everything, or if a view does not call it."""
@@ -145,14 +145,14 @@ def test_each_way_is_refused_by_the_denials_that_concern_it(
     assert {action for action, user in users.items() if is_refused(way, scene_for(account, user))} == needed
 
 
-def test_a_denial_holds_for_what_others_have_just_read(account: Account, users: dict[str, User]) -> None:
+def test_deny_applies_to_an_object_that_another_user_just_read(account: Account, users: dict[str, User]) -> None:
     scene = scene_for(account, users[DECRYPT])
     for _ in range(3):
         account.server.client().get_object(Bucket=scene.bucket, Key="sealed")["Body"].read()
         assert is_refused(WAYS["get"][1], scene)
 
 
-def test_a_denial_of_one_key_holds_if_it_is_the_default(account: Account) -> None:
+def test_deny_of_the_default_key_applies_to_requests_that_name_no_key(account: Account) -> None:
     scene = scene_for(account, account.user("AmazonS3FullAccess"))
     scene.user.allow(account, "kms:*", effect="Deny", resource="arn:aws:kms:*:*:key/first")
     assert is_refused(WAYS["put"][1], scene)
@@ -161,7 +161,7 @@ def test_a_denial_of_one_key_holds_if_it_is_the_default(account: Account) -> Non
     scene("get_object", "new")
 
 
-def test_conditions_see_that_s3_asks_and_for_which_object(account: Account) -> None:
+def test_conditions_can_test_via_service_and_the_encryption_context(account: Account) -> None:
     scene = scene_for(account, account.user("AmazonS3FullAccess"))
     elsewhere = {"StringNotLike": {"kms:ViaService": "s3.*.amazonaws.com"}}
     private = {"StringLike": {"kms:EncryptionContext:aws:s3:arn": f"arn:aws:s3:::{scene.bucket}/private/*"}}
@@ -176,7 +176,7 @@ def test_conditions_see_that_s3_asks_and_for_which_object(account: Account) -> N
     assert is_refused(lambda s: s("rename_object", "public", RenameSource="private/old"), scene)
 
 
-def test_a_session_policy_denies_but_need_not_allow(account: Account) -> None:
+def test_session_policy_can_deny_kms_actions_but_need_not_allow_them(account: Account) -> None:
     scene = scene_for(account, account.user("AdministratorAccess"))
     sts = account.client(*scene.user.keys, "sts")
 

@@ -14,7 +14,7 @@ ACCOUNT_ARN = "arn:aws:iam::000000000000"
 ADMIN = "arn:aws:iam::aws:policy/AdministratorAccess"
 
 
-def test_a_caller_without_rights_does_not_learn_whether_an_identity_exists(account: Account, name: str) -> None:
+def test_access_denied_does_not_reveal_whether_an_identity_exists(account: Account, name: str) -> None:
     user = account.user()
     account.root.create_user(UserName=name, Path="/secret/")
     account.root.create_role(RoleName=name, AssumeRolePolicyDocument=trust(user.name), Path="/secret/")
@@ -39,7 +39,7 @@ def trust(user: str) -> str:
     return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
 
 
-def test_a_user_manages_his_own_keys_where_his_policies_allow_it(account: Account) -> None:
+def test_users_manage_their_own_keys_if_their_policies_allow(account: Account) -> None:
     user, other = account.user(), account.user()
     assert code_of(user.iam.get_user) == "AccessDenied"
     user.allow(account, "iam:GetUser", "iam:*AccessKey*", resource=f"{ACCOUNT_ARN}:user/${{aws:username}}")
@@ -57,7 +57,7 @@ def test_a_user_manages_his_own_keys_where_his_policies_allow_it(account: Accoun
     assert account.root.list_access_keys(UserName=other.name)["AccessKeyMetadata"]
 
 
-def test_a_change_of_a_policy_holds_for_the_next_request(account: Account, name: str) -> None:
+def test_policy_change_applies_to_the_next_request(account: Account, name: str) -> None:
     user = account.user()
     own = account.root.create_policy(PolicyName=name, PolicyDocument=policy("s3:CreateBucket"))["Policy"]["Arn"]
     account.root.attach_user_policy(UserName=user.name, PolicyArn=own)
@@ -67,7 +67,7 @@ def test_a_change_of_a_policy_holds_for_the_next_request(account: Account, name:
     user.s3.delete_bucket(Bucket=name)
 
 
-def test_rights_on_a_path_are_rights_on_what_is_below_it(account: Account, name: str) -> None:
+def test_permissions_on_a_path_apply_only_to_users_under_that_path(account: Account, name: str) -> None:
     user = account.user()
     user.allow(account, "iam:*", resource=f"{ACCOUNT_ARN}:user/dev/*")
     user.iam.create_user(UserName=name, Path="/dev/")
@@ -78,7 +78,7 @@ def test_rights_on_a_path_are_rights_on_what_is_below_it(account: Account, name:
     assert code_of(user.iam.update_user, UserName=name, NewPath="/") == "AccessDenied"
 
 
-def test_a_delegate_cannot_give_more_than_the_boundary_that_he_must_set(account: Account, name: str) -> None:
+def test_delegate_cannot_grant_more_than_the_required_permissions_boundary(account: Account, name: str) -> None:
     """This follows "Delegating responsibility to others using permissions boundaries" in the AWS IAM user guide."""
     limit = account.root.create_policy(PolicyName=name, PolicyDocument=policy("s3:*"))["Policy"]["Arn"]
     delegate = account.user()
@@ -98,7 +98,7 @@ def test_a_delegate_cannot_give_more_than_the_boundary_that_he_must_set(account:
     assert code_of(account.client(key["AccessKeyId"], key["SecretAccessKey"]).list_users) == "AccessDenied"
 
 
-def test_conditions_test_the_policy_the_tags_and_the_address(account: Account, name: str) -> None:
+def test_conditions_can_test_policy_arn_tags_and_source_ip(account: Account, name: str) -> None:
     user = account.user()
     user.allow(account, "iam:*")
     user.allow(account, "iam:AttachUserPolicy", effect="Deny", Condition={"ArnEquals": {"iam:PolicyARN": ADMIN}})
@@ -134,7 +134,7 @@ def test_only_root_manages_the_keys_of_root(account: Account) -> None:
         second.get_user()
 
 
-def test_users_of_the_configuration_are_shown_and_changed_there(account: Account) -> None:
+def test_configured_users_are_listed_but_cannot_be_modified(account: Account) -> None:
     iam = account.root
     assert "alice" in [each["UserName"] for each in iam.list_users()["Users"]]
     assert iam.get_user(UserName="alice")["User"]["Arn"] == f"{ACCOUNT_ARN}:user/alice"
@@ -155,7 +155,7 @@ def test_users_of_the_configuration_are_shown_and_changed_there(account: Account
     assert code_of(account.client("alice-access-key", "alice-secret-key").list_users) == "AccessDenied"
 
 
-def test_anonymous_callers_are_asked_to_sign(account: Account) -> None:
+def test_anonymous_requests_get_missing_authentication_token(account: Account) -> None:
     form = {"content-type": "application/x-www-form-urlencoded"}
     for action in ("ListUsers", "GetUser", "CreateAccessKey"):
         body = f"Action={action}&Version=2010-05-08".encode()
@@ -164,7 +164,7 @@ def test_anonymous_callers_are_asked_to_sign(account: Account) -> None:
         assert b"<Code>MissingAuthenticationToken</Code>" in reply.body
 
 
-def test_a_policy_cannot_take_the_place_of_a_built_in_one(account: Account) -> None:
+def test_built_in_policy_cannot_be_replaced_changed_or_deleted(account: Account) -> None:
     """Otherwise the policy's author could change the permissions of users that they may not manage."""
     with pytest.raises(ClientError, match="comes with the server"):
         account.root.create_policy(PolicyName="readonly", PolicyDocument=policy("*"))

@@ -24,7 +24,7 @@ TRUST = json.dumps(
 READONLY = "arn:aws:iam::aws:policy/readonly"
 
 
-def test_every_action_answers_in_the_shape_of_awss_model(account: Account, name: str) -> None:
+def test_every_actions_response_matches_the_aws_model(account: Account, name: str) -> None:
     iam = account.root
     ANSWERED.clear()
     tags = [{"Key": "team", "Value": "ä & <b>"}]
@@ -175,7 +175,7 @@ def _provider(iam: Any, name: str) -> None:
     assert code_of(iam.get_open_id_connect_provider, **who) == "NoSuchEntity"
 
 
-def test_an_action_that_aws_has_and_this_server_does_not_is_named(account: Account) -> None:
+def test_unsupported_aws_actions_are_listed_and_return_not_implemented(account: Account) -> None:
     models = [botocore.session.get_session().get_service_model(service) for service in ("iam", "sts")]
     assert {name for model in models for name in model.operation_names} == UNSUPPORTED | set(ACTIONS)
     assert UNSUPPORTED.isdisjoint(ACTIONS)

@@ -86,7 +86,7 @@ def role(account: Account, name: str) -> Any:
 # -- The caller's own permissions --------------------------------------------------------------------------------
 
 
-def test_a_session_has_its_users_rights_in_all_that_applications_do(account: Account, bucket: str) -> None:
+def test_session_has_its_users_permissions_for_uploads_listings_and_reads(account: Account, bucket: str) -> None:
     user = account.user("AmazonS3FullAccess")
     s3 = s3_with(account, sts(account, user).get_session_token())
     s3.put_object(Bucket=bucket, Key="a", Body=b"x" * 1024)
@@ -99,7 +99,7 @@ def test_a_session_has_its_users_rights_in_all_that_applications_do(account: Acc
         assert s3.get_object(Bucket=bucket, Key="a")["Body"].read() == b"x" * 1024
 
 
-def test_a_token_of_somebody_else_or_a_changed_one_is_refused(account: Account, bucket: str) -> None:
+def test_mismatched_altered_or_missing_session_token_is_rejected(account: Account, bucket: str) -> None:
     user = account.user("AmazonS3FullAccess")
     first, second = (keys_of(sts(account, user).get_session_token()) for _ in range(2))
     for access_key, secret_key, token in (
@@ -151,7 +151,7 @@ def post(url: str, fields: dict[str, str], body: bytes) -> int:
         return error.code
 
 
-def test_a_session_ends_with_its_user(account: Account, bucket: str) -> None:
+def test_session_loses_access_when_its_user_loses_permissions_or_is_deleted(account: Account, bucket: str) -> None:
     user = account.user("AmazonS3FullAccess")
     s3 = s3_with(account, sts(account, user).get_session_token())
     s3.get_object(Bucket=bucket, Key="key")
@@ -170,7 +170,7 @@ def test_a_session_cannot_prolong_itself(account: Account) -> None:
     assert code_of(client.assume_role, RoleArn=NO_ROLE, RoleSessionName="again") == "AccessDenied"
 
 
-def test_the_duration_has_limits(account: Account) -> None:
+def test_session_duration_is_applied_and_limited(account: Account) -> None:
     client = sts(account, account.user())
     began_s = int(time.time())
     until = client.get_session_token(DurationSeconds=900)["Credentials"]["Expiration"]
@@ -208,7 +208,7 @@ def test_boto3_gets_credentials_for_an_arn_that_names_no_role(account: Account, 
     assert code_of(account.client(keys[0], keys[1], "iam", keys[2]).list_users) == "AccessDenied"
 
 
-def test_federated_users_have_what_both_policies_allow(account: Account, bucket: str) -> None:
+def test_federated_user_gets_the_intersection_of_user_and_session_policies(account: Account, bucket: str) -> None:
     user = account.user("AmazonS3FullAccess")
     client = sts(account, user)
     assert code_of(client.get_federation_token, Name="bob", Policy=READ) == "AccessDenied"
@@ -227,7 +227,7 @@ def test_federated_users_have_what_both_policies_allow(account: Account, bucket:
 # -- Roles -------------------------------------------------------------------------------------------------------
 
 
-def test_a_role_is_assumed_and_gives_its_rights(account: Account, bucket: str, role: Any) -> None:
+def test_assuming_a_role_grants_its_permissions(account: Account, bucket: str, role: Any) -> None:
     user = account.user()
     arn = role(trust(user_arn(user)), "s3:GetObject")
     answer = sts(account, user).assume_role(RoleArn=arn, RoleSessionName="job")
@@ -243,7 +243,7 @@ def test_a_role_is_assumed_and_gives_its_rights(account: Account, bucket: str, r
     assert caller["UserId"] == answer["AssumedRoleUser"]["AssumedRoleId"]
 
 
-def test_a_trust_policy_that_names_the_account_leaves_it_to_the_users_policies(account: Account, role: Any) -> None:
+def test_trust_policy_that_names_the_account_defers_to_the_users_policies(account: Account, role: Any) -> None:
     user = account.user()
     arn = role(trust(f"arn:aws:iam::{ACCOUNT}:root"))
     client = sts(account, user)
@@ -256,7 +256,7 @@ def test_a_trust_policy_that_names_the_account_leaves_it_to_the_users_policies(a
     assert code_of(client.assume_role, RoleArn=named, RoleSessionName="job") == "AccessDenied"
 
 
-def test_nobody_learns_which_roles_there_are(account: Account, role: Any) -> None:
+def test_assume_role_error_does_not_reveal_whether_the_role_exists(account: Account, role: Any) -> None:
     client, others = sts(account, account.user()), role(trust(user_arn(account.user())))
     messages = set()
     for arn in (others, f"{others}-absent"):
@@ -269,7 +269,7 @@ def test_nobody_learns_which_roles_there_are(account: Account, role: Any) -> Non
     )
 
 
-def test_conditions_of_a_trust_policy_hold(account: Account, role: Any) -> None:
+def test_trust_policy_conditions_are_enforced(account: Account, role: Any) -> None:
     user = account.user()
     client = sts(account, user)
     wanted = {"StringEquals": {"sts:ExternalId": "secret"}, "StringLike": {"sts:RoleSessionName": "${aws:username}"}}
@@ -280,7 +280,9 @@ def test_conditions_of_a_trust_policy_hold(account: Account, role: Any) -> None:
     assert code_of(client.assume_role, RoleArn=arn, RoleSessionName="x-y", ExternalId="secret") == "AccessDenied"
 
 
-def test_session_policies_narrow_a_role_together(account: Account, bucket: str, role: Any) -> None:
+def test_inline_and_managed_session_policies_combine_to_restrict_a_role(
+    account: Account, bucket: str, role: Any
+) -> None:
     user = account.user()
     arn = role(trust(user_arn(user)), "s3:GetObject", "s3:PutObject")
     client = sts(account, user)
@@ -317,7 +319,9 @@ def test_roles_that_trust_each_other_can_be_chained_for_an_hour_each(account: Ac
     assert code_of(client.assume_role, RoleArn=first, RoleSessionName="itself") == "AccessDenied"
 
 
-def test_tags_of_a_session_are_condition_keys_and_pass_on(account: Account, bucket: str, role: Any) -> None:
+def test_session_tags_are_condition_keys_and_transitive_tags_survive_chaining(
+    account: Account, bucket: str, role: Any
+) -> None:
     user = account.user()
     first = role(trust(user_arn(user)))
     refused = {"RoleArn": first, "RoleSessionName": "job", "Tags": [{"Key": "Team", "Value": "key"}]}
@@ -338,7 +342,7 @@ def test_tags_of_a_session_are_condition_keys_and_pass_on(account: Account, buck
     assert code_of(s3_with(account, untagged).get_object, Bucket=bucket, Key="key") == "AccessDenied"
 
 
-def test_earlier_sessions_are_ended_by_a_policy(account: Account, bucket: str, role: Any) -> None:
+def test_policy_on_token_issue_time_revokes_earlier_sessions(account: Account, bucket: str, role: Any) -> None:
     """This is how the AWS console revokes a role's sessions."""
     user = account.user()
     arn = role(trust(user_arn(user)), "s3:GetObject")
@@ -350,7 +354,7 @@ def test_earlier_sessions_are_ended_by_a_policy(account: Account, bucket: str, r
     assert code_of(s3.get_object, Bucket=bucket, Key="key") == "AccessDenied"
 
 
-def test_a_buckets_policy_knows_temporary_credentials(account: Account, bucket: str, root_s3: Any) -> None:
+def test_bucket_policy_can_deny_temporary_credentials(account: Account, bucket: str, root_s3: Any) -> None:
     user = account.user("AmazonS3FullAccess")
     statement = {
         "Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{bucket}/*",
@@ -367,14 +371,14 @@ def test_a_buckets_policy_knows_temporary_credentials(account: Account, bucket: 
 # -- Other cases -------------------------------------------------------------------------------------------------
 
 
-def test_keys_have_an_account_and_messages_no_code(account: Account) -> None:
+def test_access_key_info_has_the_account_and_authorisation_messages_cannot_be_decoded(account: Account) -> None:
     user = account.user()
     client = sts(account, user)
     assert client.get_access_key_info(AccessKeyId=user.keys[0])["Account"] == ACCOUNT
     assert code_of(client.decode_authorization_message, EncodedMessage="x") == "InvalidAuthorizationMessageException"
 
 
-def test_nobody_gets_credentials_without_a_signature(account: Account) -> None:
+def test_unsigned_sts_requests_are_rejected(account: Account) -> None:
     for action in ("GetSessionToken", "AssumeRole", "GetFederationToken&Name=bob", "GetAccessKeyInfo"):
         url = f"{account.server.endpoint}/?Action={action}&Version=2011-06-15"
         with pytest.raises(urllib.error.HTTPError) as refused:
@@ -382,7 +386,7 @@ def test_nobody_gets_credentials_without_a_signature(account: Account) -> None:
         assert refused.value.code == 403
 
 
-def test_a_session_with_much_in_it_works_or_is_refused_at_once(account: Account, bucket: str) -> None:
+def test_large_session_policy_works_and_an_oversized_policy_is_rejected(account: Account, bucket: str) -> None:
     client = sts(account, account.user("AmazonS3FullAccess"))
     keys = [f"arn:aws:s3:::{bucket}/{number:03}" for number in range(40)]
     text = policy("s3:GetObject", resource=[f"arn:aws:s3:::{bucket}/key", *keys])  # type: ignore[arg-type]

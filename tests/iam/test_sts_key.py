@@ -85,7 +85,7 @@ def test_a_changed_secret_key_needs_the_former_one_for_one_start(start: Start) -
 
 
 @pytest.mark.full
-def test_without_stored_keys_nothing_is_needed(start: Start) -> None:
+def test_secret_key_can_change_freely_when_no_access_keys_are_stored(start: Start) -> None:
     server = start()
     session = server.account.client(ACCESS_KEY, SECRET_KEY, "sts").get_session_token()["Credentials"]
     server.kill9()
@@ -98,7 +98,7 @@ def test_without_stored_keys_nothing_is_needed(start: Start) -> None:
 
 
 @pytest.mark.full
-def test_a_reload_takes_the_secrets_along(start: Start) -> None:
+def test_stored_access_keys_survive_a_reload_with_a_new_secret_key(start: Start) -> None:
     server = start()
     user = server.account.user("AmazonS3FullAccess")
     for secret_key in (OTHER, "a-third-secret-key-0123456789"):
@@ -117,7 +117,7 @@ def test_a_reload_takes_the_secrets_along(start: Start) -> None:
 
 @pytest.mark.full
 @pytest.mark.needs_sqlite
-def test_a_reload_with_a_text_that_another_server_has_replaced_is_refused(start: Start) -> None:
+def test_reload_is_rejected_if_another_server_has_rotated_the_secret(start: Start) -> None:
     """The running workers have the identity key, but new workers could not decrypt it.
 
     Fails if a reload does not test the configured secret.
@@ -135,7 +135,7 @@ def test_a_reload_with_a_text_that_another_server_has_replaced_is_refused(start:
 
 
 @pytest.mark.full
-def test_users_that_are_created_at_once_at_the_beginning_all_keep_their_keys(start: Start) -> None:
+def test_race_to_create_the_identity_key_loses_no_access_key(start: Start) -> None:
     """Workers create the identity key on first use. Only one of them may win that race, and no secret may be lost."""
     server = start()
     account = server.account
@@ -154,7 +154,7 @@ def test_users_that_are_created_at_once_at_the_beginning_all_keep_their_keys(sta
 
 
 @pytest.mark.full
-def test_the_key_is_ready_before_it_is_needed_and_only_where_it_is(start: Start) -> None:
+def test_workers_preload_cryptography_only_if_access_keys_are_stored(start: Start) -> None:
     server = start()
     assert not any(has_cryptography(pid) for pid in server.worker_pids())
     user = server.account.user("AmazonS3FullAccess")

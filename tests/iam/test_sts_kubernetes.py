@@ -85,7 +85,7 @@ def test_the_token_is_read_again_for_each_request(api: OpenIdProvider, settings:
     assert issuers.keys(settings.config_url, "rsa")
 
 
-def test_the_token_goes_to_no_host_that_the_configuration_does_not_name(
+def test_bearer_token_is_sent_only_to_configured_hosts(
     api: OpenIdProvider, elsewhere: OpenIdProvider, settings: OpenId, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The token must not leak through a redirect, through jwks_uri or to a stored provider."""
@@ -100,7 +100,7 @@ def test_the_token_goes_to_no_host_that_the_configuration_does_not_name(
     assert [each["Authorization"] for each in elsewhere.headers] == [None] * 3
 
 
-def test_the_ca_is_the_only_one_for_its_provider_and_counts_for_no_other(
+def test_ca_file_replaces_the_system_cas_for_the_configured_provider_only(
     api: OpenIdProvider, elsewhere: OpenIdProvider, settings: OpenId, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with pytest.raises(Unreachable):
@@ -137,7 +137,9 @@ def test_the_log_names_a_file_that_is_unusable_but_never_the_token(
         ({"config_url": "https://127.0.0.1:1"}, "cannot read .*token"),
     ],
 )
-def test_a_token_needs_its_file_and_a_provider_with_tls(given: dict[str, str], says: str, tmp_path: Path) -> None:
+def test_token_file_must_be_readable_and_requires_a_tls_provider(
+    given: dict[str, str], says: str, tmp_path: Path
+) -> None:
     given = given | {"client_id": CLIENT, "token_file": str(tmp_path / "token")}
     with pytest.raises(ConfigError, match=says):
         load_config({f"auth.openid_{name}": value for name, value in given.items()}, {})

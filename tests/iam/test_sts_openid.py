@@ -142,7 +142,7 @@ def refusal(sts: Any, token: str, arn: str = NO_ROLE) -> str:
 
 @pytest.mark.parametrize("key", ["rsa", "ec", "ed"])
 @pytest.mark.parametrize("name", ["configured", "stored"])
-def test_a_token_gives_the_rights_of_a_role(
+def test_web_identity_token_grants_the_permissions_of_a_role(
     account: Account, sts: Any, bucket: str, key: str, name: str, request: pytest.FixtureRequest
 ) -> None:
     provider = request.getfixturevalue(name)
@@ -174,7 +174,7 @@ def test_a_trust_policy_tests_claims_and_names_its_provider(
     assert refusal(sts, stored.token(), anybody) == "AccessDenied"
 
 
-def test_tags_in_a_token_are_those_of_the_session(
+def test_tags_in_a_token_become_session_tags(
     account: Account, sts: Any, bucket: str, configured: OpenIdProvider
 ) -> None:
     arn = role_for(account, configured, "s3:GetObject", resource=f"arn:aws:s3:::{bucket}/${{aws:PrincipalTag/key}}")
@@ -184,7 +184,7 @@ def test_tags_in_a_token_are_those_of_the_session(
     assert s3_with(account, answer).get_object(Bucket=bucket, Key="bob")["Body"].read() == b"bob"
 
 
-def test_flattened_tags_count_and_need_their_permission(
+def test_flattened_tag_claims_become_session_tags_and_require_tag_session(
     account: Account, sts: Any, bucket: str, configured: OpenIdProvider, name: str
 ) -> None:
     """Entra ID sends tags as flattened claims. Fails if only the nested claim is read."""
@@ -225,7 +225,7 @@ def test_headers_that_providers_send_are_accepted(sts: Any, configured: OpenIdPr
 
 
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
-def test_a_token_may_end_as_its_file_does(sts: Any, configured: OpenIdProvider, line_end: str) -> None:
+def test_token_with_a_trailing_newline_is_accepted(sts: Any, configured: OpenIdProvider, line_end: str) -> None:
     token = configured.token(policy="readonly") + line_end
     sts.assume_role_with_web_identity(RoleArn=NO_ROLE, RoleSessionName="ann", WebIdentityToken=token)
 
@@ -236,7 +236,7 @@ def group_ids(count: int) -> list[str]:
     return [str(uuid.UUID(int=chance.getrandbits(128), version=4)) for _ in range(count)]
 
 
-def test_all_of_200_groups_count_in_headers_and_in_presigned_urls(
+def test_session_with_200_groups_keeps_them_all_and_works_in_presigned_urls(
     account: Account, sts: Any, bucket: str, configured: OpenIdProvider
 ) -> None:
     groups = group_ids(200)
@@ -269,13 +269,13 @@ def test_every_session_token_that_is_issued_fits_into_a_header(
         s3_with(account, answer).list_buckets()
 
 
-def test_claims_that_fit_into_no_session_token_are_refused(sts: Any, configured: OpenIdProvider) -> None:
+def test_claims_too_large_for_a_session_token_are_rejected(sts: Any, configured: OpenIdProvider) -> None:
     """The server must not drop groups to make the token fit, because a policy may deny an action to one of them."""
     assert refusal(sts, configured.token(policy="readonly", groups=group_ids(330))) == "PackedPolicyTooLarge"
     assert refusal(sts, configured.token(policy="readonly", groups=[1] * 6_000)) == "PackedPolicyTooLarge"
 
 
-def test_providers_are_asked_in_our_own_name(sts: Any, configured: OpenIdProvider) -> None:
+def test_requests_to_providers_have_the_bleepstore_user_agent(sts: Any, configured: OpenIdProvider) -> None:
     refusal(sts, configured.token())
     assert configured.headers[-1]["User-Agent"].startswith("BleepStore/")
 
@@ -300,7 +300,7 @@ def test_minio_py_gets_the_policies_that_a_claim_names(
         client.get_object(bucket, "bob")
 
 
-def test_a_token_without_a_known_policy_gives_nothing(
+def test_token_without_a_known_policy_claim_is_rejected(
     sts: Any, configured: OpenIdProvider, stored: OpenIdProvider
 ) -> None:
     assert refusal(sts, configured.token()) == "AccessDenied"
@@ -315,7 +315,7 @@ def test_a_token_without_a_known_policy_gives_nothing(
 # -- Rejected tokens ---------------------------------------------------------------------------------------------
 
 
-def test_tokens_with_wrong_claims_are_refused(sts: Any, configured: OpenIdProvider) -> None:
+def test_tokens_with_invalid_claims_are_rejected(sts: Any, configured: OpenIdProvider) -> None:
     now_s = int(time.time())
     for claims in (
         {"aud": "another"},
@@ -334,14 +334,12 @@ def test_tokens_with_wrong_claims_are_refused(sts: Any, configured: OpenIdProvid
     assert refusal(sts, configured.token(policy="readonly", exp=now_s - 60)) == "ExpiredTokenException"
 
 
-def test_tokens_with_unknown_critical_parameters_or_without_bounds_are_refused(
-    sts: Any, configured: OpenIdProvider
-) -> None:
+def test_oversized_tokens_and_unknown_critical_parameters_are_rejected(sts: Any, configured: OpenIdProvider) -> None:
     for header in ({"crit": ["own"], "own": 1}, {"crit": ["absent"]}, {"crit": 1}, {"own": "x" * TOKEN_MAX_CHARS}):
         assert refusal(sts, configured.token(header=header, policy="readonly")) == "InvalidIdentityToken"
 
 
-def test_tokens_with_wrong_signatures_are_refused(sts: Any, configured: OpenIdProvider) -> None:
+def test_tokens_with_invalid_signatures_are_rejected(sts: Any, configured: OpenIdProvider) -> None:
     right = configured.token(policy="readonly")
     head, body, signature = right.split(".")
     claims = json.loads(base64.urlsafe_b64decode(f"{body}=="))
@@ -371,7 +369,7 @@ def test_tokens_with_wrong_signatures_are_refused(sts: Any, configured: OpenIdPr
     sts.assume_role_with_web_identity(RoleArn=NO_ROLE, RoleSessionName="ann", WebIdentityToken=right)
 
 
-def test_an_unknown_issuer_is_not_asked(account: Account, sts: Any, secured: Path) -> None:
+def test_unknown_issuer_is_rejected_without_being_contacted(account: Account, sts: Any, secured: Path) -> None:
     stranger = OpenIdProvider(secured)
     try:
         for name in ("rsa", "ec"):
@@ -406,7 +404,9 @@ def test_a_new_key_is_fetched_but_not_for_every_token(
 
 
 @pytest.mark.full
-def test_a_provider_that_fails_is_said_to_fail(account: Account, sts: Any, secured: Path, tmp_path: Path) -> None:
+def test_failing_provider_causes_idp_communication_error(
+    account: Account, sts: Any, secured: Path, tmp_path: Path
+) -> None:
     """The provider redirects, sends an endless or invalid response, or cannot be reached at all."""
     elsewhere = OpenIdProvider(secured)
     keys = tmp_path / "keys"
@@ -440,7 +440,7 @@ def test_a_provider_that_fails_is_said_to_fail(account: Account, sts: Any, secur
             account.root.delete_open_id_connect_provider(OpenIDConnectProviderArn=arn)
 
 
-def test_a_provider_that_hangs_keeps_nobody_else_waiting(account: Account, sts: Any, secured: Path) -> None:
+def test_hanging_provider_does_not_block_s3_requests(account: Account, sts: Any, secured: Path) -> None:
     with hanging(account, secured) as provider, ThreadPoolExecutor(CALLERS) as pool:
         waiting = [pool.submit(refusal, sts, provider.token()) for _ in range(CALLERS)]
         try:
@@ -456,7 +456,7 @@ def test_a_provider_that_hangs_keeps_nobody_else_waiting(account: Account, sts: 
 
 
 @pytest.mark.full
-def test_providers_that_hang_hold_up_no_login_that_can_do_without_them(
+def test_hanging_providers_do_not_block_logins_with_cached_keys_or_other_providers(
     start_server: StartServer, secured: Path, clock: Clock
 ) -> None:
     """Logins with an already cached key and logins at another provider must both proceed."""
@@ -484,7 +484,7 @@ def test_providers_that_hang_hold_up_no_login_that_can_do_without_them(
 
 
 @pytest.mark.full
-def test_a_provider_that_hangs_is_given_up(impatient: Account, secured: Path) -> None:
+def test_request_to_a_hanging_provider_times_out(impatient: Account, secured: Path) -> None:
     with hanging(impatient, secured) as provider, takes_at_least(SILENCE_MAX_S):
         assert refusal(unsigned_client(impatient.server), provider.token()) == "IDPCommunicationError"
 

@@ -67,7 +67,7 @@ def test_the_pod_of_the_chart_serves_and_passes_helm_test(server: Container, pod
         assert said.endswith(": passed")
 
 
-def test_the_wait_before_the_end_works_in_the_image(server: Container) -> None:
+def test_pre_stop_command_runs_in_the_image(server: Container) -> None:
     command = rendered(4, "default", kubernetes="1.29.0").container["lifecycle"]["preStop"]["exec"]["command"]
     docker("exec", server.id, *command)
 

@@ -50,7 +50,7 @@ def composed(image: str, tmp_path: Path) -> Iterator[Container]:
         subprocess.run([*command, "down", "-v"], env=environ, check=True, capture_output=True, timeout=120)
 
 
-def test_the_example_serves_and_keeps_what_it_was_given(composed: Container) -> None:
+def test_example_stores_objects_with_a_read_only_root_file_system(composed: Container) -> None:
     wait_until_answered(composed)
     s3 = boto_client(composed.endpoint, "bleepstore", SECRET_KEY)
     s3.create_bucket(Bucket="composed")
@@ -59,7 +59,7 @@ def test_the_example_serves_and_keeps_what_it_was_given(composed: Container) -> 
     assert composed.inspect("{{.HostConfig.ReadonlyRootfs}}") == "true"
 
 
-def test_the_example_asks_for_a_secret_key() -> None:
+def test_example_requires_a_secret_key() -> None:
     environ = {name: value for name, value in os.environ.items() if not name.startswith("BLEEPSTORE_")}
     done = subprocess.run(
         [require("docker-compose"), "-f", str(ROOT / "docker-compose.yaml"), "config"],
@@ -109,7 +109,7 @@ def images(image: str, tmp_path_factory: pytest.TempPathFactory) -> dict[str, st
 
 
 @pytest.mark.parametrize("check", CHECKS)
-def test_a_compose_file_for_minio_runs_with_another_image(images: dict[str, str], tmp_path: Path, check: str) -> None:
+def test_minio_compose_file_runs_with_the_bleepstore_image(images: dict[str, str], tmp_path: Path, check: str) -> None:
     document = yaml.safe_load((MINIO / "docker-compose.yaml").read_text())
     document["services"]["minio"]["healthcheck"]["test"] = CHECKS[check]
     with up(document, images, tmp_path) as compose:
@@ -119,14 +119,14 @@ def test_a_compose_file_for_minio_runs_with_another_image(images: dict[str, str]
 
 
 @pytest.mark.parametrize("file", ["users", "access-keys"])
-def test_a_compose_file_that_makes_users(images: dict[str, str], tmp_path: Path, file: str) -> None:
+def test_users_created_with_mc_admin_in_a_compose_file_work(images: dict[str, str], tmp_path: Path, file: str) -> None:
     """The application uses the keys of a user that `mc admin` created."""
     document = yaml.safe_load((MINIO / f"{file}.yaml").read_text())
     with up(document, images, tmp_path) as compose:
         assert "the application is content" in compose("logs", "--no-color", "app")
 
 
-def test_a_bucket_made_by_the_entrypoint(images: dict[str, str], tmp_path: Path) -> None:
+def test_directory_created_by_the_entrypoint_becomes_a_bucket(images: dict[str, str], tmp_path: Path) -> None:
     document = yaml.safe_load((MINIO / "docker-compose.yaml").read_text())
     server = document["services"]["minio"]
     del server["command"]

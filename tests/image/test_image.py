@@ -33,7 +33,7 @@ def finished(container: Container) -> int:
     return int(docker("wait", container.id))
 
 
-def test_the_image_says_what_it_is(image: str) -> None:
+def test_image_declares_labels_port_stop_signal_and_health_check(image: str) -> None:
     (found,) = json.loads(docker("inspect", image))
     config = found["Config"]
     assert config["Labels"]["org.opencontainers.image.title"] == "BleepStore"
@@ -45,7 +45,7 @@ def test_the_image_says_what_it_is(image: str) -> None:
     assert config["Healthcheck"]["Test"] == ["CMD", "bleepstore", "healthcheck"]
 
 
-def test_no_tools_to_build_with_are_inside(run: Run) -> None:
+def test_image_contains_no_build_tools(run: Run) -> None:
     container = run()
     wait_until_answered(container)
     for tool in ("gcc", "cc", "make", "strip", "git"):
@@ -59,7 +59,7 @@ def test_no_tools_to_build_with_are_inside(run: Run) -> None:
     ).stderr  # fmt: skip
 
 
-def test_it_serves_and_becomes_healthy(run: Run) -> None:
+def test_container_serves_and_becomes_healthy(run: Run) -> None:
     container = run()
     wait_until_answered(container)
     put_and_get(container)
@@ -67,13 +67,13 @@ def test_it_serves_and_becomes_healthy(run: Run) -> None:
 
 
 @pytest.mark.parametrize("user", ["4711:4711", "0:0", "1000710000:0"])
-def test_any_user_will_do_with_nothing_else_writable(run: Run, user: str) -> None:
+def test_container_runs_as_any_user_with_a_read_only_root_file_system(run: Run, user: str) -> None:
     container = run("--read-only", "--user", user, "--cap-drop", "ALL", "--security-opt", "no-new-privileges")
     wait_until_answered(container)
     put_and_get(container)
 
 
-def test_a_directory_of_the_host_is_used_as_it_is(run: Run, tmp_path: Path) -> None:
+def test_data_in_a_host_directory_outlives_the_container(run: Run, tmp_path: Path) -> None:
     data = writable_by_all(tmp_path / "data")
     first = run("-v", f"{data}:/data")
     wait_until_answered(first)
@@ -85,7 +85,7 @@ def test_a_directory_of_the_host_is_used_as_it_is(run: Run, tmp_path: Path) -> N
     assert second.client().get_object(Bucket="in-a-container", Key="k")["Body"].read() == BODY
 
 
-def test_a_directory_that_it_may_not_write_is_named_in_one_line(run: Run, tmp_path: Path) -> None:
+def test_unwritable_data_directory_is_reported_in_one_line(run: Run, tmp_path: Path) -> None:
     data = tmp_path / "data"
     data.mkdir(mode=0o755)
     container = run("-v", f"{data}:/data", "--user", "4711:4711")
@@ -97,13 +97,13 @@ def test_a_directory_that_it_may_not_write_is_named_in_one_line(run: Run, tmp_pa
     assert "Traceback" not in container.logs()
 
 
-def test_without_credentials_it_does_not_start_for_everybody(run: Run) -> None:
+def test_container_refuses_to_start_without_credentials(run: Run) -> None:
     container = run(BLEEPSTORE_AUTH_SECRET_KEY="", BLEEPSTORE_AUTH_ACCESS_KEY="")
     assert finished(container) == 2
     assert "BLEEPSTORE_AUTH_SECRET_KEY" in container.logs()
 
 
-def test_stop_ends_it_in_order_and_kill_loses_nothing(run: Run) -> None:
+def test_docker_stop_exits_cleanly_and_docker_kill_loses_nothing(run: Run) -> None:
     container = run()
     wait_until_answered(container)
     put_and_get(container)
@@ -120,7 +120,7 @@ def test_stop_ends_it_in_order_and_kill_loses_nothing(run: Run) -> None:
     assert keys == ["k", "k0", "k1", "k2"]
 
 
-def test_other_commands_are_there(run: Run) -> None:
+def test_fsck_and_version_run_in_the_container(run: Run) -> None:
     container = run()
     wait_until_answered(container)
     put_and_get(container)
@@ -128,7 +128,7 @@ def test_other_commands_are_there(run: Run) -> None:
     assert docker("exec", container.id, "bleepstore", "version").startswith("bleepstore ")
 
 
-def test_administration_works_inside_and_listens_there_alone(run: Run) -> None:
+def test_admin_commands_work_in_the_container_and_the_admin_port_is_loopback_only(run: Run) -> None:
     container = run()
     wait_until_answered(container)
     docker("exec", container.id, "bleepstore", "admin", "users", "add", "ann", "--policy", "readwrite")
@@ -147,7 +147,7 @@ def listening_addresses(port: int) -> set[str]:
     return {socket.inet_ntoa(bytes.fromhex(address)[::-1]) for address in found}
 
 
-def test_a_container_for_minio_takes_it_as_it_is(run: Run) -> None:
+def test_image_accepts_minios_variables_command_and_health_path(run: Run) -> None:
     """The container is configured with MinIO's variables and command, and checked at MinIO's health path."""
     port = free_port()
     container = run(

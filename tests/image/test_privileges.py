@@ -80,7 +80,7 @@ def refusal(container: Container) -> str:
     return container.logs()
 
 
-def test_a_folder_of_roots_is_opened_and_nothing_in_it_changes(run: Run, data: Path) -> None:
+def test_root_owned_directory_becomes_group_writable_and_its_contents_are_unchanged(run: Run, data: Path) -> None:
     (data / "notes").mkdir()
     (data / "notes" / "mine.txt").write_text("mine")
     (data / "notes" / "link").symlink_to("/etc")
@@ -91,19 +91,19 @@ def test_a_folder_of_roots_is_opened_and_nothing_in_it_changes(run: Run, data: P
     assert owners(data)[str(data)] == (0, 0, 0o775)
 
 
-def test_a_folder_of_root_and_another_group_gets_the_user_as_owner(run: Run, data: Path) -> None:
+def test_root_owned_directory_of_another_group_is_chowned_to_the_server_user(run: Run, data: Path) -> None:
     os.chown(data, 0, 50)
     assert rights(serving(run, data)) == only(USER)
     assert owners(data)[str(data)] == (USER, 50, 0o755)
 
 
-def test_the_owner_of_a_folder_runs_the_server(run: Run, data: Path) -> None:
+def test_server_runs_as_the_owner_of_the_data_directory(run: Run, data: Path) -> None:
     os.chown(data, 1234, 1235)
     assert rights(serving(run, data)) == only(1234, 1235)
     assert {each[:2] for each in owners(data).values()} == {(1234, 1235)}
 
 
-def test_the_owner_of_a_folder_that_has_no_data_does_not(run: Run, data: Path) -> None:
+def test_owner_of_the_data_directory_is_ignored_if_data_is_stored_elsewhere(run: Run, data: Path) -> None:
     os.chown(data, 1234, 1235)
     paths = {
         "BLEEPSTORE_METADATA_SQLITE_PATH": "/tmp/store/metadata.db",
@@ -112,7 +112,7 @@ def test_the_owner_of_a_folder_that_has_no_data_does_not(run: Run, data: Path) -
     assert rights(serving(run, data, **paths)) == only(USER)
 
 
-def test_an_entrypoint_that_makes_a_bucket_drops_the_rights_too(run: Run, data: Path) -> None:
+def test_privileges_are_dropped_with_an_entrypoint_that_creates_a_bucket(run: Run, data: Path) -> None:
     container = serving(
         run,
         data,
@@ -124,12 +124,12 @@ def test_an_entrypoint_that_makes_a_bucket_drops_the_rights_too(run: Run, data: 
     container.client().head_bucket(Bucket="made")
 
 
-def test_a_folder_that_is_missing_is_created(run: Run, data: Path) -> None:
+def test_missing_data_directory_is_created(run: Run, data: Path) -> None:
     assert rights(serving(run, data, command=("server", "/data/minio"))) == only(USER)
     assert owners(data)[str(data)] == (0, 0, 0o755)
 
 
-def test_a_link_in_place_of_the_folder_is_not_followed(run: Run, data: Path) -> None:
+def test_permissions_are_not_changed_through_a_symlinked_data_directory(run: Run, data: Path) -> None:
     (data / "closed").mkdir(mode=0o755)
     (data / "minio").symlink_to("closed")
     before = owners(data)
@@ -140,7 +140,9 @@ def test_a_link_in_place_of_the_folder_is_not_followed(run: Run, data: Path) -> 
 @pytest.mark.parametrize(
     ("user", "options"), [("10001:0", ()), ("10001:0", NO_CAPABILITIES), ("4711:4711", ()), ("0:0", ())]
 )
-def test_a_store_keeps_its_user(run: Run, data: Path, user: str, options: tuple[str, ...]) -> None:
+def test_existing_store_is_served_as_the_user_that_created_it(
+    run: Run, data: Path, user: str, options: tuple[str, ...]
+) -> None:
     if user == "0:0":
         put_and_get(first := serving(run, data, BLEEPSTORE_RUN_AS="0"))
         docker("kill", first.id)
@@ -152,7 +154,7 @@ def test_a_store_keeps_its_user(run: Run, data: Path, user: str, options: tuple[
     assert ("running as root" in container.logs()) == (user == "0:0")
 
 
-def test_a_store_of_roots_that_the_configuration_keeps_elsewhere_stays_roots(run: Run, data: Path) -> None:
+def test_root_owned_store_outside_the_data_directory_runs_as_root_until_chowned(run: Run, data: Path) -> None:
     options = ("-v", f"{data}/metadata:/metadata", "-v", f"{data}/objects:/objects")
     paths = {"BLEEPSTORE_METADATA_SQLITE_PATH": "/metadata/m.db", "BLEEPSTORE_STORAGE_LOCAL_ROOT_DIR": "/objects"}
 
@@ -173,7 +175,7 @@ def test_a_store_of_roots_that_the_configuration_keeps_elsewhere_stays_roots(run
     assert third.client().get_object(Bucket="in-a-container", Key="k")["Body"].read() == BODY
 
 
-def test_further_volumes_of_roots_are_named_at_the_start(run: Run, data: Path) -> None:
+def test_other_root_owned_volumes_are_reported_at_start_up(run: Run, data: Path) -> None:
     container = serving(
         run, data, "-v", f"{data.with_name('two')}:/two", "-v", f"{data.with_name('log')}:/log",
         BLEEPSTORE_STORAGE_BACKENDS='{"two": {"backend": "local", "local": {"root_dir": "/two/objects"}}}',
@@ -183,7 +185,7 @@ def test_further_volumes_of_roots_are_named_at_the_start(run: Run, data: Path) -
         assert text in container.logs()
 
 
-def test_a_command_that_is_denied_a_folder_of_roots_gives_the_way_out(run: Run, data: Path) -> None:
+def test_command_denied_a_root_owned_directory_explains_how_to_run_as_root(run: Run, data: Path) -> None:
     data.with_name("closed").mkdir(mode=0o700)
     volume = ("-v", f"{data.with_name('closed')}:/closed")
     container = serving(run, data, *volume)
@@ -196,23 +198,23 @@ def test_a_command_that_is_denied_a_folder_of_roots_gives_the_way_out(run: Run, 
         assert STAY_ROOT in refusal(run(*volume, command=command))
 
 
-def test_a_certificate_in_minios_default_folder_is_named(run: Run, data: Path) -> None:
+def test_certificate_in_minios_default_directory_is_reported_with_advice(run: Run, data: Path) -> None:
     (certs := data.with_name("certs")).mkdir()
     (certs / "public.crt").touch()
     container = serving(run, data, "-v", f"{certs}:/root/.minio/certs", command=("server", "/data"))
     assert "add --certs-dir /root/.minio/certs" in container.logs()
 
 
-def test_a_file_of_roots_under_the_locks_name_does_not_keep_the_server_root(run: Run, data: Path) -> None:
+def test_root_owned_lock_file_alone_does_not_make_the_server_run_as_root(run: Run, data: Path) -> None:
     (data / ".lock").touch(0o644)
     assert f"chown -R {USER} /data" in refusal(run("-v", f"{data}:/data"))
 
 
-def test_without_capabilities_a_folder_of_roots_is_opened_too(run: Run, data: Path) -> None:
+def test_root_owned_directory_is_made_writable_without_capabilities(run: Run, data: Path) -> None:
     assert users(serving(run, data, "--read-only", *NO_CAPABILITIES)) == {str(USER)}
 
 
-def test_a_container_that_cannot_change_its_user_says_so(run: Run, data: Path) -> None:
+def test_container_reports_when_it_cannot_switch_user(run: Run, data: Path) -> None:
     fill_as(run, data, "10001:0")
     assert "--user 10001:0" in refusal(run("-v", f"{data}:/data", *NO_WAY_TO_CHANGE))
     new = run(*NO_WAY_TO_CHANGE)
@@ -220,31 +222,31 @@ def test_a_container_that_cannot_change_its_user_says_so(run: Run, data: Path) -
     assert "running as root" in new.logs()
 
 
-def test_only_root_reaches_the_program_that_changes_the_user(run: Run) -> None:
+def test_only_root_can_run_setpriv(run: Run) -> None:
     command = ("-c", "/opt/bleepstore/root-only/setpriv --version")
     assert "Permission denied" in refusal(run("--user", "4711:0", "--entrypoint", "sh", command=command))
 
 
-def test_a_read_only_volume_is_named(run: Run, data: Path) -> None:
+def test_read_only_volume_is_named_in_the_error(run: Run, data: Path) -> None:
     assert "Read-only file system: /data" in refusal(run("-v", f"{data}:/data:ro"))
 
 
 @pytest.mark.parametrize("options", [(), NO_CAPABILITIES])
-def test_minios_data_are_left_as_they_are(run: Run, data: Path, options: tuple[str, ...]) -> None:
+def test_minio_data_directory_is_rejected_and_left_unchanged(run: Run, data: Path, options: tuple[str, ...]) -> None:
     (data / ".minio.sys").mkdir()
     before = owners(data)
     assert "mc mirror" in refusal(run("-v", f"{data}:/data", *options, command=("server", "/data")))
     assert owners(data) == before
 
 
-def test_commands_beside_the_server_leave_nothing_of_roots(run: Run, data: Path) -> None:
+def test_commands_run_with_docker_exec_leave_no_root_owned_files(run: Run, data: Path) -> None:
     container = serving(run, data)
     for command in (("backup", "/data/backups"), ("fsck",), ("sweep",), ("export", "/data/export.jsonl")):
         docker("exec", container.id, "bleepstore", *command)
     assert docker("exec", container.id, "find", "/data", "-ignore_readdir_race", "-user", "root") == "/data"
 
 
-def test_relative_data_paths_lead_to_the_volume_if_the_files_folder_is_roots(run: Run, data: Path) -> None:
+def test_relative_data_paths_resolve_to_the_volume_if_root_owns_the_config_directory(run: Run, data: Path) -> None:
     settings = data.with_name("settings")
     settings.mkdir(mode=0o755)
     (settings / "b.yaml").write_text("storage: {local: {root_dir: ./blobs}}")
@@ -252,7 +254,7 @@ def test_relative_data_paths_lead_to_the_volume_if_the_files_folder_is_roots(run
     assert (data / "blobs").is_dir()
 
 
-def test_the_user_has_its_output_and_its_metrics(run: Run, data: Path) -> None:
+def test_unprivileged_server_can_audit_to_stdout_and_read_all_workers_metrics(run: Run, data: Path) -> None:
     container = serving(run, data, BLEEPSTORE_OBSERVABILITY_AUDIT_FILE="/dev/stdout", BLEEPSTORE_SERVER_WORKERS="2")
     assert any('"PutObject"' in container.logs() for _ in attempts())
 
@@ -263,7 +265,7 @@ def test_the_user_has_its_output_and_its_metrics(run: Run, data: Path) -> None:
     assert any(b"bleepstore_workers 2" in metrics() for _ in attempts()), "a worker cannot read the other's figures"
 
 
-def test_secrets_and_certificates_that_only_root_may_read(run: Run, data: Path) -> None:
+def test_root_only_secrets_and_certificates_are_read_at_start_up_but_not_on_reload(run: Run, data: Path) -> None:
     certs, port = data.with_name("certs"), free_port()
     certs.mkdir(mode=0o700)
     pem = self_signed(certs).read_text()

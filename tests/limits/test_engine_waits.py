@@ -60,7 +60,7 @@ def test_a_lock_on_sqlite_delays_only_writes(figure: Figure, tmp_path: Path) -> 
     figure("SQLite locked for 3 s: end of the waiting writes after the release", said["writes_s"], "s", at_most=1)
 
 
-def test_a_writer_waits_for_one_turn_of_each_other_process(figure: Figure, tmp_path: Path) -> None:
+def test_wait_for_the_write_lock_is_short_with_three_competing_processes(figure: Figure, tmp_path: Path) -> None:
     """Three other processes compete for the write lock continuously, and hold it for 5 ms each time."""
     path, waits_s = str(tmp_path / "db"), []
     with ExitStack() as stack:
@@ -89,7 +89,7 @@ def test_sqlite_opens_soon_after_a_kill(figure: Figure, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("kind", [Redis, Postgres])
-def test_a_database_that_is_frozen_or_away_is_reported_soon(
+def test_frozen_or_unavailable_database_is_reported_quickly(
     figure: Figure, kind: type[Database], tmp_path: Path
 ) -> None:
     with kind.running(tmp_path) as server, closing(keyspace_of(server)) as keyspace:

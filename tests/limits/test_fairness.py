@@ -47,7 +47,7 @@ def test_connections_are_spread_evenly(start_app: StartApp, figure: Figure) -> N
     figure("16 new connections are served beside a stuck worker", took[0], "s", at_most=1.5)
 
 
-def test_a_client_that_is_one_request_ahead_keeps_nobody_waiting(start_app: StartApp, figure: Figure) -> None:
+def test_client_that_pipelines_one_request_ahead_does_not_block_others(start_app: StartApp, figure: Figure) -> None:
     """Without fair scheduling, no other client would be served for 1.5 s."""
     server, waited = start_app(), Laps()
     with server.wire() as patient, server.wire() as hasty:
@@ -75,7 +75,9 @@ def _keep_ahead(wire: Wire) -> None:
 
 
 @pytest.mark.parametrize("short_way", ["true", "false"])
-def test_clients_that_are_far_ahead_starve_nobody(start_server: StartServer, figure: Figure, short_way: str) -> None:
+def test_deeply_pipelining_clients_do_not_starve_others(
+    start_server: StartServer, figure: Figure, short_way: str
+) -> None:
     """One client waits for each response, while three others have each pipelined a thousand requests."""
     server = start_server(environ={"BLEEPSTORE_SERVER_SHORT_WAY": short_way})
     (request,) = requests_for(server, "k")
@@ -93,7 +95,7 @@ def test_clients_that_are_far_ahead_starve_nobody(start_server: StartServer, fig
     figure(f"answers beside 3,000 pipelined requests (short_way: {short_way})", answered, "", at_least=GREED / 20)
 
 
-def test_a_turn_waits_for_nothing(figure: Figure) -> None:
+def test_waiting_for_the_next_loop_iteration_takes_microseconds(figure: Figure) -> None:
     """A timer would cost 50 µs on the fastest machines, and milliseconds on others."""
     turns, rounds = NextTick(gevent.get_hub()), Laps()
     for _ in range(20):

@@ -15,7 +15,7 @@ from tests.reliability.heavy_requests import HEAVY, WAIT_MAX_S, Heavy, longest_w
 
 
 @pytest.mark.parametrize("heavy", HEAVY)
-def test_a_heavy_request_keeps_nobody_waiting(
+def test_heavy_request_does_not_block_other_clients(
     start_server: StartServer, figure: Figure, heavy: Callable[[], Heavy]
 ) -> None:
     """R-35."""

@@ -20,7 +20,9 @@ REFUSAL_MAX_MS = 100
 TRIES = 4  # retry in case the machine was busy with something else
 
 
-def test_hostile_documents(server: RunningServer, s3: Any, tmp_path: Path, figure: Figure) -> None:
+def test_hostile_xml_is_rejected_quickly_and_with_little_memory(
+    server: RunningServer, s3: Any, tmp_path: Path, figure: Figure
+) -> None:
     """S-03: every hostile document is sent to every operation that parses XML."""
     scene, times_ms, peaks_bytes = make_scene(server, s3), [], []
 
@@ -42,7 +44,7 @@ def test_hostile_documents(server: RunningServer, s3: Any, tmp_path: Path, figur
     figure("memory that hostile XML documents take", max(peaks_bytes) / MIB, "MiB", at_most=10)
 
 
-def test_oversized_requests(server: RunningServer, s3: Any, figure: Figure) -> None:
+def test_oversized_requests_are_rejected_with_little_memory(server: RunningServer, s3: Any, figure: Figure) -> None:
     """S-04."""
     scene, peaks_bytes = make_scene(server, s3), []
     for make in OVERSIZED:
@@ -52,7 +54,9 @@ def test_oversized_requests(server: RunningServer, s3: Any, figure: Figure) -> N
     figure("memory that oversized requests take", max(peaks_bytes) / MIB, "MiB", at_most=20)
 
 
-def test_cut_bodies(server: RunningServer, s3: Any, figure: Figure) -> None:
+def test_truncated_bodies_are_rejected_quickly_and_with_little_cpu(
+    server: RunningServer, s3: Any, figure: Figure
+) -> None:
     """R-09."""
     times_s, costs_s = [], []
     for name, request in cut_bodies(server, make_place(s3)):

@@ -39,7 +39,7 @@ def impatient(shared_app: StartApp) -> AppServer:
     return shared_app(limits=SHORT_LIMITS)
 
 
-def test_bad_requests_are_refused_quickly(app_server: AppServer, figure: Figure) -> None:
+def test_bad_requests_are_rejected_quickly(app_server: AppServer, figure: Figure) -> None:
     refusals, cuts = Laps(), Laps()
     for name in REFUSED:
         with refusals:
@@ -50,12 +50,12 @@ def test_bad_requests_are_refused_quickly(app_server: AppServer, figure: Figure)
     figure("slowest refusal of a body that ends early", max(cuts), "s", at_most=2)
 
 
-def test_no_header_section_is_expensive_to_refuse(figure: Figure) -> None:
+def test_hostile_headers_are_cheap_to_reject(figure: Figure) -> None:
     costs_s = [cost_s(partial(outcome, b"GET / HTTP/1.1\r\n" + section)) for section in HOSTILE_SECTIONS]
     figure("CPU time to refuse hostile headers", max(costs_s) * 1_000, "ms", at_most=50)
 
 
-def test_a_silent_body_times_out_soon(impatient: AppServer, figure: Figure) -> None:
+def test_stalled_upload_times_out_quickly(impatient: AppServer, figure: Figure) -> None:
     small, large = Laps(), Laps()
     for framing in SILENT_BODIES:
         with small:
@@ -67,7 +67,7 @@ def test_a_silent_body_times_out_soon(impatient: AppServer, figure: Figure) -> N
     figure("a silent large upload is cut off (timeout 0.7 s)", max(large), "s", at_most=4)
 
 
-def test_dripping_clients_are_cut_soon(shared_app: StartApp, impatient: AppServer, figure: Figure) -> None:
+def test_trickling_clients_are_disconnected_quickly(shared_app: StartApp, impatient: AppServer, figure: Figure) -> None:
     server = shared_app(limits={"body_window_ms": 1_000})
     cuts, others = Laps(), Laps()
     with cuts:
@@ -93,7 +93,7 @@ def test_idle_connections_are_closed_soon(impatient: AppServer, figure: Figure) 
         figure("an idle connection is closed (timeout 1.5 s)", time.monotonic() - began_s, "s", at_most=3)
 
 
-def test_a_reader_that_stops_is_cut_soon(impatient: AppServer, tmp_path: Path, figure: Figure) -> None:
+def test_stalled_download_is_disconnected_quickly(impatient: AppServer, tmp_path: Path, figure: Figure) -> None:
     cuts = Laps()
     for target in LARGE_ANSWERS:
         with cuts:
@@ -102,7 +102,7 @@ def test_a_reader_that_stops_is_cut_soon(impatient: AppServer, tmp_path: Path, f
 
 
 @pytest.mark.parametrize(("path", "size"), [("/x", 2_000), ("/take", 30_000)])
-def test_a_steady_body_outlives_every_window(impatient: AppServer, path: str, size: int) -> None:
+def test_steady_upload_survives_several_minimum_rate_windows(impatient: AppServer, path: str, size: int) -> None:
     """The upload takes two and a half windows of real time, so the client has to sustain the minimum rate."""
     with impatient.wire() as wire:
         wire.send(get(path, f"Content-Length: {25 * size}", method="PUT"))
@@ -112,11 +112,11 @@ def test_a_steady_body_outlives_every_window(impatient: AppServer, path: str, si
         assert sum(wire.answer().json["pieces"]) == 25 * size
 
 
-def test_a_slow_reader_that_goes_on_is_not_cut(impatient: AppServer, tmp_path: Path) -> None:
+def test_slow_but_steady_download_is_not_disconnected(impatient: AppServer, tmp_path: Path) -> None:
     read_slowly(impatient, tmp_path, pause_s=0.01)
 
 
-def test_large_uploads_keep_nobody_waiting(app_server: AppServer, figure: Figure) -> None:
+def test_large_uploads_do_not_block_other_clients(app_server: AppServer, figure: Figure) -> None:
     uploads, requests = Laps(), Laps()
     upload_beside_paused_clients(app_server, uploads)
     figure("slowest upload of 3 MiB beside 48 paused uploads", max(uploads), "s", at_most=2)
@@ -124,7 +124,7 @@ def test_large_uploads_keep_nobody_waiting(app_server: AppServer, figure: Figure
     figure("slowest request during a fast upload", max(requests), "s", at_most=0.5)
 
 
-def test_a_slow_clients_bytes_leave_the_kernel_soon(app_server: AppServer, figure: Figure) -> None:
+def test_slow_upload_is_drained_from_the_socket_buffer_quickly(app_server: AppServer, figure: Figure) -> None:
     took = Laps()
     with took:
         assert_left_in_the_kernel(app_server, sent=100_000, left=0)

@@ -42,7 +42,11 @@ def _share_waited(iam: Any, s3: Any) -> float:
     return max(waits_s, default=took_s) / took_s
 
 
-def test_an_identity_provider_that_hangs(impatient: Account, secured: Path, figure: Figure) -> None:  # noqa: F811
+def test_hanging_identity_provider_does_not_delay_s3_requests_and_logins_time_out(
+    impatient: Account,  # noqa: F811
+    secured: Path,  # noqa: F811
+    figure: Figure,
+) -> None:
     sts, waits_s = unsigned_client(impatient.server), []
     with hanging(impatient, secured) as provider, ThreadPoolExecutor(CALLERS) as pool:
         began_s = time.monotonic()

@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.image, pytest.mark.timeout(1_500)]  # the first test b
 image, run = containers.image, containers.run  # fixtures
 
 
-def test_own_layers_are_small(image: str, figure: Figure) -> None:
+def test_layers_added_to_the_base_image_are_small(image: str, figure: Figure) -> None:
     """Only the layers that the Dockerfile adds are counted. The oldest layer belongs to the base image."""
     sizes = docker("history", "--no-trunc", "--human=false", "--format", "{{.Size}} {{.CreatedBy}}", image)
     own_bytes = sum(int(line.split()[0]) for line in sizes.splitlines()[:-1])

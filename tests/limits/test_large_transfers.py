@@ -14,7 +14,7 @@ WORKER_MAX_MIB = 150
 
 
 @pytest.mark.parametrize(("scheme", "size"), SIZES)
-def test_size_costs_no_memory(
+def test_worker_memory_stays_bounded_during_large_transfers(
     scheme: str, size: int, start_server: StartServer, request: pytest.FixtureRequest, figure: Figure
 ) -> None:
     with one_worker(start_server, scheme, request.getfixturevalue("certificate")) as (server, client):

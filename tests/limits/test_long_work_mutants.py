@@ -14,7 +14,7 @@ from tests.reliability.heavy_requests import WAIT_MAX_S, Heavy, attributes, long
 @pytest.mark.parametrize(
     ("mutant", "heavy"), [("nobody_else_has_a_turn", wildcards), ("markup_may_be_long", attributes)]
 )
-def test_a_worker_that_does_long_work_in_one_go_is_found(
+def test_worker_that_never_yields_is_detected(
     start_mutant: StartMutant,  # noqa: F811
     figure: Figure,
     mutant: str,

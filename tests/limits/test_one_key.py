@@ -10,7 +10,9 @@ from tests.reliability.races import check_one_key
 from tests.support.servers import RunningServer
 
 
-def test_sixteen_writers_and_sixteen_readers(server: RunningServer, s3: Any, figure: Figure) -> None:
+def test_throughput_of_one_key_with_sixteen_writers_and_sixteen_readers(
+    server: RunningServer, s3: Any, figure: Figure
+) -> None:
     began_s = time.monotonic()
     operations = check_one_key(server, s3, 400)
     figure("requests of 32 clients for one key", operations / (time.monotonic() - began_s), "1/s", at_least=100)

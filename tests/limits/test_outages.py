@@ -61,7 +61,7 @@ def for_about(seconds: float) -> Iterator[None]:
         time.sleep(PAUSE_S)
 
 
-def test_reads_do_not_notice_a_locked_database(start_server: StartServer, figure: Figure) -> None:
+def test_reads_stay_fast_while_the_database_is_locked(start_server: StartServer, figure: Figure) -> None:
     """R-13: a request is always in flight, so a blocked gevent hub would delay one of them."""
     server = locked.filled(start_server())
     pids = [os.getpid(), *server.worker_pids()]
@@ -86,7 +86,7 @@ def test_reads_do_not_notice_a_locked_database(start_server: StartServer, figure
     figure(f"PUT while the database is locked for {HOLD_S:g} s", writes.longest_s, "s", at_most=HOLD_S + 1)
 
 
-def test_writes_to_a_locked_database_are_refused_in_time(start_server: StartServer, figure: Figure) -> None:
+def test_writes_to_a_locked_database_are_rejected_in_time(start_server: StartServer, figure: Figure) -> None:
     """R-13."""
     server, refusal, recovery = locked.filled(start_server()), Stopwatch(), Stopwatch()
     with locked.held(server):
@@ -120,7 +120,7 @@ def test_the_main_backend_serves_while_another_hangs(start_server: StartServer, 
     figure("PUT, GET and listing while another backend hangs", stopwatch.longest_s, "s", at_most=1)
 
 
-def test_a_stopped_command_keeps_nobody_waiting(start_server: StartServer, tmp_path: Path, figure: Figure) -> None:
+def test_suspended_command_does_not_block_writes(start_server: StartServer, tmp_path: Path, figure: Figure) -> None:
     stop, write = Stopwatch(), Stopwatch()
     assert stopped.is_free_when_stopped(stopped.COMMAND, tmp_path / "metadata.db", stop)
     stopped.write_beside_a_stopped_move(start_server, tmp_path, write)

@@ -38,7 +38,7 @@ print(peak_kib() - before_kib)
 """
 
 
-def test_long_headers(figure: Figure) -> None:
+def test_long_headers_are_cheap_to_parse(figure: Figure) -> None:
     """S-23, S-29"""
     worst_s = max(cost_s(partial(signing.refusal, signing.signed_but_for(*pair))) for pair in signing.HOSTILE)
     figure("CPU to refuse a signature with a 64 KiB header", worst_s, "s", at_most=0.05)
@@ -56,13 +56,13 @@ def test_long_headers(figure: Figure) -> None:
     figure("CPU for 40 readings of 64 KiB upload headers", cost_s(read_long_headers), "s", at_most=1)
 
 
-def test_tiny_chunks_cost_in_proportion(figure: Figure) -> None:
+def test_cost_of_tiny_chunks_grows_linearly(figure: Figure) -> None:
     for feed_bytes, how in ((1, "byte by byte"), (1 << 20, "all at once")):
         few_s, many_s = (cost_s(partial(tiny_chunks, count, feed_bytes), rounds=3) for count in (2_000, 20_000))
         figure(f"CPU for ten times as many tiny chunks, sent {how}", many_s / max(few_s, 0.002), "times", at_most=20)
 
 
-def test_hostile_documents(figure: Figure) -> None:
+def test_hostile_xml_is_cheap_to_reject(figure: Figure) -> None:
     """S-03, S-04"""
     worst_s = max(
         cost_s(partial(documents.refuse, read, documents.hostile(trick, root, body)))
@@ -83,7 +83,7 @@ def test_hostile_documents(figure: Figure) -> None:
     figure("CPU to refuse a list of parts with 62,000 elements", took_s, "s", at_most=0.2)
 
 
-def test_the_longest_lists(figure: Figure) -> None:
+def test_longest_lists_are_cheap_to_parse_and_write(figure: Figure) -> None:
     """S-04"""
     took_s = cost_s(partial(documents.complete, documents.LONGEST_PART * 10_000))
     figure("CPU to read a list of 10,000 parts", took_s, "s", at_most=1)
@@ -95,7 +95,7 @@ def test_the_longest_lists(figure: Figure) -> None:
     figure("CPU to refuse 100,000 default buckets", cost_s(refuse_far_too_many, rounds=1), "s", at_most=5)
 
 
-def test_the_longest_policies(figure: Figure) -> None:
+def test_longest_policies_are_cheap_to_evaluate(figure: Figure) -> None:
     """R-35: with regular expressions, some of these policies would take seconds."""
     blanks = itertools.count()
 

@@ -14,7 +14,7 @@ from tests.limits.cost import cost_s
 from tests.s3.tars import entry
 
 
-def test_a_body_that_is_no_list_of_keys(figure: Figure) -> None:
+def test_invalid_key_list_is_rejected_with_little_memory(figure: Figure) -> None:
     """The benchmark fails with `json.loads`, which builds the whole structure in memory."""
     peaks = []
     for item in ("[[[]]]", '"ab"', "1.5"):
@@ -27,7 +27,7 @@ def test_a_body_that_is_no_list_of_keys(figure: Figure) -> None:
     figure("memory to refuse 4 MiB that are no list of keys", max(peaks) / (1 << 20), "MiB", at_most=6)
 
 
-def test_the_longest_extended_header(figure: Figure) -> None:
+def test_longest_extended_tar_header_is_cheap_to_parse(figure: Figure) -> None:
     """The benchmark fails if the parser slices the records off the buffer one by one."""
     record = b"256 a=".ljust(EXTENDED_MAX_BYTES // RECORDS_MAX - 1, b"v") + b"\n"
     packed = entry(tarfile.XHDTYPE, record * RECORDS_MAX) + entry(tarfile.REGTYPE)

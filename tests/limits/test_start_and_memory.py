@@ -37,11 +37,11 @@ LIBRARIES = "import apsw, flask, gevent, gunicorn, lxml.etree, prometheus_client
 LIBRARIES_MAX_S = 0.25
 
 
-def test_a_server_with_nothing_in_it_answers_within_a_second(start_server: StartServer, figure: Figure) -> None:
+def test_empty_server_starts_within_a_second(start_server: StartServer, figure: Figure) -> None:
     figure("start of an empty store", quickest_start(start_server(workers=2)), "s", at_most=START_MAX_S)
 
 
-def test_a_server_with_ten_thousand_objects_answers_within_a_second_of_a_kill(
+def test_server_with_ten_thousand_objects_restarts_within_a_second_after_a_kill(
     start_server: StartServer, figure: Figure
 ) -> None:
     server = start_server(workers=2)  # the first start creates the store
@@ -52,7 +52,7 @@ def test_a_server_with_ten_thousand_objects_answers_within_a_second_of_a_kill(
         assert caller.call("GET", f"/bucket/{name(OBJECTS - 1)}").body == BODY
 
 
-def test_a_server_with_one_worker_is_small(start_server: StartServer, figure: Figure) -> None:
+def test_server_with_one_worker_uses_little_memory(start_server: StartServer, figure: Figure) -> None:
     server = start_server(workers=1)
     at_start = own_bytes(server.pid)
     with Caller(server) as caller:
@@ -66,7 +66,7 @@ def test_a_server_with_one_worker_is_small(start_server: StartServer, figure: Fi
     figure("memory with one worker, after some use", after_use / 1e6, "MB", at_most=USED_MAX_BYTES / 1e6)
 
 
-def test_two_workers_stay_small_under_a_mixed_load(start_server: StartServer, figure: Figure) -> None:
+def test_two_workers_use_little_memory_under_a_mixed_load(start_server: StartServer, figure: Figure) -> None:
     """All clients concurrently write, read, list and delete small and large objects.
 
     The highest sample counts (see decision 0022).
@@ -86,7 +86,7 @@ def test_two_workers_stay_small_under_a_mixed_load(start_server: StartServer, fi
 
 
 @pytest.mark.parametrize("kind", ["plain", "encrypted"])
-def test_aborted_requests_leave_no_memory_behind(start_server: StartServer, figure: Figure, kind: str) -> None:
+def test_aborted_requests_do_not_leak_memory(start_server: StartServer, figure: Figure, kind: str) -> None:
     """R-08."""
     server, abort_many = warmed_up(start_server, kind)
     (worker,) = server.worker_pids()

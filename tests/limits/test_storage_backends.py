@@ -31,7 +31,7 @@ EMBEDDED: dict[str, Callable[[Path], ObjectStorage]] = {
 
 
 @pytest.mark.parametrize("name", EMBEDDED)
-def test_a_health_check(name: str, tmp_path: Path, figure: Figure) -> None:
+def test_health_check_takes_at_most_a_second(name: str, tmp_path: Path, figure: Figure) -> None:
     with closing(EMBEDDED[name](tmp_path)) as storage:
         storage.open()
         began_s = time.monotonic()
@@ -39,7 +39,7 @@ def test_a_health_check(name: str, tmp_path: Path, figure: Figure) -> None:
         figure(f"{name} storage: health check", time.monotonic() - began_s, "s", at_most=1)
 
 
-def test_a_long_blob_is_never_in_memory_as_a_whole(tmp_path: Path, figure: Figure) -> None:
+def test_sqlite_backend_streams_a_large_blob_with_bounded_memory(tmp_path: Path, figure: Figure) -> None:
     with closing(EMBEDDED["sqlite"](tmp_path)) as storage:
         storage.open()
         tracemalloc.start()

@@ -19,7 +19,7 @@ from tests.support.signing import Draft, Keys, sign
 PERCENT_MAX = 100 * DIFFERENCE_MAX
 
 
-def test_objects_that_exist(guarded: RunningServer, figure: Figure) -> None:  # noqa: F811
+def test_denial_timing_does_not_reveal_whether_an_object_exists(guarded: RunningServer, figure: Figure) -> None:  # noqa: F811
     """S-11."""
     figure(
         "denial of an existing and a missing object: time difference beyond noise",
@@ -29,13 +29,17 @@ def test_objects_that_exist(guarded: RunningServer, figure: Figure) -> None:  # 
     )
 
 
-def test_a_server_whose_time_tells_is_found(start_mutant: StartMutant, figure: Figure) -> None:  # noqa: F811
+def test_server_with_a_timing_leak_is_detected(start_mutant: StartMutant, figure: Figure) -> None:  # noqa: F811
     """S-11: the measurement can fail."""
     server = start_mutant("denials_take_longer_where_a_key_exists", environ={"BLEEPSTORE_AUTH_USERS": users_setting()})
     figure("control: the same difference in a server made to leak", _of_objects(server), "%", at_least=PERCENT_MAX)
 
 
-def test_access_keys_that_exist(strict: RunningServer, stored: Keys, figure: Figure) -> None:  # noqa: F811
+def test_rejection_timing_does_not_reveal_whether_an_access_key_exists(
+    strict: RunningServer,  # noqa: F811
+    stored: Keys,  # noqa: F811
+    figure: Figure,
+) -> None:
     """S-22: an unknown access key is compared with a wrong secret for a stored user.
 
     One extra read would be lost in the noise, so tests/unit/core/identities/test_directory.py counts the reads.

@@ -18,14 +18,16 @@ from tests.support.ports import free_port
 start_app = apps.start_app
 
 
-def test_sigterm_ends_the_server_with_its_last_answer(start_app: StartApp, tmp_path: Path, figure: Figure) -> None:
+def test_sigterm_stops_the_server_soon_after_its_last_response(
+    start_app: StartApp, tmp_path: Path, figure: Figure
+) -> None:
     closed, ended = Laps(), Laps()
     stop_in_flight(start_app(workers=2), tmp_path / "released", closed, ended)
     figure("SIGTERM closes an idle connection", closed[0], "s", at_most=0.5)
     figure("SIGTERM ends a server with 27 requests in flight", ended[0], "s", at_most=3)
 
 
-def test_an_endless_request_does_not_hold_the_stop(start_app: StartApp, figure: Figure) -> None:
+def test_endless_request_does_not_block_shutdown(start_app: StartApp, figure: Figure) -> None:
     for number, bound_s in ((signal.SIGTERM, 2.5), (signal.SIGINT, 1.5)):
         server, took = start_app(shutdown_timeout_s=3), Laps()
         with took:
@@ -35,7 +37,7 @@ def test_an_endless_request_does_not_hold_the_stop(start_app: StartApp, figure: 
         assert ("worker.stopped_unfinished" in server.log()) == (number == signal.SIGTERM)
 
 
-def test_the_metrics_port_does_not_hold_the_stop(start_server: StartServer, figure: Figure) -> None:
+def test_idle_metrics_connection_does_not_block_shutdown(start_server: StartServer, figure: Figure) -> None:
     took = Laps()
     replace_workers_and_stop(start_server, free_port(), took)
     figure("SIGTERM ends a server with an idle metrics connection", took[0], "s", at_most=5)
@@ -50,7 +52,7 @@ def test_killed_processes_are_noticed_soon(start_app: StartApp, figure: Figure) 
     figure("workers end after their master was killed", ended[0], "s", at_most=0.6)
 
 
-def test_a_worker_that_stands_still_is_replaced_soon(start_app: StartApp, figure: Figure) -> None:
+def test_stuck_worker_is_replaced_quickly(start_app: StartApp, figure: Figure) -> None:
     server, took = start_app(settings={"timeout": 2}), Laps()
     with took:
         stand_still(server)
@@ -59,7 +61,7 @@ def test_a_worker_that_stands_still_is_replaced_soon(start_app: StartApp, figure
     assert server.get("/x").status == 200
 
 
-def test_a_flood_of_connections_keeps_a_new_client_waiting_briefly(start_app: StartApp, figure: Figure) -> None:
+def test_connection_flood_delays_a_new_client_only_briefly(start_app: StartApp, figure: Figure) -> None:
     took = Laps()
     flood(start_app(descriptors=256, limits={"evictable_after_ms": 200}), took)
     figure("a request behind 500 silent connections, with 256 descriptors", took[0], "s", at_most=5)
@@ -71,7 +73,7 @@ def test_a_second_server_on_the_same_data_gives_up_soon(start_server: StartServe
     figure("a second server on the same data gives up", took[0], "s", at_most=10)
 
 
-def test_a_restart_after_kill_9_has_the_data_at_once(start_server: StartServer, figure: Figure) -> None:
+def test_server_restarts_quickly_after_only_the_master_is_killed(start_server: StartServer, figure: Figure) -> None:
     server, starts_s = start_server(*LOCAL), []
     for _ in range(2):
         kill_the_master_alone(server)

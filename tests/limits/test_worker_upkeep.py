@@ -15,7 +15,7 @@ from tests.server.test_service_paths import IN_MEMORY, replace_worker
 
 
 @pytest.mark.parametrize("option", ["--port", "--observability.metrics_bind"])
-def test_a_start_on_a_port_in_use_ends_soon(start_server: StartServer, figure: Figure, option: str) -> None:
+def test_start_up_fails_quickly_if_a_port_is_in_use(start_server: StartServer, figure: Figure, option: str) -> None:
     began_s = time.monotonic()
     start_on_a_port_in_use(start_server, option)
     figure(f"refusal of a start whose {option} is in use", time.monotonic() - began_s, "s", at_most=15)

@@ -17,20 +17,20 @@ from tests.reliability.test_bodies import check_wrong_bodies
         ("aws_chunks_need_no_end", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"),
     ],
 )
-def test_a_server_that_does_not_count_stores_what_was_cut(start_mutant: StartMutant, mutant: str, stored: str) -> None:
+def test_server_that_accepts_truncated_bodies_is_detected(start_mutant: StartMutant, mutant: str, stored: str) -> None:
     """R-09."""
     server = start_mutant(mutant)
     with pytest.raises(AssertionError, match=rf"^{stored}( cut|, whole) at \d+: 200"):
         check_cut_bodies(server, server.client())
 
 
-def test_counting_holds_whatever_the_wire_believes(start_mutant: StartMutant) -> None:
+def test_payload_byte_count_rejects_truncated_bodies_that_the_body_reader_misses(start_mutant: StartMutant) -> None:
     """R-09, I10: even if the body reader ignores a dead client, the payload's own byte count rejects the body."""
     server = start_mutant("short_bodies_end_quietly")
     check_cut_bodies(server, server.client())
 
 
-def test_a_server_that_compares_no_digest_is_found(start_mutant: StartMutant) -> None:
+def test_server_that_skips_digest_checks_is_detected(start_mutant: StartMutant) -> None:
     """R-10."""
     server = start_mutant("digests_are_not_compared")
     with pytest.raises(AssertionError, match="^a longer body: 200"):

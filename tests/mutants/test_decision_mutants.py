@@ -199,7 +199,7 @@ ACTIONS: dict[Seed, tuple[str, ...]] = {
 
 
 @pytest.mark.parametrize("seed", MUTANTS, ids=lambda seed: seed.__name__)
-def test_a_wrong_decision_is_found(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wrong_access_decision_is_detected(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
     """S-09."""
     who, question, complaint = MUTANTS[seed]
     check_decision(who, question)
@@ -210,7 +210,7 @@ def test_a_wrong_decision_is_found(seed: Seed, monkeypatch: pytest.MonkeyPatch) 
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("seed", MUTANTS, ids=lambda seed: seed.__name__)
-def test_generated_requests_reach_a_wrong_decision(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_generated_requests_expose_each_injected_fault(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
     """S-09: the search stops at the first failure. For the rare faults together, that takes minutes."""
     seed(monkeypatch)
 

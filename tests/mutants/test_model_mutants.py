@@ -10,7 +10,7 @@ from tests.reliability.model_machine import ServerAndModel
 from tests.reliability.test_reference_model import compare
 
 
-def test_a_server_that_mixes_up_keys_is_found(start_mutant: StartMutant) -> None:
+def test_server_that_merges_slashes_in_keys_is_detected(start_mutant: StartMutant) -> None:
     """R-01."""
     server = start_mutant("slashes_are_merged")
     machine = ServerAndModel(server, server.client())
@@ -21,7 +21,7 @@ def test_a_server_that_mixes_up_keys_is_found(start_mutant: StartMutant) -> None
         machine.versions_are_listed()
 
 
-def test_a_server_that_acknowledges_too_early_is_found(start_server: StartServer) -> None:
+def test_server_that_acknowledges_too_early_is_detected(start_server: StartServer) -> None:
     """R-01: the steps are generated, and the first write of any kind exposes the fault."""
     server = start_server(module="tests.mutants.serve_early_answers")
     with pytest.raises(AssertionError, match=r"^the versions differ: the server lists (the delete markers )?\[\]"):

@@ -18,7 +18,7 @@ from tests.reliability.test_locked_database import complaints, filled
 BRIEF = Plan(uptime_s=(0.0, 0.0), cycles_min=1, writes_min=100)
 
 
-def test_the_storm_finds_what_a_server_lost_that_answers_before_it_commits(start_server: StartServer) -> None:
+def test_kill_storm_detects_lost_writes_of_a_server_that_responds_before_committing(start_server: StartServer) -> None:
     report = Storm(start_server(workers=2, module="tests.mutants.serve_early_answers"), BRIEF).run()
     print(report, *report.tally.complaints, sep="\n")
     assert [complaint for complaint in report.tally.complaints if complaint.startswith("lost: ")]
@@ -31,7 +31,7 @@ def test_the_storm_finds_what_a_server_lost_that_answers_before_it_commits(start
         ("tests.mutants.serve_without_directory_sync", "its directory was not synced after the move"),
     ],
 )
-def test_the_order_of_durability_is_seen_to_be_broken(
+def test_broken_durability_order_is_detected(
     module: str, expected: str, start_server: StartServer, tmp_path: Path
 ) -> None:
     """test_durability_order.py runs the same requests on the real server, and on one that does not sync its WAL."""
@@ -39,7 +39,7 @@ def test_the_order_of_durability_is_seen_to_be_broken(
     assert [sentence for sentence in wrong if expected in sentence], wrong
 
 
-def test_a_hub_that_waits_for_the_database_is_seen_to_stand_still(start_server: StartServer) -> None:
+def test_hub_blocked_by_a_locked_database_is_detected(start_server: StartServer) -> None:
     """The hub stalls for as long as the database is locked, so this test runs until the client gives up."""
     wrong = complaints(filled(start_server(module="tests.mutants.serve_waiting_on_the_hub")))
     assert [sentence for sentence in wrong if "the hub stood still" in sentence], wrong

@@ -37,7 +37,7 @@ from tests.support.signing import Sign, presign, sign
         ("strangers_may", "anonymous: 200"),
     ],
 )
-def test_a_server_that_checks_less_fails_the_matrix_of_signatures(
+def test_server_that_skips_an_auth_check_fails_the_signature_matrix(
     start_mutant: StartMutant, mutant: str, what: str
 ) -> None:
     """S-01."""
@@ -54,7 +54,7 @@ def test_a_server_that_checks_less_fails_the_matrix_of_signatures(
         ("bucket_owners_may_all", "alice", "public-read-write", r"\w+, \w+: 20\d"),
     ],
 )
-def test_a_server_that_allows_more_fails_the_table(
+def test_overly_permissive_server_fails_the_acl_matrix(
     start_mutant: StartMutant, mutant: str, caller: str, kind: str, allowed: str
 ) -> None:
     """S-09."""
@@ -63,14 +63,14 @@ def test_a_server_that_allows_more_fails_the_table(
         check_table(World(server), caller, kind)
 
 
-def test_a_server_that_reflects_origins_is_found(start_mutant: StartMutant) -> None:
+def test_server_that_reflects_origins_is_detected(start_mutant: StartMutant) -> None:
     """S-17."""
     server = start_mutant("origins_are_reflected")
     with pytest.raises(AssertionError, match=r"^none: .*: \('https://friend.example', 'true'\)"):
         check_origins(server, server.client())
 
 
-def test_a_parser_that_follows_references_takes_the_bait(start_mutant: StartMutant, tmp_path: Path) -> None:
+def test_xml_parser_that_resolves_external_entities_is_detected(start_mutant: StartMutant, tmp_path: Path) -> None:
     """S-03."""
     server = start_mutant("documents_follow_references")
     scene = make_scene(server, server.client())
@@ -82,14 +82,14 @@ def test_a_parser_that_follows_references_takes_the_bait(start_mutant: StartMuta
 @pytest.mark.parametrize(
     "mutant", ["dots_are_resolved", "slashes_are_merged", "keys_are_composed", "keys_are_decoded_twice"]
 )
-def test_a_server_that_changes_keys_mixes_them_up(start_mutant: StartMutant, mutant: str) -> None:
+def test_server_that_normalises_keys_is_detected(start_mutant: StartMutant, mutant: str) -> None:
     """S-05."""
     server = start_mutant(mutant)
     with pytest.raises(AssertionError, match="has another key's bytes"):
         check_keys_are_opaque(server, server.client())
 
 
-def test_a_server_that_makes_paths_of_keys_is_seen_doing_it(start_mutant: StartMutant, tmp_path: Path) -> None:
+def test_server_that_uses_keys_as_file_paths_is_detected(start_mutant: StartMutant, tmp_path: Path) -> None:
     """S-05."""
     server = start_mutant("objects_are_written_by_their_key")
     check_keys_are_opaque(server, server.client())
@@ -97,7 +97,7 @@ def test_a_server_that_makes_paths_of_keys_is_seen_doing_it(start_mutant: StartM
         check_no_path_is_made_of_a_key(server, server.client(), tmp_path)
 
 
-def test_a_server_that_trusts_its_clients_fails_under_odd_requests(start_mutant: StartMutant) -> None:
+def test_fuzzing_detects_a_server_that_does_not_validate_numbers(start_mutant: StartMutant) -> None:
     """S-24."""
     server = start_mutant("numbers_are_trusted")
     with pytest.raises(AssertionError, match=r"^\d+ faults:\n\d+: List.*: status 500"):
@@ -105,7 +105,7 @@ def test_a_server_that_trusts_its_clients_fails_under_odd_requests(start_mutant:
 
 
 @pytest.mark.parametrize("by", [sign, presign])
-def test_a_server_that_hears_unsigned_headers_is_found(start_mutant: StartMutant, by: Sign) -> None:
+def test_server_that_honours_unsigned_headers_is_detected(start_mutant: StartMutant, by: Sign) -> None:
     """S-02."""
     server = start_mutant("unsigned_headers_count")
     scene = make_scene(server, server.client())
@@ -113,7 +113,7 @@ def test_a_server_that_hears_unsigned_headers_is_found(start_mutant: StartMutant
         check_unsigned_headers(scene, by)
 
 
-def test_a_server_without_bounds_is_found(start_mutant: StartMutant) -> None:
+def test_server_without_document_size_limits_is_detected(start_mutant: StartMutant) -> None:
     """S-04: the mutant reads the whole document, so it rejects the content instead of the length."""
     server = start_mutant("documents_may_be_long")
     scene = make_scene(server, server.client())
@@ -121,7 +121,7 @@ def test_a_server_without_bounds_is_found(start_mutant: StartMutant) -> None:
         check_bounds(scene, list(long_documents(scene)))
 
 
-def test_a_copy_source_decoded_twice_is_found(start_mutant: StartMutant) -> None:
+def test_copy_source_decoded_twice_is_detected(start_mutant: StartMutant) -> None:
     """S-06."""
     server = start_mutant("copy_sources_are_decoded_twice")
     client = server.client()
@@ -131,7 +131,7 @@ def test_a_copy_source_decoded_twice_is_found(start_mutant: StartMutant) -> None
 
 
 @pytest.mark.parametrize("mutant", ["keys_are_decoded_twice", "dots_are_resolved"])
-def test_two_readings_of_one_target_are_found(start_mutant: StartMutant, mutant: str) -> None:
+def test_server_that_reinterprets_the_request_target_is_detected(start_mutant: StartMutant, mutant: str) -> None:
     """S-07."""
     server = start_mutant(mutant)
     client = server.client()
@@ -140,7 +140,7 @@ def test_two_readings_of_one_target_are_found(start_mutant: StartMutant, mutant:
         check_spellings(scene, stored, sign)
 
 
-def test_a_key_that_is_written_into_a_statement_is_found(start_mutant: StartMutant) -> None:
+def test_sql_injection_through_a_key_is_detected(start_mutant: StartMutant) -> None:
     """S-27."""
     server = start_mutant("keys_are_written_into_statements")
     client = server.client()
@@ -149,7 +149,7 @@ def test_a_key_that_is_written_into_a_statement_is_found(start_mutant: StartMuta
         check_text_is_no_sql(client, scene)
 
 
-def test_a_header_that_sets_internal_metadata_is_found(start_mutant: StartMutant) -> None:
+def test_header_that_sets_internal_metadata_is_detected(start_mutant: StartMutant) -> None:
     """S-08."""
     server = start_mutant("headers_set_internal_metadata")
     scene = make_scene(server, server.client())
@@ -157,7 +157,7 @@ def test_a_header_that_sets_internal_metadata_is_found(start_mutant: StartMutant
         check_internal_metadata(server.data_dir, scene)
 
 
-def test_a_server_that_tells_whether_a_key_exists_is_found(start_mutant: StartMutant) -> None:
+def test_server_that_reveals_whether_a_key_exists_is_detected(start_mutant: StartMutant) -> None:
     """S-11."""
     server = start_mutant("absence_is_no_secret", environ={"BLEEPSTORE_AUTH_USERS": users_setting()})
     scene = make_scene(server, server.client())
@@ -166,7 +166,7 @@ def test_a_server_that_tells_whether_a_key_exists_is_found(start_mutant: StartMu
         check_answers_are_alike(scene, scene.bucket)
 
 
-def test_a_server_that_tells_its_secrets_is_found(start_mutant: StartMutant) -> None:
+def test_server_that_leaks_secrets_through_health_is_detected(start_mutant: StartMutant) -> None:
     """S-19."""
     server = start_mutant("health_tells_the_environment")
     with pytest.raises(AssertionError, match="/health tells"):

@@ -11,9 +11,7 @@ from tests.support.ports import free_port
 TOKEN = "token-of-the-page-0123456789"
 
 
-def test_the_page_lists_all_operations_and_asks_the_server_with_the_token(
-    browser: Any, start_server: StartServer
-) -> None:
+def test_page_lists_all_operations_and_calls_the_api_with_the_token(browser: Any, start_server: StartServer) -> None:
     port = free_port()
     start_server("--server.admin_bind", f"127.0.0.1:{port}", "--auth.admin_token", TOKEN)
     page = browser.new_page()

@@ -74,7 +74,7 @@ def test_a_page_uploads_by_a_presigned_url(page: Any, s3: Any, ruled: str) -> No
     assert (found["Body"].read(), found["ContentType"]) == (b"from a page", "text/plain")
 
 
-def test_without_a_rule_for_it_a_page_uploads_nothing(page: Any, s3: Any, bucket: str) -> None:
+def test_page_cannot_upload_without_a_matching_cors_rule(page: Any, s3: Any, bucket: str) -> None:
     assert page.evaluate(PUT, [bucket, "from a page"]) == "TypeError"
     for origin, methods in (("http://127.0.0.1:1", METHODS), ("*", ["GET"])):
         rule = {"AllowedOrigins": [origin], "AllowedMethods": methods, "AllowedHeaders": ["*"]}
@@ -102,7 +102,7 @@ MULTIPART = """async ([bucket, partBytes]) => {
 }"""
 
 
-def test_a_page_uploads_in_parts_whose_etags_it_reads(page: Any, s3: Any, ruled: str) -> None:
+def test_page_can_read_part_etags_and_complete_a_multipart_upload(page: Any, s3: Any, ruled: str) -> None:
     status, document = page.evaluate(MULTIPART, [ruled, PART_BYTES])
     assert (status, "CompleteMultipartUploadResult" in document) == (200, True)
     assert s3.get_object(Bucket=ruled, Key="parts")["Body"].read() == b"a" * PART_BYTES + b"b" * 5
@@ -144,7 +144,7 @@ READ = """async ([target, options]) => {
 }"""
 
 
-def test_a_page_reads_why_a_request_failed(page: Any, server: RunningServer, s3: Any, ruled: str) -> None:
+def test_page_can_read_error_responses(page: Any, server: RunningServer, s3: Any, ruled: str) -> None:
     for target, status, code in (
         (s3.generate_presigned_url("get_object", {"Bucket": ruled, "Key": "absent"}), 404, "NoSuchKey"),
         (f"{server.endpoint}/{ruled}/absent", 403, "AccessDenied"),
@@ -153,7 +153,7 @@ def test_a_page_reads_why_a_request_failed(page: Any, server: RunningServer, s3:
         assert (found, f"<Code>{code}</Code>" in document) == (status, True)
 
 
-def test_an_answer_that_the_browser_has_kept_for_an_image_is_not_a_pages(page: Any, s3: Any, ruled: str) -> None:
+def test_cached_no_cors_response_is_not_reused_for_a_cors_request(page: Any, s3: Any, ruled: str) -> None:
     """An image is requested without Origin. The browser must not reuse that cached response for a script's request."""
     body = secrets.token_hex(8)
     s3.put_object(Bucket=ruled, Key="kept", Body=body.encode(), CacheControl="max-age=3600")

@@ -51,7 +51,7 @@ def test_the_page_lists_the_tags_and_operations_of_the_contract(visit: Visit) ->
     assert sorted(shown) == sorted(operations())
 
 
-def test_an_operation_opens_with_parameters_and_answers(visit: Visit) -> None:
+def test_expanded_operation_shows_parameters_and_responses(visit: Visit) -> None:
     page = visit.page
     page.locator("[data-tag=Objects]").click()
     page.locator("#operations-Objects-GetObject .opblock-summary-control").click()
@@ -62,7 +62,7 @@ def test_an_operation_opens_with_parameters_and_answers(visit: Visit) -> None:
     assert page.locator(".try-out").count() == 0
 
 
-def test_the_page_complains_of_nothing_and_asks_nobody_else(visit: Visit) -> None:
+def test_page_logs_no_errors_and_contacts_no_other_host(visit: Visit) -> None:
     page = visit.page
     page.locator("[data-tag=Listing]").click()
     page.locator("#operations-Listing-ListObjectsV2 .opblock-summary-control").click()

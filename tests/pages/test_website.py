@@ -26,7 +26,7 @@ WEBSITE = {
 }
 
 
-def test_a_visitor_walks_through_a_site(browser: Any, start_server: StartServer) -> None:
+def test_browser_loads_index_pages_assets_redirects_and_the_error_page(browser: Any, start_server: StartServer) -> None:
     port = free_port()
     server = start_server(
         *("--metadata.engine", "memory", "--storage.backend", "memory"),

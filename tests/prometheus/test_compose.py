@@ -54,7 +54,7 @@ def settings(services: dict[str, Any], tmp_path: Path) -> Path:
     return tmp_path / "prometheus.yml"
 
 
-def test_the_files_go_together() -> None:
+def test_compose_files_merge_into_a_valid_configuration() -> None:
     done = composed(**NEEDED)
     assert done.returncode == 0, done.stderr
     merged = yaml.safe_load(done.stdout)["services"]
@@ -63,19 +63,19 @@ def test_the_files_go_together() -> None:
 
 
 @pytest.mark.parametrize("name", sorted(NEEDED))
-def test_without_a_secret_it_does_not_start(name: str) -> None:
+def test_compose_configuration_requires_each_secret(name: str) -> None:
     done = composed(**{other: value for other, value in NEEDED.items() if other != name})
     assert done.returncode != 0
     assert name in done.stderr
 
 
-def test_what_is_mounted_is_there_and_the_charts_own(services: dict[str, Any]) -> None:
+def test_mounted_files_exist_and_include_the_charts_rules_and_dashboard(services: dict[str, Any]) -> None:
     mounted = mounts(services["prometheus"]) | mounts(services["grafana"])
     assert all(path.exists() for path in mounted.values())
     assert {RULES, DASHBOARD} <= set(mounted.values())
 
 
-def test_grafana_is_told_of_the_data_source_and_where_the_dashboard_is(services: dict[str, Any]) -> None:
+def test_grafana_is_provisioned_with_the_data_source_and_dashboard(services: dict[str, Any]) -> None:
     mounted = mounts(services["grafana"])
     provisioned = {
         kind: yaml.safe_load(next(mounted[f"/etc/grafana/provisioning/{kind}"].iterdir()).read_text())
@@ -90,7 +90,7 @@ def test_grafana_is_told_of_the_data_source_and_where_the_dashboard_is(services:
     assert variables["datasource"]["query"] == source["type"]
 
 
-def test_its_prometheus_takes_the_configuration_and_scrapes_the_server_it_describes(
+def test_prometheus_accepts_the_configuration_and_scrapes_the_server(
     start_server: StartServer, services: dict[str, Any], settings: Path
 ) -> None:
     done = subprocess.run([require_promtool(), "check", "config", str(settings)], capture_output=True, text=True)

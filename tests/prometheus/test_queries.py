@@ -46,12 +46,12 @@ def rule_expressions() -> Iterator[Any]:
 
 
 @pytest.mark.parametrize("expr", list(panel_queries()))
-def test_every_panel_shows_something(scene: Scene, expr: str) -> None:
+def test_every_panel_query_returns_data(scene: Scene, expr: str) -> None:
     assert scene.prometheus.ask_until_answered(filled(expr)), expr
 
 
 @pytest.mark.parametrize("expr", list(rule_expressions()))
-def test_what_every_rule_looks_at_is_there(scene: Scene, expr: str) -> None:
+def test_every_rule_queries_series_that_exist(scene: Scene, expr: str) -> None:
     """The rule's comparison is removed, because it should not be true under this load."""
     looked_at = COMPARISON.sub("", expr)
     assert looked_at != expr or ":" in scene_name(expr), expr
@@ -77,7 +77,7 @@ def test_the_dashboards_variables_have_values(scene: Scene) -> None:
             pytest.fail(f"{variable['name']} has only {values}")
 
 
-def test_the_annotations_query_is_one(scene: Scene) -> None:
+def test_annotation_queries_are_valid(scene: Scene) -> None:
     for annotation in dashboard()["annotations"]["list"]:
         scene.prometheus.query(filled(annotation["expr"]))
 
@@ -97,7 +97,7 @@ def test_no_alert_of_severity_critical_fires_under_this_load(scene: Scene) -> No
     assert [labels["alertname"] for labels, _ in firing] == []
 
 
-def test_panels_do_not_overlap_and_have_ids_of_their_own() -> None:
+def test_panels_do_not_overlap_and_have_unique_ids() -> None:
     panels = dashboard()["panels"]
     assert len({panel["id"] for panel in panels}) == len(panels)
     cells = [

@@ -32,12 +32,12 @@ def alerts() -> list[dict[str, Any]]:
     return [rule for group in groups for rule in group["rules"] if "alert" in rule]
 
 
-def test_the_rules_are_rules() -> None:
+def test_rules_pass_promtool_check() -> None:
     done = promtool("check", "rules", "--lint-fatal", str(RULES))
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_each_alert_fires_when_it_should_and_is_silent_when_not() -> None:
+def test_each_alert_passes_its_firing_and_silent_promtool_tests() -> None:
     done = promtool("test", "rules", str(TESTS))
     assert done.returncode == 0, done.stdout + done.stderr
     tried = [each["name"] for each in yaml.safe_load(TESTS.read_text())["tests"]]
@@ -45,7 +45,7 @@ def test_each_alert_fires_when_it_should_and_is_silent_when_not() -> None:
 
 
 @pytest.mark.parametrize("alert", alerts(), ids=lambda alert: str(alert["alert"]))
-def test_each_alert_says_what_is_wrong_and_where_it_says_what_to_do(alert: dict[str, Any]) -> None:
+def test_each_alert_has_a_severity_annotations_and_a_runbook_section(alert: dict[str, Any]) -> None:
     assert alert["labels"]["severity"] in ("warning", "critical")
     assert set(alert["annotations"]) == {"summary", "description", "runbook"}
     assert alert["annotations"]["runbook"] == f"specs/alerts.md#{alert['alert'].lower()}"
@@ -56,13 +56,13 @@ def test_each_alert_says_what_is_wrong_and_where_it_says_what_to_do(alert: dict[
     assert used <= {"instance", "disk", "backend"} - dropped, "a label that the alert does not have"
 
 
-def test_the_runbook_knows_no_other_alert() -> None:
+def test_runbook_lists_exactly_the_defined_alerts() -> None:
     assert re.findall(r"^## (BleepStore\w+)$", RUNBOOK.read_text(), re.MULTILINE) == [
         each["alert"] for each in alerts()
     ]
 
 
-def test_the_metrics_are_in_good_form(scene: Scene) -> None:
+def test_metrics_pass_promtool_lint(scene: Scene) -> None:
     wait_until(lambda: scene.load.rounds > 200, "the load to make every kind of request", 4 * PATIENCE_S)
     text = ask(scene.metrics_port, "/metrics", headers=bearer(TOKEN))[2].decode()
     assert text.count("bleepstore_") > 500
@@ -73,7 +73,7 @@ def test_the_metrics_are_in_good_form(scene: Scene) -> None:
 
 
 @pytest.mark.parametrize("path", ["/minio/v2/metrics/cluster", "/minio/v2/metrics/node", "/minio/v2/metrics/bucket"])
-def test_the_metrics_with_minios_names_can_be_read(server: RunningServer, bucket: str, path: str) -> None:
+def test_promtool_can_parse_the_minio_compatible_metrics(server: RunningServer, bucket: str, path: str) -> None:
     """MinIO dictates the names, so promtool may report lint warnings. It must still be able to parse the page."""
     done = promtool("check", "metrics", text=ask(server.port, path)[2].decode())
     assert "error while linting" not in done.stdout + done.stderr

@@ -39,12 +39,12 @@ def _is_sampled(key: str) -> bool:
     "is_read", [pytest.param(_is_sampled, id="sample"), pytest.param(bool, id="all", marks=pytest.mark.full)]
 )
 @pytest.mark.parametrize("name", _cases(NAMES))
-def test_everything_that_a_released_version_stored_is_there(
+def test_data_stored_by_a_released_version_is_served_unchanged(
     name: str, is_read: Callable[[str], bool], tmp_path: Path
 ) -> None:
     """R-31: two starts and a sweep lose and change nothing. Responses may have gained fields.
 
-    `test_missing_bytes_are_noticed` shows that this comparison can fail.
+    `test_dump_comparison_detects_a_missing_blob` shows that this comparison can fail.
     """
     with restored(name, tmp_path) as server:
         before = json.loads((tmp_path / "dump.json").read_text())
@@ -60,7 +60,7 @@ def test_everything_that_a_released_version_stored_is_there(
 
 
 @pytest.mark.parametrize("name", _cases([name for name in NAMES if name not in WITHOUT_IDENTITIES]))
-def test_keys_policies_and_quotas_of_a_released_store_hold(name: str, tmp_path: Path) -> None:
+def test_keys_policies_and_quotas_of_a_released_store_still_apply(name: str, tmp_path: Path) -> None:
     with restored(name, tmp_path) as server:
         before = json.loads((tmp_path / "identities.json").read_text())
         assert differences(before["dump"], dump_identities(server.start())) == []
@@ -73,7 +73,7 @@ def test_keys_policies_and_quotas_of_a_released_store_hold(name: str, tmp_path: 
         }
 
 
-def test_users_of_a_released_store_are_counted(tmp_path: Path) -> None:
+def test_migration_computes_user_quota_usage_of_a_released_store(tmp_path: Path) -> None:
     """The expected usage comes from the dump: ann has two versions in her own bucket and one object in another."""
     unpack("schema7-local", tmp_path)
     metadata = SqliteStore.from_path(tmp_path / "data/metadata.db")
@@ -86,7 +86,7 @@ def test_users_of_a_released_store_are_counted(tmp_path: Path) -> None:
         metadata.close()
 
 
-def test_missing_bytes_are_noticed(tmp_path: Path) -> None:
+def test_dump_comparison_detects_a_missing_blob(tmp_path: Path) -> None:
     with restored("schema5-local", tmp_path) as server:
         before = {"versioned": json.loads((tmp_path / "dump.json").read_text())["versioned"]}
         blobs = (tmp_path / "data/objects/blobs").rglob("*")
@@ -95,7 +95,7 @@ def test_missing_bytes_are_noticed(tmp_path: Path) -> None:
     assert any(each.endswith("/sha256: lost") for each in differences(before, now))
 
 
-def test_a_dump_may_gain_fields_and_lose_none() -> None:
+def test_dump_comparison_allows_new_fields_and_reports_lost_or_changed_fields() -> None:
     before = {"a": {"keys": ["x", "y"], "tags": {"k": "v"}}}
     assert differences(before, {"a": {"keys": ["x", "y"], "tags": {"k": "v"}, "new": 1}, "b": {}}) == []
     assert differences(before, {"a": {"keys": ["x"], "tags": {"k": "v"}}}) == ["/a/keys: 2 entries before, 1 now"]

@@ -66,7 +66,7 @@ def delivery_paused(server: RunningServer) -> Iterator[None]:
         yield
 
 
-def test_every_answered_request_has_its_record_after_kill_9(server: RunningServer) -> None:
+def test_every_completed_request_has_exactly_one_record_after_kill_9(server: RunningServer) -> None:
     answered: set[str] = set()
     # A kill during a delivery duplicates its records. With delivery paused, each record must arrive exactly once.
     with delivery_paused(server):
@@ -82,7 +82,7 @@ def test_every_answered_request_has_its_record_after_kill_9(server: RunningServe
     assert len(records) == len(answered)
 
 
-def test_nothing_is_lost_while_many_write_and_the_server_is_killed(server: RunningServer) -> None:
+def test_no_record_is_lost_when_the_server_is_killed_under_concurrent_writes(server: RunningServer) -> None:
     switch_on(server.client())
     answered: set[str] = set()
     stop = threading.Event()
@@ -106,7 +106,7 @@ def test_nothing_is_lost_while_many_write_and_the_server_is_killed(server: Runni
     wait_for(server.client(), TARGET, "", lambda records: answered <= ids(records))
 
 
-def test_a_killed_workers_records_are_delivered_while_the_others_go_on(server: RunningServer) -> None:
+def test_records_of_killed_workers_are_delivered_without_a_server_restart(server: RunningServer) -> None:
     s3 = server.client()
     switch_on(s3)
     answered = {request_id(s3.put_object(Bucket=SOURCE, Key="k", Body=b"k")) for _ in range(20)}

@@ -90,7 +90,7 @@ def test_records_of_several_workers_are_delivered_in_one_object(logged: Logged, 
     assert len(logged.world.metadata.list_current(ListQuery(TARGET)).entries) == 1
 
 
-def test_a_torn_end_costs_only_the_torn_record(logged: Logged) -> None:
+def test_truncated_spool_file_loses_only_its_last_record(logged: Logged) -> None:
     logged.make_target()
     for number in range(3):
         logged.spool.add([logged.record(str(number))])
@@ -101,7 +101,7 @@ def test_a_torn_end_costs_only_the_torn_record(logged: Logged) -> None:
     assert logged.delivered == ["0", "1"]
 
 
-def test_an_answer_that_is_being_sent_has_one_record_in_the_end(logged: Logged) -> None:
+def test_streamed_response_has_one_record_delivered_after_completion(logged: Logged) -> None:
     logged.make_target()
     logged.spool.begin(logged.record("long"))
     logged.spool.add([logged.record("short")])
@@ -112,7 +112,7 @@ def test_an_answer_that_is_being_sent_has_one_record_in_the_end(logged: Logged) 
     assert logged.delivered == ["short", "long"]
 
 
-def test_the_file_of_a_living_worker_is_left_alone(logged: Logged) -> None:
+def test_open_spool_file_of_a_running_worker_is_not_ready_for_delivery(logged: Logged) -> None:
     logged.spool.add([logged.record("1")])
     assert waiting_files(logged.spool.directory) == []
 
@@ -137,7 +137,7 @@ def test_records_are_dropped_when_they_were_undeliverable_for_too_long(
     assert "access_logs.lost" in caplog.messages
 
 
-def test_a_target_bucket_that_others_have_made_again_gets_no_records(logged: Logged) -> None:
+def test_target_bucket_recreated_by_another_owner_gets_no_records(logged: Logged) -> None:
     logged.make_target(owner_id="b" * 64)
     logged.spool.add([logged.record("1")])
     logged.deliver()
@@ -145,7 +145,7 @@ def test_a_target_bucket_that_others_have_made_again_gets_no_records(logged: Log
     assert logged.waiting == ["1"]
 
 
-def test_a_target_bucket_whose_encryption_has_lost_its_key_is_refused(logged: Logged) -> None:
+def test_target_bucket_with_a_missing_encryption_key_is_rejected(logged: Logged) -> None:
     logged.make_target()
     store = replace(logged.world.store, access_logs=logged.spool)
     source, wanted = store.metadata.bucket(BUCKET), Configuration(TARGET, "")
@@ -156,7 +156,7 @@ def test_a_target_bucket_whose_encryption_has_lost_its_key_is_refused(logged: Lo
         access_logs.put_configuration(store, source, wanted)
 
 
-def test_one_target_that_is_gone_does_not_hold_up_or_repeat_the_others(logged: Logged) -> None:
+def test_missing_target_neither_blocks_nor_duplicates_other_deliveries(logged: Logged) -> None:
     logged.make_target()
     gone = Source(BUCKET, OWNER, "us-east-1", dump(Configuration("gone", "")))
     unreadable = Source(BUCKET, OWNER, "us-east-1", '["of a later version"]')
@@ -168,7 +168,7 @@ def test_one_target_that_is_gone_does_not_hold_up_or_repeat_the_others(logged: L
     assert sorted(logged.waiting) == ["0", "2"]
 
 
-def test_the_oldest_records_go_if_there_are_too_many(logged: Logged, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_oldest_records_are_dropped_when_the_spool_is_full(logged: Logged, monkeypatch: pytest.MonkeyPatch) -> None:
     for number in range(10):
         logged.spool.add([logged.record(str(number))._replace(line="x" * 1_000)])
         logged.spool.seal()
@@ -178,7 +178,7 @@ def test_the_oldest_records_go_if_there_are_too_many(logged: Logged, monkeypatch
     assert logged.waiting == ["6", "7", "8", "9"]
 
 
-def test_a_large_file_is_sealed_before_its_time(logged: Logged, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_spool_file_is_sealed_early_at_its_size_limit(logged: Logged, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(spools, "FILE_MAX_BYTES", 5_000)
     logged.make_target()
     for number in range(12):
@@ -189,7 +189,7 @@ def test_a_large_file_is_sealed_before_its_time(logged: Logged, monkeypatch: pyt
     assert logged.delivered == [str(number) for number in range(12)]
 
 
-def test_a_full_disk_loses_records_and_breaks_none(tmp_path: Path) -> None:
+def test_full_disk_drops_records_but_corrupts_none(tmp_path: Path) -> None:
     mount_tmpfs(tmp_path, "1m")
     try:
         logged = Logged(tmp_path)

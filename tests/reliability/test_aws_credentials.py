@@ -51,7 +51,7 @@ def start(start_server: StartServer, aws: FaultProxy) -> Start:
     return start
 
 
-def test_a_slow_answer_of_the_metadata_service_does_no_harm(
+def test_backend_recovers_from_a_slow_instance_metadata_service(
     start: Start, service: AwsCredentials, tmp_path: Path
 ) -> None:
     with FaultProxy(service.url) as source, Caller(start(of_machine(source.url, tmp_path))) as caller:
@@ -78,7 +78,7 @@ def test_credentials_that_expire_are_replaced_in_the_middle_of_an_upload(
 
 
 @pytest.mark.parametrize("content", [None, "two\nlines"], ids=["no file", "no token"])
-def test_a_token_file_that_is_wrong_is_told_to_the_operator(
+def test_missing_or_invalid_token_file_is_logged_and_the_backend_recovers(
     start: Start, service: AwsCredentials, tmp_path: Path, content: str | None
 ) -> None:
     token = tmp_path / "pod-identity-token"
@@ -94,7 +94,7 @@ def test_a_token_file_that_is_wrong_is_told_to_the_operator(
         repeat_until_200(caller, "/far/blob", BLOB)
 
 
-def test_a_new_bucket_that_is_still_looked_for_elsewhere_is_asked_again(
+def test_temporary_redirect_from_a_new_bucket_is_retried(
     start: Start, service: AwsCredentials, aws: FaultProxy, tmp_path: Path
 ) -> None:
     with Caller(start(of_container(service.url, tmp_path))) as caller:

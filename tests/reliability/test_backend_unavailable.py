@@ -211,7 +211,7 @@ def clouds(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Clouds]:
     ],
     ids=lambda kind: kind.__name__,
 )
-def test_the_others_serve_and_it_recovers_by_itself(
+def test_unavailable_backend_recovers_by_itself_while_other_backends_serve(
     clouds: Clouds, start_server: StartServer, kind: Callable[[Clouds], Away]
 ) -> None:
     away = kind(clouds)

@@ -171,7 +171,7 @@ def check_restored(server: RunningServer, acknowledged: Mapping[str, int]) -> No
     ],
     indirect=["place"],
 )
-def test_a_backup_under_load_restores_whole(
+def test_backup_taken_under_load_restores_every_object_intact(
     start_server: StartServer, place: Place, tmp_path: Path, back_end: str
 ) -> None:
     """R-30: objects are overwritten constantly, and their old blobs are deleted without a grace period.
@@ -218,7 +218,7 @@ TIMED = ([0.82, 0.94, 1.0], [1.14, 0.94, 1.12])
     ],
     indirect=["place"],
 )
-def test_kill_9_at_any_point_of_backup_and_restore(
+def test_killed_backup_or_restore_loses_nothing_and_can_be_rerun(
     start_server: StartServer, place: Place, tmp_path: Path, backup_kills: list[Moment], restore_kills: list[Moment]
 ) -> None:
     """R-30: a killed backup leaves earlier backups intact and saves the next one work. A killed restore resumes."""
@@ -249,7 +249,7 @@ def test_kill_9_at_any_point_of_backup_and_restore(
 
 
 @pytest.mark.ci
-def test_the_command_says_what_is_wrong(start_server: StartServer, tmp_path: Path) -> None:
+def test_backup_and_restore_failures_name_the_problem(start_server: StartServer, tmp_path: Path) -> None:
     """A failure gives exit code 1 and one line that names the problem. Earlier backups are unchanged."""
     server = start_server()
     command, s3 = Command(server), server.client()
@@ -277,7 +277,9 @@ def test_the_command_says_what_is_wrong(start_server: StartServer, tmp_path: Pat
 
 
 @pytest.mark.ci
-def test_metadata_alone_over_newer_blobs_delete_none_of_them(start_server: StartServer, tmp_path: Path) -> None:
+def test_metadata_only_restore_does_not_cause_newer_blobs_to_be_deleted(
+    start_server: StartServer, tmp_path: Path
+) -> None:
     """R-30: the restore happens seconds after the backup.
 
     Only the restored system properties reveal that the storage location is newer than the metadata.

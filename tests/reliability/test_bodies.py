@@ -23,7 +23,7 @@ from tests.support.signing import Draft, Keys, sign
 
 
 @pytest.mark.parametrize("inline_max_bytes", [65_536, 8], ids=["inline", "as a file"])
-def test_a_body_that_is_not_what_it_is_said_to_be_is_refused(start_server: StartServer, inline_max_bytes: int) -> None:
+def test_body_that_does_not_match_its_headers_is_rejected(start_server: StartServer, inline_max_bytes: int) -> None:
     """R-10: every mismatch gets the right error, as an object and as a part. The existing object is unchanged."""
     server = start_server("--storage.inline_max_bytes", str(inline_max_bytes), workers=2)
     check_wrong_bodies(server)
@@ -48,7 +48,7 @@ def check_wrong_bodies(server: RunningServer) -> None:
 
 
 @pytest.mark.parametrize("row", [row for row in TABLE if row.expected is None], ids=lambda row: row.name)
-def test_a_body_that_is_what_it_is_said_to_be_is_stored(server: Any, s3: Any, row: Row) -> None:
+def test_body_that_matches_its_headers_is_stored(server: Any, s3: Any, row: Row) -> None:
     """R-10: matching bodies are accepted, which proves that the mismatch causes the rejections."""
     bucket, targets = _place(s3)
     keys = Keys(server.access_key, server.secret_key)
@@ -59,7 +59,7 @@ def test_a_body_that_is_what_it_is_said_to_be_is_stored(server: Any, s3: Any, ro
     assert s3.get_object(Bucket=bucket, Key="there")["Body"].read() == BODY
 
 
-def test_documents_are_held_to_their_digests_too(server: Any, s3: Any) -> None:
+def test_delete_objects_body_is_verified_against_its_digests_and_length(server: Any, s3: Any) -> None:
     """R-10: a DeleteObjects request whose body was altered in transit deletes nothing."""
     bucket, _ = _place(s3)
     document = b"<Delete><Object><Key>there</Key></Object></Delete>"

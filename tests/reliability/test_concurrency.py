@@ -17,7 +17,9 @@ NIGHTLY = pytest.mark.nightly
 
 
 @pytest.mark.parametrize("writes", [1_600, pytest.param(16_000, marks=NIGHTLY)])
-def test_sixteen_writers_and_sixteen_readers_share_one_register(server: RunningServer, s3: Any, writes: int) -> None:
+def test_one_key_is_linearisable_with_sixteen_writers_and_sixteen_readers(
+    server: RunningServer, s3: Any, writes: int
+) -> None:
     """R-21: every body matches its ETag, and the history is linearizable."""
     races.check_one_key(server, s3, writes)
 
@@ -38,13 +40,15 @@ def test_if_none_match_star_has_exactly_one_winner(
 
 
 @pytest.mark.parametrize("rounds", [40, pytest.param(200, marks=NIGHTLY)])
-def test_an_upload_that_eight_end_at_once_ends_once(server: RunningServer, s3: Any, rounds: int) -> None:
+def test_concurrent_completes_and_aborts_end_an_upload_exactly_once(
+    server: RunningServer, s3: Any, rounds: int
+) -> None:
     """R-23: the upload has one lasting outcome, and repeating the Complete returns the same ETag."""
     races.check_upload_ends_once(server, s3, rounds)
 
 
 @pytest.mark.parametrize("steps", [2_000, pytest.param(20_000, marks=NIGHTLY)])
-def test_what_one_worker_acknowledged_the_other_lists(server: RunningServer, s3: Any, steps: int) -> None:
+def test_listings_show_writes_acknowledged_by_another_worker(server: RunningServer, s3: Any, steps: int) -> None:
     """R-24: no kind of listing is ever stale."""
     races.check_listings_are_fresh(server, s3, steps)
 
@@ -70,7 +74,7 @@ def read(value: str, start: float, end: float) -> Operation:
         pytest.param([write("a", 0, 1), write("b", 0, 1), read("b", 2, 3), read("b", 4, 5)], id="never read"),
     ],
 )  # fmt: skip
-def test_a_history_that_could_have_been_is_accepted(history: list[Operation]) -> None:
+def test_linearisable_history_is_accepted(history: list[Operation]) -> None:
     """R-21."""
     assert violations(history) == []
 
@@ -87,6 +91,6 @@ def test_a_history_that_could_have_been_is_accepted(history: list[Operation]) ->
         pytest.param([write("a", 0, 1), write("b", 2, 3), read("a", 2.5, 5), read("b", 3.5, 4), read("a", 4.5, 6)], id="a lost update"),
     ],
 )  # fmt: skip
-def test_a_history_that_could_not_have_been_is_found_out(history: list[Operation]) -> None:
+def test_non_linearisable_history_is_rejected(history: list[Operation]) -> None:
     """R-21."""
     assert violations(history) != []

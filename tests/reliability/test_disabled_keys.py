@@ -38,7 +38,7 @@ class Switched(NamedTuple):
     is_enabled: bool
 
 
-def test_every_worker_refuses_a_disabled_key_at_once(start_server: StartServer) -> None:
+def test_every_worker_rejects_a_disabled_key_immediately(start_server: StartServer) -> None:
     server = start_server(workers=WORKERS)
     check_switches(server)
 

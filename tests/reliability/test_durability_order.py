@@ -36,7 +36,7 @@ def test_every_request_of_a_server_is_durable_before_its_reply(tmp_path: Path, s
     assert watch_server(tmp_path, start_server(**ONLY_REQUESTS), SERVER_ROUNDS) == []
 
 
-def test_a_server_that_does_not_sync_its_log_is_seen(tmp_path: Path, start_server: StartServer) -> None:
+def test_server_that_does_not_sync_its_wal_is_detected(tmp_path: Path, start_server: StartServer) -> None:
     wrong = watch_server(tmp_path, start_server("--metadata.sqlite.synchronous", "normal", **ONLY_REQUESTS), 2)
     assert len(wrong) == 2 * len(SERVER_KINDS)
     assert all(sentence.endswith("the WAL was not synced between the commit and the reply") for sentence in wrong), (
@@ -53,7 +53,7 @@ def test_a_server_that_does_not_sync_its_log_is_seen(tmp_path: Path, start_serve
         (REPLY_FIRST, "nothing was committed between the bytes and the reply"),
     ],
 )
-def test_a_missing_step_is_seen(tmp_path: Path, mutant: str, expected: str) -> None:
+def test_missing_durability_step_is_detected(tmp_path: Path, mutant: str, expected: str) -> None:
     """The checker can fail, and reports the missing step for every PUT."""
     wrong = watch(tmp_path, mutant, 2)
     assert [sentence for sentence in wrong if "(put)" in sentence and expected in sentence], wrong

@@ -118,7 +118,9 @@ def together(counts: dict[Callable[[], bool], int]) -> None:
             is_over.set()
 
 
-def test_sweeps_with_any_clock_beside_writers_lose_nothing(start_server: StartServer, tmp_path: Path) -> None:
+def test_concurrent_sweeps_with_skewed_clocks_lose_no_acknowledged_write(
+    start_server: StartServer, tmp_path: Path
+) -> None:
     """R-20, R-27."""
     (tmp_path / "sitecustomize.py").write_text(CLOCK)
     server = start_server(*NO_GRACE, workers=2)

@@ -12,7 +12,7 @@ from tests.reliability.freshness import Freshness
 
 
 @pytest.mark.parametrize("steps", [20_000, pytest.param(200_000, marks=pytest.mark.nightly)])
-def test_no_answer_is_older_than_the_last_change_that_was_acknowledged(start_server: StartServer, steps: int) -> None:
+def test_no_response_is_older_than_the_last_acknowledged_change(start_server: StartServer, steps: int) -> None:
     """I4 holds for a cache that several processes must invalidate."""
     server = start_server(workers=2)
     freshness = Freshness(server, steps)

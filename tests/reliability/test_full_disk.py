@@ -190,7 +190,7 @@ def _wait_for(request: Callable[[], Any]) -> None:
 
 
 @pytest.mark.ci
-def test_a_full_disk_does_not_keep_a_new_version_from_starting(tmp_path: Path) -> None:
+def test_ballast_lets_a_migration_run_on_a_full_disk(tmp_path: Path) -> None:
     """R-11: the ballast is freed to make room for the metadata migration.
 
     Without a ballast, the server refuses to start and reports why.

@@ -63,7 +63,9 @@ def wait_for(server: RunningServer, path: str, status: int) -> None:
     wait_until(lambda: ask(server, path) == status, f"{path} to say {status}")
 
 
-def test_a_gateway_starts_while_its_service_is_away_and_says_so(gateway: RunningServer, proxy: FaultProxy) -> None:
+def test_gateway_starts_while_its_upstream_is_unavailable_and_reports_not_ready(
+    gateway: RunningServer, proxy: FaultProxy
+) -> None:
     proxy.go_away()
     gateway.start()
     assert ask(gateway, "/healthz") == 200
@@ -83,7 +85,9 @@ def test_a_gateway_starts_while_its_service_is_away_and_says_so(gateway: Running
 @pytest.mark.parametrize(
     "fault", [spoil_download, cut_download(1_000, is_reset=False)], ids=["a wrong bit", "an early end"]
 )
-def test_wrong_bytes_are_never_a_whole_answer(gateway: RunningServer, proxy: FaultProxy, fault: Action) -> None:
+def test_corrupt_or_truncated_upstream_download_never_yields_a_successful_response(
+    gateway: RunningServer, proxy: FaultProxy, fault: Action
+) -> None:
     bodies = {"/bucket/middle": MIDDLE, "/bucket/large": LARGE}
     gateway.start()
     with Caller(gateway) as caller:
@@ -102,7 +106,7 @@ def test_wrong_bytes_are_never_a_whole_answer(gateway: RunningServer, proxy: Fau
             assert caller.call("GET", target).body == body
 
 
-def test_a_service_that_hangs_keeps_nobody_else_waiting(gateway: RunningServer, proxy: FaultProxy) -> None:
+def test_hanging_upstream_does_not_block_requests_for_inline_objects(gateway: RunningServer, proxy: FaultProxy) -> None:
     replies = let_the_service_hang(gateway, proxy)
     with Caller(gateway) as caller:
         for _ in range(20):

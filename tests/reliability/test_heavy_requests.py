@@ -12,7 +12,7 @@ from tests.server.wire import Wire
 
 
 @pytest.mark.parametrize("make", HEAVY)
-def test_a_heavy_request_is_answered(shared_server: StartServer, make: Callable[[], Heavy]) -> None:
+def test_heavy_request_gets_the_expected_status(shared_server: StartServer, make: Callable[[], Heavy]) -> None:
     """R-35."""
     server, heavy = shared_server(), make()
     for request in prepared(server, heavy):

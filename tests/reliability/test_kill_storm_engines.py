@@ -36,7 +36,9 @@ def weather(server: RunningServer, plan: Plan = PLAN, excused: str | None = None
 
 
 @pytest.mark.parametrize(("engine", "module"), [("local", "json"), ("rocksdb", "rocksdict")])
-def test_engines_in_files_lose_and_tear_nothing(start_server: StartServer, engine: str, module: str) -> None:
+def test_file_based_engines_lose_and_corrupt_nothing_when_the_server_is_killed(
+    start_server: StartServer, engine: str, module: str
+) -> None:
     require_python(module)
     server = start_server(environ={"BLEEPSTORE_METADATA_ENGINE": engine})
     weather(server)
@@ -46,7 +48,7 @@ def test_engines_in_files_lose_and_tear_nothing(start_server: StartServer, engin
 
 # Firestore's emulator can delay a start for longer than tests wait, so it only runs nightly.
 @pytest.mark.parametrize("engine", ["dynamodb", "cosmos", pytest.param("firestore", marks=pytest.mark.nightly)])
-def test_services_lose_and_tear_nothing_of_a_killed_server(
+def test_cloud_engines_lose_and_corrupt_nothing_when_the_server_is_killed(
     start_server: StartServer, tmp_path: Path, engine: str
 ) -> None:
     with engines.running(engine, tmp_path) as variables:
@@ -76,7 +78,7 @@ class WithDatabase(RunningServer):
 
 
 @pytest.mark.parametrize("kind", [Redis, pytest.param(Postgres, marks=pytest.mark.ci), Rqlite])
-def test_a_database_that_is_killed_loses_and_tears_nothing(tmp_path: Path, kind: type[Database]) -> None:
+def test_killing_the_database_and_the_server_loses_and_corrupts_nothing(tmp_path: Path, kind: type[Database]) -> None:
     (tmp_path / "database").mkdir()
     with kind.running(tmp_path / "database") as database:
         server = WithDatabase(tmp_path / "data", environ=database.environ, workers=2, database=database)

@@ -143,7 +143,7 @@ def test_keys_are_listed_in_byte_order_on_pages_of_any_size(
 
 
 @pytest.mark.parametrize("marker", ["StartAfter", "Marker"])
-def test_a_listing_begins_behind_any_key_or_none(s3: Any, filled: str, keys: list[str], marker: str) -> None:
+def test_listing_can_start_after_an_existing_or_missing_key(s3: Any, filled: str, keys: list[str], marker: str) -> None:
     """R-25: a listing can start after an existing key, a missing key, or a key inside a common prefix."""
     dice, rows = random.Random(5), [Row(key, "") for key in keys]
     call = s3.list_objects_v2 if marker == "StartAfter" else s3.list_objects
@@ -281,7 +281,7 @@ A, B, C, D = Row("a", ""), Row("b/", None), Row("\ufb01", ""), Row("\U00010000",
         pytest.param([[A, B], [C, D, A]], id="one too many"),
     ],
 )
-def test_wrong_pages_are_found_out(pages: list[list[Row]]) -> None:
+def test_page_checker_detects_wrong_pages(pages: list[list[Row]]) -> None:
     """R-25."""
     check_pages([[A, B], [C, D]], [A, B, C, D], 2, is_cut=False)
     with pytest.raises(AssertionError):

@@ -47,11 +47,11 @@ def filled(server: RunningServer) -> RunningServer:
     return server
 
 
-def test_reads_go_on_while_another_program_holds_the_database_and_writes_wait(start_server: StartServer) -> None:
+def test_reads_continue_and_writes_wait_while_another_program_locks_the_database(start_server: StartServer) -> None:
     assert complaints(filled(start_server())) == []
 
 
-def test_a_write_that_waited_ten_seconds_is_told_to_slow_down_and_nothing_is_stored(start_server: StartServer) -> None:
+def test_write_that_waits_ten_seconds_gets_slow_down_and_stores_nothing(start_server: StartServer) -> None:
     server = filled(start_server(environ=real_timeouts("runtime", "metadata.sqlite.store")))
     with held(server):
         refuse_writes(server)

@@ -30,7 +30,9 @@ LONG_S = 60
 @pytest.mark.parametrize(
     ("readers", "seconds"), [(8, 0), pytest.param(50, LONG_S, marks=[pytest.mark.nightly, pytest.mark.timeout(900)])]
 )
-def test_a_long_read_outlives_its_object(start_server: StartServer, readers: int, seconds: int) -> None:
+def test_download_completes_after_its_object_is_deleted_or_overwritten(
+    start_server: StartServer, readers: int, seconds: int
+) -> None:
     """R-28: half of the objects are deleted, the rest are overwritten, and the sweep removes all of the old files."""
     # In the short variant the readers are idle, so the stall timeout must not disconnect them.
     limits = () if seconds else ("--server.limits.body_stall_timeout_s", str(NEVER_S))
@@ -47,7 +49,7 @@ def test_a_long_read_outlives_its_object(start_server: StartServer, readers: int
         assert [_digest(wire) for wire in reads] == list(reads.values())
 
 
-def test_a_file_that_changes_under_its_readers_is_noticed(start_server: StartServer) -> None:
+def test_blob_truncated_during_a_download_fails_the_check(start_server: StartServer) -> None:
     """R-28."""
     server = start_server()
     with reading(server, server.client(), 1) as reads:

@@ -66,7 +66,7 @@ def test_after_an_orderly_stop_the_database_file_alone_has_everything(
     assert_there(server, KEYS)
 
 
-def test_a_backup_over_the_database_of_a_killed_server_is_refused_in_words(start_server: StartServer) -> None:
+def test_start_up_fails_with_advice_if_a_backup_replaced_a_killed_servers_database(start_server: StartServer) -> None:
     server = filled(start_server(workers=2))
     server.terminate()
     database, backup = server.data_dir / "metadata.db", server.data_dir.parent / "backup.db"
@@ -84,7 +84,7 @@ def test_a_backup_over_the_database_of_a_killed_server_is_refused_in_words(start
 
 
 @pytest.mark.parametrize("end", ["-wal", "-shm", ""])
-def test_nothing_acknowledged_is_lost_when_a_file_is_deleted_and_a_worker_replaced(
+def test_deleted_database_file_stops_writes_and_deleted_wal_or_shm_loses_nothing(
     start_server: StartServer, end: str
 ) -> None:
     server = filled(start_server(workers=2))
@@ -104,7 +104,7 @@ def test_nothing_acknowledged_is_lost_when_a_file_is_deleted_and_a_worker_replac
         assert_there(server, KEYS)
 
 
-def test_a_log_that_was_deleted_just_before_the_end_is_saved(start_server: StartServer) -> None:
+def test_wal_deleted_just_before_shutdown_loses_nothing(start_server: StartServer) -> None:
     server = filled(start_server(workers=1))
     os.unlink(server.data_dir / "metadata.db-wal")
     server.terminate()
@@ -112,7 +112,7 @@ def test_a_log_that_was_deleted_just_before_the_end_is_saved(start_server: Start
     assert_there(server, KEYS)
 
 
-def test_health_and_log_name_a_stopped_process_that_holds_the_turn_to_write(start_server: StartServer) -> None:
+def test_health_and_log_name_a_stopped_process_that_holds_the_write_lock(start_server: StartServer) -> None:
     server = filled(start_server(environ=real_timeouts("runtime", "metadata.sqlite.store")))
     holder = subprocess.Popen(
         [sys.executable, "-c", HOLDS_THE_TURN, str(server.data_dir / "metadata.db")], cwd=ROOT, stdout=subprocess.PIPE

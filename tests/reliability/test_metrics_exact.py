@@ -25,7 +25,7 @@ REQUESTS_BETWEEN = 250  # the minimum before each kill
 CLIENTS = 6
 
 
-def test_a_scrape_sums_to_the_requests_answered_while_workers_are_killed(tmp_path: Path) -> None:
+def test_request_counters_match_completed_requests_while_workers_are_killed(tmp_path: Path) -> None:
     server = RunningServer(tmp_path / "data", workers=2).start()
     try:
         client = server.client()

@@ -93,7 +93,7 @@ def case(start_server: StartServer, tmp_path: Path) -> Case:
     return Case(start_server, tmp_path)
 
 
-def test_everything_goes_and_a_second_run_finds_it_there(case: Case) -> None:
+def test_first_run_moves_every_blob_and_a_second_run_moves_none(case: Case) -> None:
     code, text = case.run("move-bucket", BUCKET, "cold", "--dry-run")
     assert (code, blobs(case.cold)) == (0, [])
     assert f"would have moved {OBJECTS + 3}, bytes moved {OBJECTS * 100_000 + 15 * MIB}, shared 1" in text
@@ -114,7 +114,7 @@ def test_everything_goes_and_a_second_run_finds_it_there(case: Case) -> None:
     assert code == 0, text
 
 
-def test_mistakes_and_a_blob_that_is_wrong_are_named(case: Case) -> None:
+def test_invalid_arguments_and_a_corrupt_blob_are_reported(case: Case) -> None:
     code, text = case.run("move-bucket", BUCKET, "warm")
     assert (code, "there is no backend warm; the backends are main, cold" in text) == (2, True)
     code, text = case.run("move-bucket", "nowhere", "cold")
@@ -131,7 +131,7 @@ def test_mistakes_and_a_blob_that_is_wrong_are_named(case: Case) -> None:
     case.check_all()
 
 
-def test_commands_say_what_a_broken_backend_keeps_them_from(case: Case) -> None:
+def test_fsck_sweep_and_move_bucket_report_a_broken_backend(case: Case) -> None:
     assert case.run("move-bucket", BUCKET, "cold")[0] == 0
     case.s3.put_object(Bucket=BUCKET, Key="gone", Body=body(1))
     case.server.kill9()
@@ -155,7 +155,7 @@ def test_commands_say_what_a_broken_backend_keeps_them_from(case: Case) -> None:
     assert case.run("fsck")[0] == 0
 
 
-def test_killed_again_and_again_it_loses_nothing(case: Case) -> None:
+def test_repeatedly_killed_move_loses_nothing(case: Case) -> None:
     # The calls add up to fewer than the number of blobs. Each kill also interrupts the copies of other threads.
     for call in (5, 12, 9, 20, 15):
         code, text = case.run("move-bucket", BUCKET, "cold", environ=killed_at(COPY_BLOB, call))
@@ -179,7 +179,7 @@ def test_killed_again_and_again_it_loses_nothing(case: Case) -> None:
     case.check_all()
 
 
-def test_readers_and_writers_notice_nothing(start_server: StartServer, tmp_path: Path) -> None:
+def test_concurrent_readers_and_writers_are_unaffected_by_a_move(start_server: StartServer, tmp_path: Path) -> None:
     case = Case(start_server, tmp_path, NEVER_S)  # only the test runs sweeps
     traffic = Traffic(case)
     with traffic:

@@ -14,7 +14,7 @@ from tests.conftest import StartServer
 
 
 @pytest.mark.parametrize("was_used", [True, False], ids=["with blobs there", "before it has any"])
-def test_a_move_to_another_folder_than_the_servers_is_refused(
+def test_move_is_rejected_if_the_backend_directory_differs_from_the_servers(
     was_used: bool, start_server: StartServer, tmp_path: Path
 ) -> None:
     for name in ("server", "command"):

@@ -62,7 +62,7 @@ def body(s3: Any, key: str) -> bytes:
     return read
 
 
-def test_everything_below_a_prefix_gets_the_new_one(server: RunningServer) -> None:
+def test_every_key_under_the_prefix_is_renamed(server: RunningServer) -> None:
     s3 = server.client()
     fill(server, "old/", 1_100)
     s3.put_object(Bucket=BUCKET, Key="old/deep/er", Body=b"l" * 400_000)
@@ -77,7 +77,7 @@ def test_everything_below_a_prefix_gets_the_new_one(server: RunningServer) -> No
     assert run(server, f"{BUCKET}/old/", f"{BUCKET}/new/") == (0, "mv: renamed 0, bytes renamed 0, kept 0\n")
 
 
-def test_what_exists_is_replaced_only_when_told(server: RunningServer) -> None:
+def test_existing_keys_are_replaced_only_with_overwrite(server: RunningServer) -> None:
     s3 = server.client()
     fill(server, "old/", 5)
     s3.put_object(Bucket=BUCKET, Key="new/00003", Body=b"mine")
@@ -92,7 +92,7 @@ def test_what_exists_is_replaced_only_when_told(server: RunningServer) -> None:
     assert body(s3, "new/00003") == b"3"
 
 
-def test_mistakes_change_nothing(server: RunningServer) -> None:
+def test_invalid_arguments_change_nothing(server: RunningServer) -> None:
     s3 = server.client()
     s3.put_object(Bucket=BUCKET, Key="a/b/b/x", Body=b"x")
     s3.put_object(Bucket=BUCKET, Key="a/b/y", Body=b"y")
@@ -111,7 +111,7 @@ def test_mistakes_change_nothing(server: RunningServer) -> None:
     assert list(keys(s3)) == ["a/b/y", "x"]
 
 
-def test_with_versions_the_old_ones_stay(server: RunningServer) -> None:
+def test_versioned_bucket_keeps_old_versions_under_the_old_keys(server: RunningServer) -> None:
     s3 = server.client()
     s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
     fill(server, "old/", 30)
@@ -121,7 +121,7 @@ def test_with_versions_the_old_ones_stay(server: RunningServer) -> None:
     assert (len(listed["Versions"]), len(listed["DeleteMarkers"])) == (60, 30)
 
 
-def test_a_killed_run_goes_on_and_no_listing_ever_misses_an_object(server: RunningServer) -> None:
+def test_killed_run_leaves_each_object_under_exactly_one_key_and_can_be_resumed(server: RunningServer) -> None:
     s3, count = server.client(), 1_200
     fill(server, "old/", count)
     is_done, seen = threading.Event(), set()

@@ -51,7 +51,7 @@ def case(start_server: StartServer, tmp_path: Path) -> ServiceCase:
     return ServiceCase(start_server, tmp_path)
 
 
-def test_there_and_back_under_readers_and_writers(start_server: StartServer, tmp_path: Path) -> None:
+def test_bucket_moves_to_a_remote_backend_and_back_under_load(start_server: StartServer, tmp_path: Path) -> None:
     case = ServiceCase(start_server, tmp_path, NEVER_S)  # only the test runs sweeps
     traffic = Traffic(case)
     with traffic:
@@ -67,7 +67,7 @@ def test_there_and_back_under_readers_and_writers(start_server: StartServer, tmp
     assert case.run("fsck")[0] == 0
 
 
-def test_a_service_that_goes_away_stops_the_move_and_nothing_else(case: ServiceCase) -> None:
+def test_move_fails_when_the_upstream_is_unavailable_and_can_be_resumed(case: ServiceCase) -> None:
     process = case.start("move-bucket", BUCKET, "cold", environ=paused_at(COPY_BLOB, [20]))
     wait_for_pause(process)
     case.upstream.kill9()
@@ -84,7 +84,7 @@ def test_a_service_that_goes_away_stops_the_move_and_nothing_else(case: ServiceC
     case.check_all()
 
 
-def test_a_service_that_hangs_holds_up_its_own_clients_only(case: ServiceCase) -> None:
+def test_hanging_upstream_does_not_block_requests_to_the_main_backend(case: ServiceCase) -> None:
     let_the_service_hang(case)
     for _ in range(20):
         use_the_main_back_end(case)
@@ -116,7 +116,9 @@ def _try(s3: Any, options: dict[str, str]) -> None:
         s3.get_object(**options)
 
 
-def test_a_named_backend_in_memory_is_one_too(start_server: StartServer, tmp_path: Path) -> None:
+def test_named_memory_backend_stores_objects_and_copies_them_to_the_main_backend(
+    start_server: StartServer, tmp_path: Path
+) -> None:
     """A memory backend limits the server to one process, and no separate command may access its blobs."""
     named = {"fast": {"backend": "memory", "buckets": ["fast-*"], "memory": {"max_size_bytes": 64 * MIB}}}
     server = start_server("--storage.backends", json.dumps(named), "--storage.inline_max_bytes", "0")

@@ -57,7 +57,7 @@ def home() -> Iterator[Path]:
 
 
 @pytest.mark.parametrize(("main", "other"), [("local", "sqlite"), ("sqlite", "local")])
-def test_what_root_makes_is_the_servers(home: Path, main: str, other: str) -> None:
+def test_files_created_by_commands_run_as_root_are_usable_by_the_server(home: Path, main: str, other: str) -> None:
     places = {"local": {"root_dir": str(home / "other")}, "sqlite": {"path": str(home / "other.db")}}
     storage = {"backend": main, "backends": {"other": {"backend": other, other: places[other]}}}
     configuration = home / "bleepstore.yaml"

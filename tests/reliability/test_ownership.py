@@ -85,7 +85,9 @@ def place(request: pytest.FixtureRequest, tmp_path: Path) -> list[str]:
     ]  # fmt: skip
 
 
-def test_a_server_in_the_wrong_folder_deletes_nothing(start_server: StartServer, place: list[str]) -> None:
+def test_server_refuses_to_start_on_another_servers_storage_location(
+    start_server: StartServer, place: list[str]
+) -> None:
     """The server has new metadata, but its storage location belongs to another server."""
     first = start_server(*place, *AT_ONCE)
     put(first, "a", "b")
@@ -98,7 +100,9 @@ def test_a_server_in_the_wrong_folder_deletes_nothing(start_server: StartServer,
     assert read(first, "a") == LARGE + b"a"
 
 
-def test_a_lost_database_is_no_loss_of_bytes(start_server: StartServer, place: list[str]) -> None:
+def test_blobs_can_be_recovered_into_lost_and_found_after_the_database_is_lost(
+    start_server: StartServer, place: list[str]
+) -> None:
     first = start_server(*place, *AT_ONCE)
     put(first, "a")
     first.terminate()
@@ -119,7 +123,7 @@ def test_a_lost_database_is_no_loss_of_bytes(start_server: StartServer, place: l
     assert read(second, "new") == LARGE + b"new"
 
 
-def test_metadata_from_a_backup_delete_no_newer_blob(start_server: StartServer) -> None:
+def test_restoring_old_metadata_suspends_deletes_and_keeps_newer_blobs(start_server: StartServer) -> None:
     server = start_server(*AT_ONCE)
     files = [server.data_dir / name for name in ("metadata.db", "metadata.db-wal")]
     put(server, "old")
@@ -145,7 +149,7 @@ def test_metadata_from_a_backup_delete_no_newer_blob(start_server: StartServer) 
     assert read(server, "old") == LARGE + b"old"
 
 
-def test_a_disk_that_is_not_mounted_is_not_an_empty_one(start_server: StartServer, tmp_path: Path) -> None:
+def test_unmounted_disk_is_treated_as_unavailable_rather_than_empty(start_server: StartServer, tmp_path: Path) -> None:
     """The disk is missing both while serving and at start-up.
 
     The server is not ready, writes nothing to the mount point, and recovers by itself when the disk returns.
@@ -175,7 +179,9 @@ def test_a_disk_that_is_not_mounted_is_not_an_empty_one(start_server: StartServe
     assert (read(server, "a"), read(server, "b")) == (LARGE + b"a", LARGE + b"b")
 
 
-def test_a_named_backend_with_foreign_blobs_leaves_the_others_alone(start_server: StartServer, tmp_path: Path) -> None:
+def test_named_backend_with_foreign_blobs_is_unavailable_while_other_backends_serve(
+    start_server: StartServer, tmp_path: Path
+) -> None:
     other = start_server()
     put(other, "a")
     other.terminate()

@@ -24,9 +24,7 @@ FULL = "QuotaExceeded"
 
 
 @pytest.mark.parametrize("size_bytes", SIZES)
-def test_writers_fill_a_bucket_and_a_user_to_the_last_object_and_no_further(
-    start_server: StartServer, size_bytes: int
-) -> None:
+def test_concurrent_writers_fill_bucket_and_user_quotas_exactly(start_server: StartServer, size_bytes: int) -> None:
     """R-21: of 64 concurrent writers, exactly as many succeed as the quota has room for, even after kills."""
     server = start_server(workers=2, environ={"BLEEPSTORE_AUTH_USERS": json.dumps([ANN])})
     ann = boto_client(server.endpoint, ANN["access_key"], ANN["secret_key"], max_pool_connections=WRITERS)

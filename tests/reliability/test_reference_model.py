@@ -40,6 +40,6 @@ def compare(server: RunningServer, runs: int, steps: int) -> None:
         pytest.param(300, 50, marks=[pytest.mark.nightly, pytest.mark.timeout(7_200)]),
     ],
 )
-def test_a_server_does_what_the_model_does(start_server: StartServer, runs: int, steps: int) -> None:
+def test_server_matches_the_reference_model(start_server: StartServer, runs: int, steps: int) -> None:
     """R-01."""
     compare(start_server(workers=2), runs, steps)

@@ -59,7 +59,9 @@ def let_workers_see_new_counts(server: RunningServer) -> None:
 
 
 @DATABASES
-def test_a_dump_is_restored_beside_a_running_server(start_server: StartServer, database: Database) -> None:
+def test_restoring_an_older_dump_under_a_running_server_suspends_deletes(
+    start_server: StartServer, database: Database
+) -> None:
     server = start_server(*NO_GRACE, environ=database.environ, workers=2)
     s3 = server.client()
     s3.create_bucket(Bucket="bucket")
@@ -87,7 +89,7 @@ def test_a_dump_is_restored_beside_a_running_server(start_server: StartServer, d
 
 
 @pytest.mark.parametrize("database", [Postgres], indirect=True)
-def test_postgres_takes_commits_again_after_a_restore(database: Database) -> None:
+def test_postgres_store_can_commit_after_a_restore(database: Database) -> None:
     """The store must drop its connections after a restore.
 
     The dump has older commit numbers for those connections, so every further commit on them would conflict.
@@ -104,7 +106,7 @@ def test_postgres_takes_commits_again_after_a_restore(database: Database) -> Non
 
 
 @pytest.mark.parametrize("database", [Redis], indirect=True)
-def test_after_a_flush_the_server_is_not_ready_until_the_dump_is_back(
+def test_server_is_not_ready_after_a_flush_until_the_dump_is_restored(
     start_server: StartServer, database: Database
 ) -> None:
     server = start_server(*NO_GRACE, environ=database.environ)
@@ -121,7 +123,9 @@ def test_after_a_flush_the_server_is_not_ready_until_the_dump_is_back(
 
 
 @pytest.mark.parametrize("database", [Postgres], indirect=True)
-def test_of_two_servers_with_a_disk_each_one_is_refused(start_server: StartServer, database: Database) -> None:
+def test_one_of_two_servers_with_shared_metadata_and_separate_disks_refuses_to_start(
+    start_server: StartServer, database: Database
+) -> None:
     """Both servers start at the same time. The test fails unless start-up checks for other running servers."""
     servers = [start_server(environ=database.environ, wait=False) for _ in range(2)]
     (refused,) = wait_until(lambda: [each for each in servers if each.process.poll() is not None], "a refusal")

@@ -55,7 +55,7 @@ def adopt_older_metadata(server: RunningServer) -> dict[str, bytes]:
     return right
 
 
-def test_the_right_metadata_find_their_blobs_after_wrong_ones_were_adopted(start_server: StartServer) -> None:
+def test_blobs_survive_adopting_the_wrong_metadata(start_server: StartServer) -> None:
     """R-34. The next test shows that the blobs are lost without the safeguards."""
     server = start_server(*A_WEEK)
     right = adopt_older_metadata(server)
@@ -74,7 +74,7 @@ def test_the_right_metadata_find_their_blobs_after_wrong_ones_were_adopted(start
     assert gauges(server) == (0, 0)
 
 
-def test_with_an_explicit_grace_orphans_go_at_once_however_many(start_server: StartServer) -> None:
+def test_without_safeguards_the_sweep_deletes_all_orphans_immediately(start_server: StartServer) -> None:
     server = start_server(*no_safety_net.FLAGS, environ=no_safety_net.ENVIRON)
     adopt_older_metadata(server)
     assert command(server, "sweep")[0] == 0

@@ -19,12 +19,12 @@ def soak(directory: Path, *flags: str) -> subprocess.CompletedProcess[str]:
 
 @pytest.mark.nightly
 @pytest.mark.timeout(9_000)
-def test_two_hours_at_a_hundred_requests_a_second(tmp_path: Path) -> None:
+def test_two_hour_soak_run_has_no_leaks_or_wrong_responses(tmp_path: Path) -> None:
     done = soak(tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_every_answer_is_compared_and_everything_is_asked(tmp_path: Path) -> None:
+def test_short_soak_run_uses_every_method_and_gets_no_wrong_responses(tmp_path: Path) -> None:
     """The run lasts only a few seconds, so memory growth is tolerated."""
     done = soak(tmp_path, "--minutes", "0.1", "--rate", "200")
     assert "wrong answers" not in done.stdout, done.stdout
@@ -52,7 +52,9 @@ def sampled(own_mib: float = 100, open_files: int = 80, wal_mib: int = 64, grows
         (sampled(), ["get: 500"], ["1 wrong answers, the first: get: 500"]),
     ],
 )  # fmt: skip
-def test_what_is_wrong_with_a_run_is_said(samples: list[Sample], errors: list[str], said: list[str]) -> None:
+def test_soak_report_lists_resource_growth_and_wrong_responses(
+    samples: list[Sample], errors: list[str], said: list[str]
+) -> None:
     found = complaints(samples, errors)
     assert len(found) == len(said)
     assert all(each in text for each, text in zip(said, found, strict=True))

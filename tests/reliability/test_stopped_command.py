@@ -79,16 +79,16 @@ def _wait_until_stopped(process: subprocess.Popen[str]) -> None:
     assert os.WIFSTOPPED(status)
 
 
-def test_a_command_stops_when_its_turn_to_write_is_over(tmp_path: Path) -> None:
+def test_suspended_command_releases_the_write_lock_before_stopping(tmp_path: Path) -> None:
     assert is_free_when_stopped(COMMAND, tmp_path / "metadata.db")
 
 
-def test_without_the_deferral_it_would_block_everybody(tmp_path: Path) -> None:
+def test_suspended_command_keeps_the_write_lock_without_the_deferral(tmp_path: Path) -> None:
     program = COMMAND.replace("with deferring_suspend(store):", "if True:")
     assert not is_free_when_stopped(program, tmp_path / "metadata.db")
 
 
-def test_a_move_that_is_stopped_at_any_moment_keeps_no_write_waiting(start_server: StartServer, tmp_path: Path) -> None:
+def test_suspended_move_bucket_never_blocks_server_writes(start_server: StartServer, tmp_path: Path) -> None:
     write_beside_a_stopped_move(start_server, tmp_path)
 
 

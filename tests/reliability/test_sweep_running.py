@@ -12,7 +12,7 @@ from tests.support.waiting import PATIENCE_S, eventually
 LARGE = os.urandom(300_000)  # above any inline limit
 
 
-def test_overwritten_deleted_and_aborted_bytes_leave_the_disk_and_the_rest_stays(start_server: StartServer) -> None:
+def test_server_sweeps_overwritten_deleted_and_aborted_blobs_and_keeps_the_rest(start_server: StartServer) -> None:
     server = start_server("--storage.garbage_grace_s", "1", workers=2)
     client = server.client()
     client.create_bucket(Bucket="bucket")
@@ -30,7 +30,7 @@ def test_overwritten_deleted_and_aborted_bytes_leave_the_disk_and_the_rest_stays
     assert client.get_object(Bucket="bucket", Key="overwritten")["Body"].read() == LARGE[::-1]
 
 
-def test_what_writers_had_written_when_they_were_killed_is_gone_after_the_next_start(start_server: StartServer) -> None:
+def test_restart_removes_temporary_files_of_killed_uploads(start_server: StartServer) -> None:
     server = start_server()
     client = server.client(signature_version="s3v4")
     client.create_bucket(Bucket="bucket")

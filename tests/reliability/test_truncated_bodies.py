@@ -10,7 +10,7 @@ from tests.conftest import StartServer
 from tests.reliability.body_check import check_cut_bodies, check_whole_bodies
 
 
-def test_a_body_cut_anywhere_is_refused_and_stores_nothing(start_server: StartServer) -> None:
+def test_body_truncated_at_any_byte_is_rejected_and_not_stored(start_server: StartServer) -> None:
     """R-09: the bodies are truncated at every byte. The same bodies are stored when they are complete."""
     server = start_server(workers=2)
     check_cut_bodies(server, server.client())

@@ -87,7 +87,7 @@ def operations(records: list[Record]) -> list[str]:
 # -- the configuration -----------------------------------------------------------------------------------------------
 
 
-def test_a_bucket_has_no_access_logs_at_first(s3: Any, source: str) -> None:
+def test_access_logging_is_off_for_a_new_bucket(s3: Any, source: str) -> None:
     assert "LoggingEnabled" not in s3.get_bucket_logging(Bucket=source)
 
 
@@ -100,19 +100,19 @@ def test_a_bucket_has_no_access_logs_at_first(s3: Any, source: str) -> None:
         {"TargetGrants": [{"Grantee": {"Type": "Group", "URI": ALL_USERS}, "Permission": "READ"}]},
     ],
 )
-def test_the_configuration_comes_back_as_it_was_given(s3: Any, source: str, target: str, more: Any) -> None:
+def test_logging_configuration_round_trips(s3: Any, source: str, target: str, more: Any) -> None:
     switch_on(s3, source, target, "logs & <more>/", **more)
     found = s3.get_bucket_logging(Bucket=source)["LoggingEnabled"]
     assert found == {"TargetBucket": target, "TargetPrefix": "logs & <more>/", **more}
 
 
-def test_dates_of_a_partitioned_prefix_are_those_of_events_by_default(s3: Any, source: str, target: str) -> None:
+def test_partition_date_source_defaults_to_event_time(s3: Any, source: str, target: str) -> None:
     switch_on(s3, source, target, TargetObjectKeyFormat={"PartitionedPrefix": {}})
     found = s3.get_bucket_logging(Bucket=source)["LoggingEnabled"]["TargetObjectKeyFormat"]
     assert found == {"PartitionedPrefix": {"PartitionDateSource": "EventTime"}}
 
 
-def test_an_empty_document_switches_access_logs_off(s3: Any, source: str, target: str) -> None:
+def test_empty_logging_status_disables_access_logging(s3: Any, source: str, target: str) -> None:
     switch_on(s3, source, target)
     s3.put_bucket_logging(Bucket=source, BucketLoggingStatus={})
     assert "LoggingEnabled" not in s3.get_bucket_logging(Bucket=source)
@@ -132,7 +132,9 @@ def test_an_empty_document_switches_access_logs_off(s3: Any, source: str, target
         "<Permission>READ_ACP</Permission></Grant></TargetGrants>",
     ],
 )
-def test_documents_that_break_the_schema_are_malformed(server: RunningServer, source: str, inside: str) -> None:
+def test_configuration_that_violates_the_schema_is_malformed_xml(
+    server: RunningServer, source: str, inside: str
+) -> None:
     document = f"<BucketLoggingStatus><LoggingEnabled>{inside}</LoggingEnabled></BucketLoggingStatus>".encode()
     reply = raw.request(server, "PUT", f"/{source}?logging", document)
     assert (reply.status, reply.code) == (400, "MalformedXML")
@@ -145,7 +147,7 @@ def test_the_target_bucket_must_exist_and_have_the_same_owner(server: RunningSer
     assert "LoggingEnabled" not in s3.get_bucket_logging(Bucket=source)
 
 
-def test_the_target_bucket_must_not_retain_objects_by_default(s3: Any, source: str) -> None:
+def test_target_bucket_must_not_have_default_retention(s3: Any, source: str) -> None:
     locked = created(s3, "locked", ObjectLockEnabledForBucket=True)
     switch_on(s3, source, locked)
     rule = {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}
@@ -155,7 +157,7 @@ def test_the_target_bucket_must_not_retain_objects_by_default(s3: Any, source: s
     assert refused(s3, source, locked) == INVALID_TARGET
 
 
-def test_requesters_must_not_pay_in_the_target_bucket(s3: Any, source: str, target: str) -> None:
+def test_target_bucket_must_not_use_requester_pays(s3: Any, source: str, target: str) -> None:
     s3.put_bucket_request_payment(Bucket=target, RequestPaymentConfiguration={"Payer": "Requester"})
     assert refused(s3, source, target) == INVALID_TARGET
 
@@ -178,7 +180,7 @@ def test_only_the_owner_may_read_or_change_the_configuration(server: RunningServ
     assert refusal(alice.put_bucket_logging, Bucket=source, BucketLoggingStatus={}) == (403, "AccessDenied")
 
 
-def test_a_server_without_a_data_directory_refuses_access_logs(tmp_path: Any) -> None:
+def test_server_without_a_data_directory_rejects_access_logging(tmp_path: Any) -> None:
     environ = {"BLEEPSTORE_METADATA_ENGINE": "memory", "BLEEPSTORE_STORAGE_BACKEND": "memory"}
     server = RunningServer(tmp_path / "data", environ=environ)
     try:
@@ -193,7 +195,9 @@ def test_a_server_without_a_data_directory_refuses_access_logs(tmp_path: Any) ->
 # -- the records -----------------------------------------------------------------------------------------------------
 
 
-def test_a_record_has_every_field_in_its_place(server: RunningServer, s3: Any, source: str, target: str) -> None:
+def test_log_record_has_the_expected_value_in_every_field(
+    server: RunningServer, s3: Any, source: str, target: str
+) -> None:
     switch_on(s3, source, target)
     key, target_path = "a b/ü+c", f"/{source}/a%20b/%C3%BC%2Bc"
     began_s = int(time.time())
@@ -236,7 +240,7 @@ def test_a_record_has_every_field_in_its_place(server: RunningServer, s3: Any, s
     assert (wrote["status"], wrote["bytes_sent"], wrote["object_size"]) == ("200", "-", "10")
 
 
-def test_operations_have_the_names_that_aws_gives_them(s3: Any, source: str, target: str) -> None:
+def test_log_records_use_aws_operation_names(s3: Any, source: str, target: str) -> None:
     switch_on(s3, source, target)
     s3.put_object(Bucket=source, Key="k", Body=b"k")
     s3.head_object(Bucket=source, Key="k")
@@ -263,7 +267,7 @@ def test_operations_have_the_names_that_aws_gives_them(s3: Any, source: str, tar
     assert of_operation(records, "REST.GET.BUCKET")["key"] == "-"
 
 
-def test_presigned_anonymous_and_refused_requests_are_told_apart(
+def test_log_records_distinguish_presigned_anonymous_and_rejected_requests(
     server: RunningServer, s3: Any, source: str, target: str
 ) -> None:
     s3.put_object(Bucket=source, Key="open", Body=b"open", ACL="public-read")
@@ -298,7 +302,7 @@ def test_presigned_anonymous_and_refused_requests_are_told_apart(
     assert all("Amz-Signature=XXXXXXXX" in uri for uri in presigned)
 
 
-def test_a_repeated_read_has_a_record_each_time(s3: Any, source: str, target: str) -> None:
+def test_reads_served_from_the_cache_are_each_logged(s3: Any, source: str, target: str) -> None:
     s3.put_object(Bucket=source, Key="k", Body=b"k")
     for _ in range(5):
         s3.get_object(Bucket=source, Key="k")["Body"].read()  # the response is already cached when logging begins
@@ -325,7 +329,7 @@ def test_a_partitioned_prefix_has_account_region_bucket_and_day(
     assert re.fullmatch(f"logs/000000000000/us-east-1/{source}/{day}-{clock}-[0-9A-F]{{16}}", entry["Key"])
 
 
-def test_log_objects_belong_to_the_targets_owner_and_have_the_grants(
+def test_log_objects_belong_to_the_target_bucket_owner_and_have_the_target_grants(
     server: RunningServer, s3: Any, source: str, target: str
 ) -> None:
     grant = {"Grantee": {"Type": "CanonicalUser", "ID": ALICE["id"]}, "Permission": "READ"}
@@ -344,7 +348,7 @@ def test_log_objects_belong_to_the_targets_owner_and_have_the_grants(
     }
 
 
-def test_a_later_block_of_public_acls_keeps_log_objects_private(s3: Any, source: str, target: str) -> None:
+def test_blocking_public_acls_later_keeps_log_objects_private(s3: Any, source: str, target: str) -> None:
     switch_on(s3, source, target, TargetGrants=[{"Grantee": {"Type": "Group", "URI": ALL_USERS}, "Permission": "READ"}])
     s3.put_public_access_block(Bucket=target, PublicAccessBlockConfiguration={"BlockPublicAcls": True})
     s3.head_bucket(Bucket=source)
@@ -354,7 +358,7 @@ def test_a_later_block_of_public_acls_keeps_log_objects_private(s3: Any, source:
     assert [each["Grantee"].get("ID") for each in grants] == [ROOT_ID]
 
 
-def test_log_objects_are_encrypted_as_their_bucket_says(s3: Any, source: str, target: str) -> None:
+def test_log_objects_use_the_target_buckets_default_encryption(s3: Any, source: str, target: str) -> None:
     default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms"}}
     s3.put_bucket_encryption(Bucket=target, ServerSideEncryptionConfiguration={"Rules": [default]})
     switch_on(s3, source, target)
@@ -365,7 +369,7 @@ def test_log_objects_are_encrypted_as_their_bucket_says(s3: Any, source: str, ta
     assert s3.head_object(Bucket=target, Key=entry["Key"])["ServerSideEncryption"] == "aws:kms"
 
 
-def test_a_bucket_may_log_into_itself_without_records_about_deliveries(s3: Any, source: str, target: str) -> None:
+def test_bucket_that_logs_to_itself_does_not_log_its_own_deliveries(s3: Any, source: str, target: str) -> None:
     switch_on(s3, source, source, "logs/")
     s3.put_object(Bucket=source, Key="k", Body=b"k")
     wait_for(s3, source, "logs/", lambda records: "REST.PUT.OBJECT" in operations(records))
@@ -433,7 +437,7 @@ def test_expired_objects_have_a_record(tmp_path: Any) -> None:
         server.kill9()
 
 
-def test_tls_and_visits_of_websites_are_recorded(tmp_path: Any) -> None:
+def test_tls_details_and_website_requests_are_logged(tmp_path: Any) -> None:
     certificate = str(self_signed(tmp_path))
     flags = ("--server.tls.cert_file", certificate, "--server.tls.key_file", certificate)
     server = RunningServer(

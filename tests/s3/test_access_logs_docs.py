@@ -17,7 +17,7 @@ PAGE = (ROOT / "docs/access-logs.md").read_text()
 
 
 @pytest.mark.full
-def test_the_commands_of_the_manual_deliver_a_log(tmp_path: Path) -> None:
+def test_documented_commands_enable_download_and_disable_access_logs(tmp_path: Path) -> None:
     server = RunningServer(tmp_path / "data", module="tests.s3.access_logs_often")
     try:
         aws = AwsCli(server.start(), tmp_path)

@@ -55,7 +55,7 @@ def theirs(crowd: Crowd) -> str:
 
 
 @own_server_only
-def test_a_new_bucket_is_its_owners_alone(crowd: Crowd) -> None:
+def test_new_bucket_grants_full_control_to_its_owner_only(crowd: Crowd) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
     answer = crowd.alice.s3.get_bucket_acl(Bucket=name)
@@ -68,7 +68,7 @@ def test_a_new_bucket_is_its_owners_alone(crowd: Crowd) -> None:
     ]
 
 
-def test_an_object_is_its_writers(crowd: Crowd, theirs: str) -> None:
+def test_object_is_owned_by_its_writer(crowd: Crowd, theirs: str) -> None:
     answer = crowd.bob.s3.get_object_acl(Bucket=theirs, Key="his")
     assert answer["Owner"]["ID"] == crowd.bob.id
     assert shown(answer) == [(crowd.bob.id, "FULL_CONTROL")]
@@ -83,7 +83,7 @@ def test_an_object_is_its_writers(crowd: Crowd, theirs: str) -> None:
         ("authenticated-read", [("http://acs.amazonaws.com/groups/global/AuthenticatedUsers", "READ")]),
     ],
 )
-def test_canned_acls_stand_for_grants(crowd: Crowd, canned: str, extra: list[tuple[str, str]]) -> None:
+def test_canned_acls_expand_to_grants(crowd: Crowd, canned: str, extra: list[tuple[str, str]]) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name, ACL=canned)
     own = [(crowd.alice.id, "FULL_CONTROL")]
@@ -110,14 +110,14 @@ def acl_target(request: pytest.FixtureRequest, crowd: Crowd, theirs: str) -> str
     return f"/{theirs}?acl" if request.param == "bucket" else f"/{theirs}/hers?acl"
 
 
-def test_grants_in_headers_are_the_whole_acl(crowd: Crowd, theirs: str) -> None:
+def test_grant_headers_replace_the_whole_acl(crowd: Crowd, theirs: str) -> None:
     arguments = {"GrantRead": f'id="{crowd.bob.id}", uri="{ALL_USERS}"', "GrantWriteACP": f"id={crowd.bob.id}"}
     crowd.alice.s3.put_object_acl(Bucket=theirs, Key="hers", **arguments)
     answer = shown(crowd.alice.s3.get_object_acl(Bucket=theirs, Key="hers"))
     assert sorted(answer) == sorted([(crowd.bob.id, "READ"), (ALL_USERS, "READ"), (crowd.bob.id, "WRITE_ACP")])
 
 
-def test_a_document_is_the_whole_acl(crowd: Crowd, acl_target: str) -> None:
+def test_acl_in_the_request_body_replaces_the_whole_acl(crowd: Crowd, acl_target: str) -> None:
     body = policy(crowd.alice.id, (*user(crowd.bob.id), "READ_ACP"))
     assert crowd.request("PUT", acl_target, body, by=crowd.alice).status == 200
     document = crowd.request("GET", acl_target, by=crowd.bob)
@@ -126,7 +126,7 @@ def test_a_document_is_the_whole_acl(crowd: Crowd, acl_target: str) -> None:
     assert b'xsi:type="CanonicalUser"' in document.body
 
 
-def test_groups_are_shown_before_users_and_else_grants_in_the_order_given(crowd: Crowd, acl_target: str) -> None:
+def test_group_grants_are_listed_first_and_order_is_otherwise_preserved(crowd: Crowd, acl_target: str) -> None:
     group = ("Group", f"<URI>{ALL_USERS}</URI>")
     me, him = user(crowd.alice.id), user(crowd.bob.id)
     body = policy(crowd.alice.id, (*me, "FULL_CONTROL"), (*group, "READ_ACP"), (*him, "READ"), (*group, "READ"))
@@ -136,7 +136,7 @@ def test_groups_are_shown_before_users_and_else_grants_in_the_order_given(crowd:
     assert given == ["READ_ACP", "READ", "FULL_CONTROL", "READ"]
 
 
-def test_the_owner_may_always_put_things_right(crowd: Crowd, theirs: str) -> None:
+def test_owner_keeps_access_when_the_acl_has_no_grants(crowd: Crowd, theirs: str) -> None:
     """Even if an ACL has no grants, the owner can still read and write the bucket, the object and the ACL."""
     for target in (f"/{theirs}?acl", f"/{theirs}/hers?acl"):
         assert crowd.request("PUT", target, policy(crowd.alice.id), by=crowd.alice).status == 200
@@ -174,7 +174,7 @@ def refusals(crowd: Crowd) -> Iterator[tuple[str, bytes, dict[str, str], int, st
     yield "too many grants", policy(mine, *[(*user(his), "READ")] * 101), {}, 400, "MalformedACLError"
 
 
-def test_what_is_no_acl_is_refused_and_changes_nothing(crowd: Crowd, acl_target: str) -> None:
+def test_invalid_acl_is_rejected_and_changes_nothing(crowd: Crowd, acl_target: str) -> None:
     before = crowd.request("GET", acl_target, by=crowd.alice).body
     for what, body, headers, status, code in refusals(crowd):
         reply = crowd.request("PUT", acl_target, body, by=crowd.alice, headers=headers)
@@ -182,7 +182,7 @@ def test_what_is_no_acl_is_refused_and_changes_nothing(crowd: Crowd, acl_target:
     assert crowd.request("GET", acl_target, by=crowd.alice).body == before
 
 
-def test_a_new_acl_leaves_the_object_as_it_was(crowd: Crowd, theirs: str) -> None:
+def test_changing_an_acl_keeps_the_objects_etag_date_and_body(crowd: Crowd, theirs: str) -> None:
     before = crowd.alice.s3.head_object(Bucket=theirs, Key="hers")
     crowd.alice.s3.put_object_acl(Bucket=theirs, Key="hers", ACL="public-read")
     after = crowd.alice.s3.head_object(Bucket=theirs, Key="hers")
@@ -214,7 +214,7 @@ def test_each_version_has_an_acl_of_its_own(crowd: Crowd, theirs: str) -> None:
 # -- enforcement -------------------------------------------------------------------------------------------------
 
 
-def test_the_buckets_owner_may_delete_but_not_read_what_another_wrote(crowd: Crowd, theirs: str) -> None:
+def test_bucket_owner_may_delete_but_not_read_another_users_object(crowd: Crowd, theirs: str) -> None:
     assert refusal(crowd.alice.s3.get_object, Bucket=theirs, Key="his") == (403, "AccessDenied")
     assert refusal(crowd.alice.s3.get_object_acl, Bucket=theirs, Key="his") == (403, "AccessDenied")
     assert refusal(crowd.alice.s3.put_object_acl, Bucket=theirs, Key="his", ACL="private") == (403, "AccessDenied")
@@ -232,7 +232,7 @@ def test_the_buckets_owner_may_delete_but_not_read_what_another_wrote(crowd: Cro
         ("GrantFullControl", {"GET ", "PUT k", "GET ?acl", "PUT ?acl"}),
     ],
 )
-def test_a_bucket_grant_allows_what_it_says(crowd: Crowd, grant: str, allowed: set[str]) -> None:
+def test_bucket_grant_allows_only_the_matching_operations(crowd: Crowd, grant: str, allowed: set[str]) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name, **{grant: f"id={crowd.bob.id}"})
     targets = {"GET ": f"/{name}", "PUT k": f"/{name}/k", "GET ?acl": f"/{name}?acl", "PUT ?acl": f"/{name}?acl"}
@@ -257,7 +257,7 @@ def test_a_bucket_grant_allows_what_it_says(crowd: Crowd, grant: str, allowed: s
         ("GrantFullControl", {"GET ", "GET ?acl", "PUT ?acl"}),
     ],
 )
-def test_an_object_grant_allows_what_it_says(crowd: Crowd, grant: str, allowed: set[str]) -> None:
+def test_object_grant_allows_only_the_matching_operations(crowd: Crowd, grant: str, allowed: set[str]) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
     crowd.alice.s3.put_object(Bucket=name, Key="k", Body=b"", **{grant: f"id={crowd.bob.id}"})
@@ -274,7 +274,7 @@ def dashed(grant: str) -> str:
     return names.get(grant.removeprefix("Grant"), "full-control")
 
 
-def test_an_absent_key_is_told_to_those_who_may_list(crowd: Crowd) -> None:
+def test_missing_key_is_revealed_only_to_callers_who_may_list(crowd: Crowd) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
     target = f"/{name}/none?acl"
@@ -285,7 +285,7 @@ def test_an_absent_key_is_told_to_those_who_may_list(crowd: Crowd) -> None:
     assert crowd.request("GET", target).code == "NoSuchKey"
 
 
-def test_a_hidden_key_names_its_marker(crowd: Crowd) -> None:
+def test_acl_and_tagging_errors_for_a_deleted_key_report_the_delete_marker(crowd: Crowd) -> None:
     name, s3 = fresh_name(), crowd.alice.s3
     s3.create_bucket(Bucket=name)
     s3.put_bucket_versioning(Bucket=name, VersioningConfiguration={"Status": "Enabled"})
@@ -314,7 +314,7 @@ def own(person: Person, bucket: str, ownership: str) -> None:
     )
 
 
-def test_ownership_controls_are_absent_set_and_absent_again(crowd: Crowd) -> None:
+def test_ownership_controls_can_be_set_read_and_deleted(crowd: Crowd) -> None:
     name, s3 = fresh_name(), crowd.alice.s3
     s3.create_bucket(Bucket=name)
     missing = (404, "OwnershipControlsNotFoundError")
@@ -328,7 +328,7 @@ def test_ownership_controls_are_absent_set_and_absent_again(crowd: Crowd) -> Non
         assert refusal(s3.get_bucket_ownership_controls, Bucket=name) == missing
 
 
-def test_ownership_comes_with_the_creation(crowd: Crowd) -> None:
+def test_object_ownership_can_be_set_at_bucket_creation(crowd: Crowd) -> None:
     name, s3 = fresh_name(), crowd.alice.s3
     s3.create_bucket(Bucket=name, ObjectOwnership="BucketOwnerEnforced")
     answer = s3.get_bucket_ownership_controls(Bucket=name)["OwnershipControls"]
@@ -364,7 +364,7 @@ def test_enforced_ownership_switches_acls_off(crowd: Crowd, theirs: str) -> None
     assert crowd.request("GET", f"/{theirs}/his").body == b"his"
 
 
-def test_without_acls_only_the_buckets_own_account_may_write_as_private(crowd: Crowd, theirs: str) -> None:
+def test_with_acls_disabled_only_the_bucket_owner_may_send_the_private_acl(crowd: Crowd, theirs: str) -> None:
     """From another account, the ACL "private" would request an object that the bucket owner cannot read."""
     crowd.alice.s3.put_bucket_acl(Bucket=theirs, ACL="private")
     own(crowd.alice, theirs, "BucketOwnerEnforced")
@@ -395,6 +395,6 @@ def test_preferred_ownership_gives_objects_to_the_buckets_owner(crowd: Crowd, th
         b"<Tagging/>",
     ],
 )
-def test_what_is_no_ownership_document_is_refused(crowd: Crowd, theirs: str, body: bytes) -> None:
+def test_malformed_ownership_controls_are_rejected(crowd: Crowd, theirs: str, body: bytes) -> None:
     reply = crowd.request("PUT", f"/{theirs}?ownershipControls", body, by=crowd.alice)
     assert (reply.status, reply.code) == (400, "MalformedXML")

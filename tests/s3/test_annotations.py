@@ -70,7 +70,7 @@ def test_an_annotation_is_put_read_listed_replaced_and_deleted(s3: Any, bucket: 
     assert names(s3, bucket) == []
 
 
-def test_pages_are_in_order_and_complete(s3: Any, bucket: str) -> None:
+def test_annotation_listing_pages_are_ordered_and_complete(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     wanted = sorted([*(f"n{number:02}" for number in range(7)), "é", "other"], key=str.encode)
     for name in reversed(wanted):
@@ -88,7 +88,7 @@ def test_pages_are_in_order_and_complete(s3: Any, bucket: str) -> None:
     assert refusal(names, **bad, ContinuationToken="?") == (400, "InvalidArgument")
 
 
-def test_payloads_have_limits_and_are_text(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_payload_must_be_non_empty_utf8_within_the_size_limit(server: RunningServer, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     largest = b"x" * (MIB - 2) + "é".encode()
     put(s3, bucket, "largest", largest)
@@ -114,21 +114,21 @@ def test_payloads_have_limits_and_are_text(server: RunningServer, s3: Any, bucke
         ("é" * 257, "AnnotationNameTooLong"),
     ],
 )
-def test_names_follow_rules(s3: Any, bucket: str, name: str, code: str) -> None:
+def test_invalid_annotation_names_are_rejected(s3: Any, bucket: str, name: str, code: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     assert refusal(put, s3=s3, bucket=bucket, name=name) == (400, code)
     put(s3, bucket, "é" * 256)
     assert names(s3, bucket) == ["é" * 256]
 
 
-def test_an_absent_object_has_no_annotations(s3: Any, bucket: str) -> None:
+def test_annotation_operations_on_a_missing_object_return_no_such_key(s3: Any, bucket: str) -> None:
     for call in (put, get, names):
         assert refusal(call, s3=s3, bucket=bucket) == (404, "NoSuchKey")
     missing = {"Bucket": bucket, "Key": "k", "AnnotationName": "a"}
     assert refusal(s3.delete_object_annotation, **missing) == (404, "NoSuchKey")
 
 
-def test_a_condition_compares_the_object(s3: Any, bucket: str) -> None:
+def test_object_if_match_is_compared_with_the_objects_etag(s3: Any, bucket: str) -> None:
     etag = s3.put_object(Bucket=bucket, Key="k", Body=b"1")["ETag"]
     put(s3, bucket, ObjectIfMatch=etag)
     s3.put_object(Bucket=bucket, Key="k", Body=b"2")
@@ -140,7 +140,7 @@ def test_a_condition_compares_the_object(s3: Any, bucket: str) -> None:
     assert names(s3, bucket) == ["a"]
 
 
-def test_each_version_has_its_own(s3: Any, bucket: str) -> None:
+def test_each_version_has_its_own_annotations(s3: Any, bucket: str) -> None:
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     old, new = (s3.put_object(Bucket=bucket, Key="k", Body=body)["VersionId"] for body in (b"1", b"2"))
     assert put(s3, bucket, "old", VersionId=old)["ObjectVersionId"] == old
@@ -159,7 +159,7 @@ def test_each_version_has_its_own(s3: Any, bucket: str) -> None:
 
 
 @pytest.mark.needs_sqlite
-def test_annotations_are_encrypted_as_their_object_is(encrypting: RunningServer) -> None:
+def test_annotations_use_their_objects_encryption(encrypting: RunningServer) -> None:
     s3, bucket = encrypting.client(), fresh_name()
     s3.create_bucket(Bucket=bucket)
     secret, open_text = b"a secret annotation " * 5_000, b"an open annotation"
@@ -174,7 +174,7 @@ def test_annotations_are_encrypted_as_their_object_is(encrypting: RunningServer)
     assert secret[:20] not in stored
 
 
-def test_an_object_with_a_customers_key_has_none(s3: Any, bucket: str) -> None:
+def test_sse_c_object_cannot_have_annotations(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"", SSECustomerAlgorithm="AES256", SSECustomerKey="k" * 32)
     assert refusal(put, s3=s3, bucket=bucket) == (400, "InvalidRequest")
     assert refusal(get, s3=s3, bucket=bucket) == (404, "NoSuchAnnotation")
@@ -198,7 +198,7 @@ def test_a_lock_protects_annotations_from_deletion(crowd: Crowd) -> None:
     assert names(s3, bucket) == []
 
 
-def test_annotations_are_the_owners_unless_a_policy_says_more(crowd: Crowd) -> None:
+def test_only_the_owner_may_access_annotations_unless_a_policy_allows_others(crowd: Crowd) -> None:
     alice, bob, bucket = crowd.alice.s3, crowd.bob.s3, fresh_name()
     alice.create_bucket(Bucket=bucket)
     alice.put_object(Bucket=bucket, Key="k", Body=b"")
@@ -229,7 +229,7 @@ def test_annotations_are_the_owners_unless_a_policy_says_more(crowd: Crowd) -> N
 # -- storage -----------------------------------------------------------------------------------------------------
 
 
-def test_annotations_outlive_a_kill(tmp_path: Any) -> None:
+def test_annotations_survive_a_kill(tmp_path: Any) -> None:
     server = RunningServer(tmp_path / "data")
     try:
         s3 = server.start().client()
@@ -245,7 +245,7 @@ def test_annotations_outlive_a_kill(tmp_path: Any) -> None:
 @pytest.mark.any_storage
 @pytest.mark.needs_sqlite
 @pytest.mark.full
-def test_a_backup_has_them(tmp_path: Any) -> None:
+def test_annotations_survive_backup_and_restore(tmp_path: Any) -> None:
     server = RunningServer(tmp_path / "data")
 
     def run(*arguments: str) -> None:

@@ -64,7 +64,7 @@ def test_a_copy_has_the_annotations_unless_they_are_excluded(s3: Any, bucket: st
     assert texts(s3, bucket, "without") == {}
 
 
-def test_a_presigned_url_can_exclude_them(s3: Any, bucket: str) -> None:
+def test_presigned_copy_can_exclude_annotations(s3: Any, bucket: str) -> None:
     annotated(s3, bucket)
     source = {"Bucket": bucket, "Key": "k"}
     url = s3.generate_presigned_url(
@@ -75,14 +75,14 @@ def test_a_presigned_url_can_exclude_them(s3: Any, bucket: str) -> None:
     assert texts(s3, bucket, "copy") == {}
 
 
-def test_an_unknown_directive_is_refused(s3: Any, bucket: str) -> None:
+def test_unknown_annotation_directive_is_rejected(s3: Any, bucket: str) -> None:
     annotated(s3, bucket)
     assert refusal(copy, s3=s3, bucket=bucket, AnnotationDirective="MOVE") == (400, "InvalidArgument")
 
 
 @pytest.mark.parametrize("before", [{}, {"ServerSideEncryption": "AES256"}])
 @pytest.mark.parametrize("after", [{}, {"ServerSideEncryption": "AES256"}, {"ServerSideEncryption": "aws:kms"}])
-def test_an_object_copied_onto_itself_keeps_them(s3: Any, bucket: str, before: Any, after: Any) -> None:
+def test_object_copied_onto_itself_keeps_its_annotations(s3: Any, bucket: str, before: Any, after: Any) -> None:
     annotated(s3, bucket, **before)
     copy(s3, bucket, "k", MetadataDirective="REPLACE", Metadata={"new": "1"}, **after)
     assert texts(s3, bucket, "k") == TEXTS
@@ -90,14 +90,14 @@ def test_an_object_copied_onto_itself_keeps_them(s3: Any, bucket: str, before: A
     assert found.get("ServerSideEncryption") == after.get("ServerSideEncryption")
 
 
-def test_a_copy_with_a_customers_key_has_none(s3: Any, bucket: str) -> None:
+def test_sse_c_copy_is_rejected_unless_annotations_are_excluded(s3: Any, bucket: str) -> None:
     annotated(s3, bucket)
     customer = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
     assert refusal(copy, s3=s3, bucket=bucket, **customer) == (400, "InvalidRequest")
     copy(s3, bucket, AnnotationDirective="EXCLUDE", **customer)
 
 
-def test_copying_them_needs_permissions(crowd: Crowd) -> None:
+def test_copying_annotations_needs_permission_to_get_and_put_annotations(crowd: Crowd) -> None:
     alice, bob, bucket = crowd.alice.s3, crowd.bob.s3, fresh_name()
     alice.create_bucket(Bucket=bucket)
     annotated(alice, bucket)
@@ -122,7 +122,7 @@ def test_copying_them_needs_permissions(crowd: Crowd) -> None:
 
 
 @pytest.mark.parametrize("versioning", [None, "Enabled"])
-def test_a_renamed_object_keeps_them(s3: Any, bucket: str, versioning: str | None) -> None:
+def test_renamed_object_keeps_its_annotations(s3: Any, bucket: str, versioning: str | None) -> None:
     if versioning:
         s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": versioning})
     annotated(s3, bucket)
@@ -132,7 +132,7 @@ def test_a_renamed_object_keeps_them(s3: Any, bucket: str, versioning: str | Non
 
 @pytest.mark.any_storage
 @pytest.mark.needs_sqlite
-def test_the_sweep_leaves_nothing_of_deleted_versions(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_sweep_removes_the_annotations_of_deleted_versions(server: RunningServer, s3: Any, bucket: str) -> None:
     annotated(s3, bucket)
     annotated(s3, bucket, "kept")
     s3.delete_object(Bucket=bucket, Key="k")

@@ -42,7 +42,7 @@ def body(s3: Any, **named: Any) -> bytes:
 
 
 @pytest.mark.parametrize("first", [b"", b"small", LARGE], ids=["empty", "small", "large"])
-def test_an_object_grows(crowd: Crowd, bucket: str, first: bytes) -> None:
+def test_append_extends_the_object_and_keeps_its_metadata(crowd: Crowd, bucket: str, first: bytes) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "log"}
     s3.put_object(**named, Body=first, ContentType="text/x", Tagging="a=b", Metadata={"m": "1"})
     content, etags = first, set()
@@ -68,7 +68,7 @@ def test_an_object_grows(crowd: Crowd, bucket: str, first: bytes) -> None:
     assert "Uploads" not in s3.list_multipart_uploads(Bucket=bucket)
 
 
-def test_offset_0_creates_an_object_and_others_do_not(crowd: Crowd, bucket: str) -> None:
+def test_append_at_offset_0_creates_an_object_and_invalid_appends_are_rejected(crowd: Crowd, bucket: str) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "log"}
     assert refusal(s3.put_object, **named, Body=b"x", WriteOffsetBytes=1) == WRONG_OFFSET
     assert s3.put_object(**named, Body=b"one", WriteOffsetBytes=0, ContentType="text/x")["Size"] == 3
@@ -87,7 +87,7 @@ def test_offset_0_creates_an_object_and_others_do_not(crowd: Crowd, bucket: str)
     assert body(s3, **named) == b"one"
 
 
-def test_an_object_of_parts_grows(crowd: Crowd, bucket: str) -> None:
+def test_append_extends_a_multipart_object(crowd: Crowd, bucket: str) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "log"}
     upload_id = s3.create_multipart_upload(**named)["UploadId"]
     bodies = [b"1" * (5 << 20), b"2"]
@@ -104,7 +104,7 @@ def test_an_object_of_parts_grows(crowd: Crowd, bucket: str) -> None:
     assert s3.get_object(**named, PartNumber=9)["Body"].read() == b"4"
 
 
-def test_with_versions_each_append_makes_one(crowd: Crowd, bucket: str) -> None:
+def test_each_append_creates_a_version_in_a_versioned_bucket(crowd: Crowd, bucket: str) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "log"}
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     versions = [
@@ -118,7 +118,7 @@ def test_with_versions_each_append_makes_one(crowd: Crowd, bucket: str) -> None:
     assert body(s3, **named, VersionId=versions[2]) == b"onetwothree"
 
 
-def test_of_all_who_append_at_one_offset_one_succeeds(crowd: Crowd, bucket: str) -> None:
+def test_concurrent_appends_neither_lose_nor_duplicate_data(crowd: Crowd, bucket: str) -> None:
     """Writers that retry with the new size lose no data and write no data twice."""
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "log"}
     s3.put_object(**named, Body=b"")
@@ -141,7 +141,7 @@ def test_of_all_who_append_at_one_offset_one_succeeds(crowd: Crowd, bucket: str)
     assert sorted(body(s3, **named).split(b",")[:-1]) == [b"%04d" % number for number in range(40)]
 
 
-def test_who_may_not_read_cannot_find_out_the_size(crowd: Crowd, bucket: str) -> None:
+def test_append_without_read_permission_does_not_reveal_the_size(crowd: Crowd, bucket: str) -> None:
     crowd.root.s3.put_object(Bucket=bucket, Key="log", Body=b"one")
     policy = (
         '{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:PutObject", '
@@ -156,7 +156,7 @@ def test_who_may_not_read_cannot_find_out_the_size(crowd: Crowd, bucket: str) ->
 
 @pytest.mark.needs_sqlite
 @pytest.mark.full
-def test_the_10000th_part_is_the_last_until_the_object_is_copied(start_server: StartServer) -> None:
+def test_append_beyond_10000_parts_is_rejected_until_the_object_is_copied(start_server: StartServer) -> None:
     server = start_server()
     s3, named = server.client(read_timeout=120), {"Bucket": "full", "Key": "log"}
     s3.create_bucket(Bucket="full")
@@ -183,7 +183,7 @@ def test_the_10000th_part_is_the_last_until_the_object_is_copied(start_server: S
     assert body(s3, Bucket="full", Key="copy") == b"x" * PARTS + b"y"
 
 
-def test_encrypted_objects_grow(start_server: StartServer) -> None:
+def test_append_extends_encrypted_objects(start_server: StartServer) -> None:
     server = start_server(environ={"BLEEPSTORE_ENCRYPTION_KEYS": ring("master")})
     s3 = server.client()
     s3.create_bucket(Bucket="sealed")
@@ -209,7 +209,7 @@ def test_encrypted_objects_grow(start_server: StartServer) -> None:
 
 
 @pytest.mark.parametrize("count", [4, pytest.param(12, marks=pytest.mark.full)])
-def test_what_was_appended_survives_a_kill(start_server: StartServer, count: int) -> None:
+def test_appended_data_survives_a_kill(start_server: StartServer, count: int) -> None:
     server = start_server()
     s3, named = server.client(), {"Bucket": "killed", "Key": "log"}
     s3.create_bucket(Bucket="killed")
@@ -224,7 +224,7 @@ def test_what_was_appended_survives_a_kill(start_server: StartServer, count: int
 
 @pytest.mark.beside_the_server
 @pytest.mark.parametrize("sweeps", [1, pytest.param(3, marks=pytest.mark.full)])
-def test_the_sweep_keeps_what_is_needed_and_nothing_else(start_server: StartServer, sweeps: int) -> None:
+def test_sweep_keeps_shared_blobs_until_their_last_object_is_deleted(start_server: StartServer, sweeps: int) -> None:
     """The test combines appends, copies and renames so that they share blobs in every possible way."""
     grace = ("--storage.garbage_grace_s", "1")
     server = start_server(*grace)

@@ -86,7 +86,7 @@ def unpacked(reply: raw.Reply) -> list[tuple[str, bytes]]:
 
 
 @pytest.mark.parametrize("kind", ["tar", "zip"])
-def test_everything_below_a_prefix(crowd: Crowd, bucket: str, kind: str) -> None:
+def test_archive_contains_every_object_under_the_prefix(crowd: Crowd, bucket: str, kind: str) -> None:
     reply = crowd.request("GET", target(bucket, kind, prefix="train/"), by=crowd.alice)
     assert unpacked(reply) == [(key, OBJECTS[key]) for key in BELOW]
     assert reply.headers["content-disposition"] == f"attachment; filename*=UTF-8''train.{kind}"
@@ -96,7 +96,7 @@ def test_everything_below_a_prefix(crowd: Crowd, bucket: str, kind: str) -> None
 
 
 @pytest.mark.parametrize("kind", ["tar", "zip"])
-def test_a_list_keeps_its_order_and_its_repetitions(crowd: Crowd, bucket: str, kind: str) -> None:
+def test_archive_of_listed_keys_keeps_their_order_and_duplicates(crowd: Crowd, bucket: str, kind: str) -> None:
     keys = ["train/3.bin", ODD, "other/4.txt", "train/1.txt", "train/2.bin"]
     assert unpacked(listed(crowd, bucket, keys, crowd.alice, kind)) == [(key, OBJECTS[key]) for key in keys]
     if kind == "tar":
@@ -106,7 +106,7 @@ def test_a_list_keeps_its_order_and_its_repetitions(crowd: Crowd, bucket: str, k
 
 
 @pytest.mark.parametrize("kind", ["tar", "zip"])
-def test_many_objects(crowd: Crowd, own: str, kind: str) -> None:
+def test_archive_spans_several_listing_pages(crowd: Crowd, own: str, kind: str) -> None:
     """The archive has more objects than fit in one listing page or one batch."""
     files = [(f"{number:05d}", b"%d" % number) for number in range(1_100)]
     metadata = {"snowball-auto-extract": "true"}
@@ -115,7 +115,7 @@ def test_many_objects(crowd: Crowd, own: str, kind: str) -> None:
     assert unpacked(reply) == files
 
 
-def test_a_presigned_url_needs_no_header(crowd: Crowd, bucket: str) -> None:
+def test_archive_can_be_downloaded_with_a_presigned_url(crowd: Crowd, bucket: str) -> None:
     server = crowd.server
     request = AWSRequest("GET", f"{server.endpoint}{target(bucket, prefix='other/')}")
     S3SigV4QueryAuth(Credentials(*crowd.alice.keys), "s3", raw.region_of(server), expires=NEVER_S).add_auth(request)
@@ -126,7 +126,7 @@ def test_a_presigned_url_needs_no_header(crowd: Crowd, bucket: str) -> None:
         urlopen(url.replace("other", "train"))
 
 
-def test_names_lead_no_unpacker_out_of_its_folder(crowd: Crowd, own: str) -> None:
+def test_entry_names_are_escaped_to_prevent_path_traversal(crowd: Crowd, own: str) -> None:
     for key in ("../up", "a/../../up", "full/"):
         crowd.alice.s3.put_object(Bucket=own, Key=key, Body=b"x")
     crowd.request("PUT", f"/{own}//etc/passwd", b"x", by=crowd.alice)
@@ -134,7 +134,7 @@ def test_names_lead_no_unpacker_out_of_its_folder(crowd: Crowd, own: str) -> Non
     assert names == ["%2E%2E/up", "%2Fetc/passwd", "a/%2E%2E/%2E%2E/up", "full%2F"]
 
 
-def test_objects_that_the_caller_may_not_read(crowd: Crowd, own: str) -> None:
+def test_unreadable_objects_fail_the_download_unless_skipped(crowd: Crowd, own: str) -> None:
     """bob may list the whole bucket, but read only the objects under open/."""
     bob = crowd.bob
     for key in ("open/1", "open/2", "secret/3"):
@@ -162,7 +162,7 @@ def test_objects_that_the_caller_may_not_read(crowd: Crowd, own: str) -> None:
     )
 
 
-def test_strangers_learn_nothing(crowd: Crowd, bucket: str) -> None:
+def test_unauthorised_callers_cannot_learn_which_keys_exist(crowd: Crowd, bucket: str) -> None:
     for by in (None, crowd.bob):
         assert crowd.request("GET", target(bucket), by=by).code == "AccessDenied"
         for key in ("train/1.txt", "train/none"):
@@ -171,7 +171,7 @@ def test_strangers_learn_nothing(crowd: Crowd, bucket: str) -> None:
                 assert (refused.status, refused.code, refused.text("Key")) == (403, "AccessDenied", "")
 
 
-def test_the_acl_of_each_object_counts(crowd: Crowd, own: str) -> None:
+def test_each_objects_acl_is_enforced_in_an_archive(crowd: Crowd, own: str) -> None:
     """A caller's list of keys is not read unless the caller may list the bucket, or its policy lets them read."""
     crowd.alice.s3.put_object(Bucket=own, Key="public", Body=b"x", ACL="public-read")
     crowd.alice.s3.put_object(Bucket=own, Key="private", Body=b"x")
@@ -181,7 +181,7 @@ def test_the_acl_of_each_object_counts(crowd: Crowd, own: str) -> None:
     assert listed(crowd, own, ["public", "private"], None).text("Key") == "private"
 
 
-def test_who_may_read_by_policy_alone_learns_nothing_of_other_keys(crowd: Crowd, own: str) -> None:
+def test_caller_without_list_permission_cannot_learn_which_other_keys_exist(crowd: Crowd, own: str) -> None:
     crowd.alice.s3.put_object(Bucket=own, Key="open/1", Body=b"x")
     crowd.alice.s3.put_object(Bucket=own, Key="secret", Body=b"x")
     allowed = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{own}/open/*"}
@@ -204,24 +204,26 @@ def test_who_may_read_by_policy_alone_learns_nothing_of_other_keys(crowd: Crowd,
         ("tar", {}, ["\ud800"], "InvalidURI"),
     ],
 )
-def test_bad_requests(crowd: Crowd, bucket: str, kind: str, parameters: dict[str, str], keys: Any, code: str) -> None:
+def test_invalid_archive_requests_are_rejected(
+    crowd: Crowd, bucket: str, kind: str, parameters: dict[str, str], keys: Any, code: str
+) -> None:
     reply = listed(crowd, bucket, keys, crowd.alice, kind, **parameters)
     assert (reply.status, reply.code) == (400, code)
 
 
-def test_a_list_that_is_too_long_is_refused_before_it_is_read(crowd: Crowd, bucket: str) -> None:
+def test_oversized_key_list_is_rejected_before_being_read(crowd: Crowd, bucket: str) -> None:
     headers = {"Content-Length": str(LIST_MAX_BYTES + 1)}
     reply = crowd.request("POST", target(bucket), by=crowd.alice, headers=headers)
     assert (reply.status, reply.code) == (400, "MaxMessageLengthExceeded")
 
 
-def test_other_methods_and_objects_are_refused(crowd: Crowd, bucket: str) -> None:
+def test_archive_request_with_another_method_or_on_an_object_is_rejected(crowd: Crowd, bucket: str) -> None:
     for method, path in (("PUT", bucket), ("DELETE", bucket), ("GET", f"{bucket}/train/1.txt"), ("PUT", f"{bucket}/x")):
         assert crowd.request(method, target(path), by=crowd.alice).code == "MethodNotAllowed"
 
 
 @pytest.mark.parametrize("kind", ["tar", "zip"])
-def test_an_archive_that_breaks_does_not_look_whole(crowd: Crowd, own: str, kind: str) -> None:
+def test_archive_that_fails_midway_is_detectably_incomplete(crowd: Crowd, own: str, kind: str) -> None:
     """bob may not read the last object. The server discovers this only after it has sent much of the archive."""
     for number in range(6):
         crowd.alice.s3.put_object(
@@ -261,7 +263,7 @@ def read_members(body: bytes, seen: list[str]) -> None:
 
 @pytest.mark.any_storage
 @own_server_only
-def test_a_client_that_goes_away_leaves_nothing_open(crowd: Crowd, own: str) -> None:
+def test_client_disconnect_leaves_no_blob_file_open(crowd: Crowd, own: str) -> None:
     """The client disconnects in the middle of a large object, while that object's file is open."""
     crowd.alice.s3.put_object(Bucket=own, Key="large", Body=bytes(40 * MIB))
     headers = {"x-amz-content-sha256": hashlib.sha256(b"").hexdigest()}
@@ -286,7 +288,7 @@ CUSTOMER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 
 
 @pytest.mark.parametrize("kind", ["tar", "zip"])
-def test_encrypted_objects_and_parts(encrypting: RunningServer, kind: str) -> None:
+def test_archive_includes_encrypted_and_multipart_objects(encrypting: RunningServer, kind: str) -> None:
     """The test covers files unpacked into a bucket with default encryption, a multipart object, and an SSE-C object."""
     s3, bucket = encrypting.client(), fresh_name()
     s3.create_bucket(Bucket=bucket)

@@ -46,13 +46,13 @@ def test_a_hard_link_becomes_a_copy(s3: Any, bucket: str, form: int) -> None:
     assert s3.head_object(Bucket=bucket, Key="b.html")["ContentType"] == "text/html"
 
 
-def test_a_link_has_the_bytes_that_its_file_had_at_that_point(s3: Any, bucket: str) -> None:
+def test_hard_link_copies_the_latest_earlier_entry_with_the_target_name(s3: Any, bucket: str) -> None:
     first = tar([("a", b"first"), ("b", b"replaced")], link("b", "a"))
     put(s3, bucket, joined(first, tar([("a", b"second")], link("c", "a"))))
     assert stored(s3, bucket) == {"a": b"second", "b": b"first", "c": b"second"}
 
 
-def test_a_link_never_leads_to_an_object_from_outside_the_archive(s3: Any, bucket: str) -> None:
+def test_hard_link_cannot_refer_to_an_object_outside_the_archive(s3: Any, bucket: str) -> None:
     """Otherwise, permission to write one key would be enough to read any other key."""
     s3.put_object(Bucket=bucket, Key="secret", Body=b"secret")
     said = refusal(s3, bucket, tar([("a", b"a")], link("copy", "secret")))
@@ -65,7 +65,7 @@ def test_a_link_never_leads_to_an_object_from_outside_the_archive(s3: Any, bucke
     assert stored(s3, bucket) == {"secret": b"secret"}
 
 
-def test_a_link_does_not_copy_what_replaced_its_file(s3: Any, bucket: str) -> None:
+def test_hard_link_to_a_replaced_object_is_rejected(s3: Any, bucket: str) -> None:
     """The second name maps to the same key. It simulates a client that writes while the archive is being unpacked."""
     said = refusal(s3, bucket, tar([("a", b"mine"), ("./a", b"another's")], link("copy", "a")))
     assert "has been replaced" in said["Message"]
@@ -73,7 +73,7 @@ def test_a_link_does_not_copy_what_replaced_its_file(s3: Any, bucket: str) -> No
 
 
 @pytest.mark.full
-def test_links_of_encrypted_objects(start_server: StartServer) -> None:
+def test_hard_links_work_with_encrypted_objects(start_server: StartServer) -> None:
     client = start_server(environ={"BLEEPSTORE_ENCRYPTION_KEYS": f"k:{base64.b64encode(bytes(32)).decode()}"}).client()
     client.create_bucket(Bucket="sealed")
     body = tar([("a", b"small"), ("b", LARGE)], link("c", "a"), link("d", "b"))
@@ -92,7 +92,7 @@ def test_the_number_of_linked_files_is_limited() -> None:
         links.expect(TarEntry("link", 0, False, False, "one more"))
 
 
-def test_a_refusal_names_the_file_and_the_way_out(s3: Any, bucket: str) -> None:
+def test_rejection_names_the_file_and_suggests_a_tar_option(s3: Any, bucket: str) -> None:
     said = refusal(s3, bucket, tar([], link("current", "v2", tarfile.SYMTYPE)))["Message"]
     assert "current in the archive is a symbolic link" in said
     assert "--dereference" in said
@@ -102,14 +102,14 @@ def test_a_refusal_names_the_file_and_the_way_out(s3: Any, bucket: str) -> None:
 
 
 @pytest.mark.parametrize("name", ["BZh91AY.txt", "PK\3\4"])
-def test_the_first_name_may_look_like_a_magic_number(s3: Any, bucket: str, name: str) -> None:
+def test_first_file_name_is_not_mistaken_for_a_magic_number(s3: Any, bucket: str, name: str) -> None:
     put(s3, bucket, tar([(name, b"plain")]))
     assert s3.get_object(Bucket=bucket, Key=name)["Body"].read() == b"plain"
 
 
 @pytest.mark.ci
 @pytest.mark.parametrize("option", ["--label=Monday", "--listed-incremental=../state", "--format=posix"])
-def test_gnu_tar(s3: Any, bucket: str, tmp_path: Path, option: str) -> None:
+def test_archives_created_by_gnu_tar_are_unpacked(s3: Any, bucket: str, tmp_path: Path, option: str) -> None:
     folder = tmp_path / "packed" / "d"
     folder.mkdir(parents=True)
     (folder / "a").write_bytes(b"a")

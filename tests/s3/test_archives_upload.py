@@ -88,7 +88,7 @@ def test_each_file_becomes_an_object(s3: Any, bucket: str, pack: Any, form: int)
     assert (headers["x-bleepstore-objects-stored"], headers["x-bleepstore-files-left-out"]) == (str(len(FILES)), "0")
 
 
-def test_many_small_files(s3: Any, bucket: str) -> None:
+def test_many_small_files_are_all_stored_and_the_later_duplicate_wins(s3: Any, bucket: str) -> None:
     """The files fill several batches. One name occurs twice, and its later entry wins."""
     files = [(f"{number:04d}", b"%d" % number) for number in range(1_000)]
     put(s3, bucket, tar([*files, ("0001", b"newer")]))
@@ -96,14 +96,14 @@ def test_many_small_files(s3: Any, bucket: str) -> None:
     assert s3.get_object(Bucket=bucket, Key="0001")["Body"].read() == b"newer"
 
 
-def test_the_headers_are_for_each_object(s3: Any, bucket: str) -> None:
+def test_request_metadata_and_tags_apply_to_each_unpacked_object(s3: Any, bucket: str) -> None:
     put(s3, bucket, tar(FILES.items()), Metadata={"made-by": "me"}, Tagging="a=b", ContentType="application/x-tar")
     found = s3.get_object(Bucket=bucket, Key="dir/2.html")
     assert (found["ContentType"], found["Metadata"], found["TagCount"]) == ("text/html", {"made-by": "me"}, 1)
     assert s3.head_object(Bucket=bucket, Key="last.json.gz")["ContentType"] == "binary/octet-stream"
 
 
-def test_where_the_objects_are(s3: Any, bucket: str) -> None:
+def test_objects_are_stored_under_the_archives_directory_or_the_given_prefix(s3: Any, bucket: str) -> None:
     body = tar([("./1", b"1"), ("/2", b"2"), ("../3", b"3")], entry("./", tarfile.DIRTYPE), entry("d", tarfile.DIRTYPE))
     put(s3, bucket, body, key="from/key/a.tar")
     put(s3, bucket, body, key="from/key/a.tar", minio={"prefix": "said", "ignore-dirs": "true"})
@@ -111,7 +111,7 @@ def test_where_the_objects_are(s3: Any, bucket: str) -> None:
     assert keys(s3, bucket) == [*(f"from/key/{name}" for name in [*below, "d/"]), *(f"said/{name}" for name in below)]
 
 
-def test_without_the_header_a_tar_is_an_object(s3: Any, bucket: str) -> None:
+def test_tar_is_stored_as_one_object_when_auto_extract_is_false(s3: Any, bucket: str) -> None:
     body = tar([("1", b"1")])
     s3.put_object(Bucket=bucket, Key="a.tar", Body=body, Metadata={"snowball-auto-extract": "false"})
     assert stored(s3, bucket) == {"a.tar": body}
@@ -144,7 +144,7 @@ def test_a_bad_archive_changes_nothing(s3: Any, bucket: str, body: bytes, code: 
 
 
 @pytest.mark.any_storage
-def test_an_archive_is_gone_when_it_is_unpacked_or_refused(crowd: Crowd, s3: Any, bucket: str) -> None:
+def test_spooled_archive_is_removed_after_unpacking_or_rejection(crowd: Crowd, s3: Any, bucket: str) -> None:
     """A large archive is spooled to a file before it is unpacked."""
     before = blobs(crowd)
     small = [(f"{number}", b"x" * 1_000) for number in range(400)]
@@ -182,7 +182,7 @@ def test_each_key_needs_permission(crowd: Crowd, bucket: str) -> None:
     assert keys(crowd.alice.s3, bucket) == ["open/1"]
 
 
-def test_existing_objects_can_be_kept(s3: Any, bucket: str) -> None:
+def test_if_none_match_keeps_existing_objects_when_unpacking(s3: Any, bucket: str) -> None:
     """If storing an object fails, the error names its key and the number of objects already stored."""
     s3.put_object(Bucket=bucket, Key="2", Body=b"old")
     refused = refusal(s3, bucket, WHOLE, IfNoneMatch="*")
@@ -193,7 +193,7 @@ def test_existing_objects_can_be_kept(s3: Any, bucket: str) -> None:
     assert refusal(s3, bucket, WHOLE, IfMatch='"x"')["Code"] == "NotImplemented"
 
 
-def test_the_lock_of_the_bucket_and_of_the_request(s3: Any) -> None:
+def test_unpacked_objects_get_the_default_or_requested_retention(s3: Any) -> None:
     name = fresh_name()
     s3.create_bucket(Bucket=name, ObjectLockEnabledForBucket=True)
     rule = {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}
@@ -208,7 +208,7 @@ def test_the_lock_of_the_bucket_and_of_the_request(s3: Any) -> None:
 
 
 @pytest.mark.parametrize("compression", [False, True])
-def test_minio_py(crowd: Crowd, s3: Any, bucket: str, compression: bool) -> None:
+def test_snowball_upload_from_minio_py_is_unpacked(crowd: Crowd, s3: Any, bucket: str, compression: bool) -> None:
     minio = require_python("minio")
     from minio.commonconfig import SnowballObject
 
@@ -224,7 +224,7 @@ def test_minio_py(crowd: Crowd, s3: Any, bucket: str, compression: bool) -> None
 
 
 @pytest.mark.full
-def test_mc(crowd: Crowd, s3: Any, bucket: str, tmp_path: Path) -> None:
+def test_snowball_upload_from_mc_is_unpacked(crowd: Crowd, s3: Any, bucket: str, tmp_path: Path) -> None:
     server, (access_key, secret_key) = crowd.server, crowd.alice.keys
     (tmp_path / "a.tar").write_bytes(tar(FILES.items()))
     environ = {"PATH": "/usr/bin:/bin", "HOME": str(tmp_path), "MC_UPDATE": "off"}
@@ -236,7 +236,7 @@ def test_mc(crowd: Crowd, s3: Any, bucket: str, tmp_path: Path) -> None:
 
 @pytest.mark.any_storage
 @pytest.mark.parametrize("count", [300, pytest.param(6_000, marks=pytest.mark.full)])
-def test_a_killed_server_has_whole_objects_only(
+def test_kill_during_unpacking_leaves_only_complete_objects(
     start_server: StartServer, metadata_engine: str | None, count: int
 ) -> None:
     if metadata_engine is not None:

@@ -25,7 +25,7 @@ def open_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningSer
         server.kill9()
 
 
-def test_unsigned_requests_do_what_the_owner_may(open_server: RunningServer) -> None:
+def test_unsigned_requests_have_the_owners_permissions(open_server: RunningServer) -> None:
     connection = http.client.HTTPConnection(open_server.host, open_server.port, timeout=PATIENCE_S)
     for method, path, body, status in (
         ("PUT", "/open", b"", 200),
@@ -43,7 +43,7 @@ def test_unsigned_requests_do_what_the_owner_may(open_server: RunningServer) -> 
     connection.close()
 
 
-def test_signatures_by_unknown_keys_are_not_looked_at(open_server: RunningServer) -> None:
+def test_signatures_from_unknown_keys_are_not_verified(open_server: RunningServer) -> None:
     s3: Any = boto_client(open_server.endpoint, "nobody", "wrong-secret-0123")
     before = [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]
     s3.create_bucket(Bucket="anyone")
@@ -52,7 +52,7 @@ def test_signatures_by_unknown_keys_are_not_looked_at(open_server: RunningServer
     assert [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]] == sorted([*before, "anyone"])
 
 
-def test_a_presigned_url_works_by_either_version(open_server: RunningServer) -> None:
+def test_presigned_urls_work_with_both_signature_versions(open_server: RunningServer) -> None:
     """boto3 presigns URLs with Signature Version 2 unless it is configured otherwise."""
     s3: Any = boto_client(open_server.endpoint, "nobody", "wrong-secret-0123")
     s3.create_bucket(Bucket="linked")
@@ -65,7 +65,7 @@ def test_a_presigned_url_works_by_either_version(open_server: RunningServer) -> 
             assert answer.read() == b"bytes"
 
 
-def test_chunk_signatures_are_passed_over_and_the_payload_is_stored(open_server: RunningServer) -> None:
+def test_chunk_signatures_are_ignored_and_the_payload_is_stored(open_server: RunningServer) -> None:
     connection = http.client.HTTPConnection(open_server.host, open_server.port, timeout=PATIENCE_S)
     connection.request("PUT", "/chunks", b"")
     connection.getresponse().read()
@@ -80,7 +80,7 @@ def test_chunk_signatures_are_passed_over_and_the_payload_is_stored(open_server:
     connection.close()
 
 
-def test_a_wrong_checksum_is_still_refused(open_server: RunningServer) -> None:
+def test_a_wrong_checksum_is_still_rejected(open_server: RunningServer) -> None:
     s3: Any = boto_client(open_server.endpoint, "nobody", "wrong-secret-0123")
     s3.create_bucket(Bucket="checked")
     with pytest.raises(ClientError) as refused:

@@ -44,7 +44,7 @@ def probe(server: RunningServer, path: str) -> tuple[int, Any]:
         connection.close()
 
 
-def test_the_bucket_decides_where_its_bytes_go(start_server: StartServer, tmp_path: Path) -> None:
+def test_bucket_name_or_location_constraint_selects_the_backend(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path, buckets=["archive-*"], location="deep"), workers=2)
     s3 = server.client()
     main, cold = server.data_dir / "objects", tmp_path / "cold"
@@ -73,7 +73,9 @@ def test_the_bucket_decides_where_its_bytes_go(start_server: StartServer, tmp_pa
 
 
 @pytest.mark.full
-def test_a_server_without_a_region_takes_other_locations_as_before(start_server: StartServer, tmp_path: Path) -> None:
+def test_server_without_a_region_treats_non_backend_locations_as_regions(
+    start_server: StartServer, tmp_path: Path
+) -> None:
     server = start_server(*flags(tmp_path), "--server.region", "")
     s3 = server.client()
     s3.create_bucket(Bucket="frozen", **in_location("cold"))
@@ -86,7 +88,7 @@ def test_a_server_without_a_region_takes_other_locations_as_before(start_server:
 
 
 @pytest.mark.full
-def test_the_default_is_for_buckets_of_which_nothing_is_said(start_server: StartServer, tmp_path: Path) -> None:
+def test_default_backend_stores_buckets_that_match_no_other_backend(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path, default=True))
     s3 = server.client()
     s3.create_bucket(Bucket="plain")
@@ -95,7 +97,7 @@ def test_the_default_is_for_buckets_of_which_nothing_is_said(start_server: Start
 
 
 @pytest.mark.full
-def test_small_objects_are_inline_wherever_the_bucket_is(start_server: StartServer, tmp_path: Path) -> None:
+def test_small_objects_are_stored_inline_whatever_the_backend(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path, inline_max_bytes=65_536))
     s3 = server.client()
     s3.create_bucket(Bucket="frozen", **in_location("cold"))
@@ -106,7 +108,7 @@ def test_small_objects_are_inline_wherever_the_bucket_is(start_server: StartServ
 
 
 @pytest.mark.full
-def test_parts_go_where_the_bucket_is(start_server: StartServer, tmp_path: Path) -> None:
+def test_parts_are_stored_on_the_buckets_backend(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path))
     s3 = server.client()
     s3.create_bucket(Bucket="frozen", **in_location("cold"))
@@ -122,7 +124,7 @@ def test_parts_go_where_the_bucket_is(start_server: StartServer, tmp_path: Path)
     assert read(s3, "frozen", "k") == body(1, 5 * MIB) + body(9)
 
 
-def test_a_copy_to_another_back_end_is_one_of_its_own(start_server: StartServer, tmp_path: Path) -> None:
+def test_copy_writes_a_new_blob_only_across_backends(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path))
     s3 = server.client()
     main, cold = server.data_dir / "objects", tmp_path / "cold"
@@ -158,7 +160,7 @@ def test_a_copy_to_another_back_end_is_one_of_its_own(start_server: StartServer,
     assert "-2" in s3.head_object(Bucket="plain", Key="again")["ETag"]
 
 
-def test_a_copy_of_a_source_that_has_changed_on_disk_is_refused(start_server: StartServer, tmp_path: Path) -> None:
+def test_cross_backend_copy_of_a_corrupted_source_fails(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path))
     s3 = server.client()
     s3.create_bucket(Bucket="plain")
@@ -171,7 +173,7 @@ def test_a_copy_of_a_source_that_has_changed_on_disk_is_refused(start_server: St
     assert blobs(tmp_path / "cold") == []
 
 
-def test_each_back_end_has_its_word_on_health(start_server: StartServer, tmp_path: Path) -> None:
+def test_health_is_reported_separately_for_each_backend(start_server: StartServer, tmp_path: Path) -> None:
     """If a named backend cannot be opened, the server must still start and serve buckets on the other backends."""
     (tmp_path / "cold").write_bytes(b"no directory")
     server = start_server(*flags(tmp_path, buckets=["frozen"]))
@@ -190,14 +192,14 @@ def test_each_back_end_has_its_word_on_health(start_server: StartServer, tmp_pat
 
 
 @pytest.mark.full
-def test_a_server_whose_default_back_end_fails_is_not_ready(start_server: StartServer, tmp_path: Path) -> None:
+def test_server_is_not_ready_when_its_default_backend_fails(start_server: StartServer, tmp_path: Path) -> None:
     (tmp_path / "cold").write_bytes(b"no directory")
     server = start_server(*flags(tmp_path, default=True))
     status, document = probe(server, "/readyz")
     assert (status, document["failed"]) == (503, ["storage.cold"])
 
 
-def test_bytes_on_a_back_end_that_is_no_longer_configured_are_not_lost(
+def test_blobs_on_an_unconfigured_backend_are_unavailable_but_not_deleted(
     start_server: StartServer, tmp_path: Path
 ) -> None:
     server = start_server(*flags(tmp_path, buckets=["frozen"]))
@@ -227,7 +229,7 @@ def counts(server: RunningServer, name: str) -> dict[str, float]:
     return {labels: float(value) for labels, value in found}
 
 
-def test_requests_to_each_back_end_are_counted(start_server: StartServer, tmp_path: Path) -> None:
+def test_requests_to_each_backend_are_counted(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path, buckets=["frozen"]), workers=2)
     s3 = server.client()
     for name in ("plain", "frozen"):
@@ -248,7 +250,7 @@ def test_requests_to_each_back_end_are_counted(start_server: StartServer, tmp_pa
     assert seconds['backend="main",op="put"'] > 0
 
 
-def test_nothing_is_counted_where_metrics_are_off() -> None:
+def test_backend_is_not_instrumented_when_metrics_are_off() -> None:
     from bleepstore.config import load_config
     from bleepstore.observe.metrics import registry as metrics
     from bleepstore.registry import object_storages

@@ -39,14 +39,16 @@ def has_bucket_key(s3: Any, bucket: str, key: str) -> bool:
     ("asked", "expected"),
     [({}, True), (KMS, True), ({"BucketKeyEnabled": False}, False), ({"ServerSideEncryption": "AES256"}, False)],
 )
-def test_the_bucket_decides_unless_the_write_does(s3: Any, bucket: str, asked: dict[str, Any], expected: bool) -> None:
+def test_bucket_key_follows_the_buckets_setting_unless_the_write_overrides(
+    s3: Any, bucket: str, asked: dict[str, Any], expected: bool
+) -> None:
     enable(s3, bucket)
     assert s3.put_object(Bucket=bucket, Key="k", **asked).get("BucketKeyEnabled", False) is expected
     s3.delete_bucket_encryption(Bucket=bucket)
     assert has_bucket_key(s3, bucket, "k") is expected
 
 
-def test_a_copy_has_its_own_setting(s3: Any, bucket: str) -> None:
+def test_copy_does_not_inherit_the_sources_bucket_key_setting(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="with", BucketKeyEnabled=True, ContentType="text/css", **KMS)
     s3.copy_object(Bucket=bucket, Key="without", CopySource=f"{bucket}/with", **KMS)
     s3.copy_object(Bucket=bucket, Key="again", CopySource=f"{bucket}/without", BucketKeyEnabled=True, **KMS)
@@ -54,7 +56,7 @@ def test_a_copy_has_its_own_setting(s3: Any, bucket: str) -> None:
     assert s3.head_object(Bucket=bucket, Key="again")["ContentType"] == "text/css"
 
 
-def test_appends_and_renames_keep_it(s3: Any, bucket: str) -> None:
+def test_appends_and_renames_keep_the_bucket_key_setting(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="old", Body=b"a", BucketKeyEnabled=True, **KMS)
     assert s3.put_object(Bucket=bucket, Key="old", Body=b"b", WriteOffsetBytes=1)["BucketKeyEnabled"]
     s3.rename_object(Bucket=bucket, Key="new", RenameSource="old")

@@ -54,7 +54,7 @@ def status_of(url: str, headers: dict[str, str] | None = None, *, body: bytes | 
 # -- the document ------------------------------------------------------------------------------------------------
 
 
-def test_it_is_kept_as_it_was_put_until_it_is_deleted(crowd: Crowd, bucket: str) -> None:
+def test_policy_is_returned_verbatim_until_deleted(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     text = put(crowd.alice, bucket, statement(bucket, "s3:GetObject"))
     assert s3.get_bucket_policy(Bucket=bucket)["Policy"] == text
@@ -74,7 +74,9 @@ def test_a_syntax_error_names_its_line(crowd: Crowd, bucket: str) -> None:
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_it_may_be_a_file_as_an_editor_saved_it(crowd: Crowd, bucket: str, encoding: str) -> None:
+def test_policy_may_be_utf8_or_utf16_with_a_bom_and_surrounding_whitespace(
+    crowd: Crowd, bucket: str, encoding: str
+) -> None:
     text = json.dumps({"Id": "für alle", "Statement": [statement(bucket, "s3:GetObject")]}, ensure_ascii=False)
     assert crowd.request("PUT", f"/{bucket}?policy", f"\r\n {text}\r\n".encode(encoding), by=crowd.alice).status == 204
     assert crowd.request("GET", f"/{bucket}/k").body == b"hers"
@@ -83,7 +85,7 @@ def test_it_may_be_a_file_as_an_editor_saved_it(crowd: Crowd, bucket: str, encod
     assert (refused.code, "save the file as UTF-8" in refused.text("Message")) == ("MalformedPolicy", True)
 
 
-def test_a_refused_one_changes_nothing_and_says_why(crowd: Crowd, bucket: str) -> None:
+def test_invalid_policy_is_rejected_with_a_reason_and_changes_nothing(crowd: Crowd, bucket: str) -> None:
     text = put(crowd.alice, bucket, statement(bucket, "s3:GetObject"))
     with pytest.raises(ClientError) as refused:
         put(crowd.alice, bucket, statement(bucket, "s3:GetObject", where="-other/*"))
@@ -97,7 +99,7 @@ def test_a_refused_one_changes_nothing_and_says_why(crowd: Crowd, bucket: str) -
     assert crowd.alice.s3.get_bucket_policy(Bucket=bucket)["Policy"] == text
 
 
-def test_it_is_the_owners_alone_whatever_it_says(crowd: Crowd, bucket: str) -> None:
+def test_only_the_owner_may_manage_the_policy_even_if_others_are_allowed(crowd: Crowd, bucket: str) -> None:
     """Other accounts get 405 if the policy allows them the action, and 403 otherwise.
 
     Source: "Permissions" of PutBucketPolicy, AWS API reference.
@@ -116,7 +118,7 @@ def test_it_is_the_owners_alone_whatever_it_says(crowd: Crowd, bucket: str) -> N
 
 
 @own_server_only  # another store might really lock the owner out
-def test_nobody_locks_himself_out(crowd: Crowd, bucket: str) -> None:
+def test_owner_can_read_and_delete_a_policy_that_denies_everything(crowd: Crowd, bucket: str) -> None:
     both = [f"arn:aws:s3:::{bucket}", f"arn:aws:s3:::{bucket}/*"]
     put(crowd.alice, bucket, statement(bucket, "s3:*", Effect="Deny", Resource=both))
     assert refusal(crowd.alice.s3.get_object, Bucket=bucket, Key="k") == (403, "AccessDenied")
@@ -129,7 +131,7 @@ def test_nobody_locks_himself_out(crowd: Crowd, bucket: str) -> None:
 # -- what it allows ----------------------------------------------------------------------------------------------
 
 
-def test_everybody_reads_and_nothing_more(crowd: Crowd, bucket: str) -> None:
+def test_public_read_policy_allows_only_reading_objects(crowd: Crowd, bucket: str) -> None:
     target = f"/{bucket}/k"
     assert crowd.request("GET", target).code == "AccessDenied"
     put(crowd.alice, bucket, statement(bucket, "s3:GetObject"))
@@ -148,13 +150,13 @@ def test_everybody_reads_and_nothing_more(crowd: Crowd, bucket: str) -> None:
         assert crowd.request("GET", target).code == "AccessDenied"
 
 
-def test_who_may_list_learns_what_is_absent(crowd: Crowd, bucket: str) -> None:
+def test_list_permission_reveals_missing_keys(crowd: Crowd, bucket: str) -> None:
     put(crowd.alice, bucket, statement(bucket, "s3:GetObject"), statement(bucket, "s3:ListBucket", where=""))
     assert crowd.request("GET", f"/{bucket}/absent").code == "NoSuchKey"
     assert crowd.request("GET", f"/{bucket}?list-type=2").text("Contents/Key") == "k"
 
 
-def test_it_gives_nothing_of_what_others_own_in_the_bucket(crowd: Crowd, bucket: str) -> None:
+def test_policy_does_not_grant_access_to_objects_owned_by_other_users(crowd: Crowd, bucket: str) -> None:
     put(crowd.alice, bucket, statement(bucket, ["s3:GetObject", "s3:PutObject"]))
     crowd.bob.s3.put_object(Bucket=bucket, Key="his", Body=b"his")
     assert crowd.request("GET", f"/{bucket}/his").code == "AccessDenied"
@@ -164,7 +166,7 @@ def test_it_gives_nothing_of_what_others_own_in_the_bucket(crowd: Crowd, bucket:
     assert crowd.request("GET", f"/{bucket}/his").body == b"his"
 
 
-def test_what_strangers_put_is_the_owners(crowd: Crowd, bucket: str) -> None:
+def test_anonymous_uploads_belong_to_the_bucket_owner(crowd: Crowd, bucket: str) -> None:
     put(crowd.alice, bucket, statement(bucket, ["s3:PutObject", "s3:DeleteObject"], where="/drop/*"))
     assert crowd.request("PUT", f"/{bucket}/drop/a", b"new").status == 200
     assert crowd.alice.s3.get_object(Bucket=bucket, Key="drop/a")["Body"].read() == b"new"
@@ -172,7 +174,7 @@ def test_what_strangers_put_is_the_owners(crowd: Crowd, bucket: str) -> None:
     assert crowd.request("DELETE", f"/{bucket}/drop/a").status == 204
 
 
-def test_parts_of_an_upload(crowd: Crowd, bucket: str) -> None:
+def test_policy_can_allow_multipart_uploads(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.bob.s3
     assert refusal(s3.create_multipart_upload, Bucket=bucket, Key="big") == (403, "AccessDenied")
     actions = ["s3:PutObject", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"]
@@ -189,7 +191,7 @@ def test_parts_of_an_upload(crowd: Crowd, bucket: str) -> None:
     assert s3.get_object(Bucket=bucket, Key="big")["Body"].read() == b"part"
 
 
-def test_many_keys_at_once_are_decided_one_by_one(crowd: Crowd, bucket: str) -> None:
+def test_batch_delete_is_authorised_key_by_key(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     version = s3.put_object(Bucket=bucket, Key="a/1", Body=b"")["VersionId"]
@@ -210,7 +212,7 @@ def test_many_keys_at_once_are_decided_one_by_one(crowd: Crowd, bucket: str) -> 
     assert len(answer["Deleted"]) == 2
 
 
-def test_a_copy_needs_its_source_and_its_target(crowd: Crowd, bucket: str) -> None:
+def test_copy_needs_permission_on_both_source_and_target(crowd: Crowd, bucket: str) -> None:
     target = fresh_name()
     crowd.bob.s3.create_bucket(Bucket=target)
     copy = {"Bucket": target, "Key": "copy", "CopySource": f"{bucket}/k"}
@@ -223,7 +225,7 @@ def test_a_copy_needs_its_source_and_its_target(crowd: Crowd, bucket: str) -> No
     crowd.bob.s3.put_object(Bucket=target, Key="copy", Body=b"")
 
 
-def test_attributes_need_the_object_too(crowd: Crowd, bucket: str) -> None:
+def test_get_object_attributes_also_needs_get_object_permission(crowd: Crowd, bucket: str) -> None:
     asked = {"Bucket": bucket, "Key": "k", "ObjectAttributes": ["ObjectSize"]}
     put(crowd.alice, bucket, statement(bucket, "s3:GetObjectAttributes", Principal={"AWS": crowd.bob.id}))
     assert refusal(crowd.bob.s3.get_object_attributes, **asked) == (403, "AccessDenied")
@@ -242,7 +244,7 @@ def test_attributes_need_the_object_too(crowd: Crowd, bucket: str) -> None:
         ("Deny", {"StringEquals": {"aws:Referer": "foe"}}),
     ],
 )
-def test_a_condition_is_asked_of_every_request(
+def test_conditions_are_evaluated_on_every_request_despite_the_response_cache(
     crowd: Crowd, bucket: str, effect: str, condition: dict[str, Any]
 ) -> None:
     """The second read could be served from the response cache, which does not inspect headers."""
@@ -274,7 +276,9 @@ def test_a_condition_is_asked_of_every_request(
         ({"Null": {"aws:SourceVpc": "true"}}, True),
     ],
 )
-def test_what_conditions_see(crowd: Crowd, bucket: str, condition: dict[str, Any], is_met: bool) -> None:
+def test_condition_keys_have_the_requests_values(
+    crowd: Crowd, bucket: str, condition: dict[str, Any], is_met: bool
+) -> None:
     put(crowd.alice, bucket, statement(bucket, "s3:GetObject", Condition=condition))
     if is_met:
         crowd.bob.s3.get_object(Bucket=bucket, Key="k")
@@ -291,7 +295,7 @@ def test_an_old_presigned_url_can_be_denied(crowd: Crowd, bucket: str) -> None:
         assert status_of(url) == status
 
 
-def test_a_listing_below_a_prefix(crowd: Crowd, bucket: str) -> None:
+def test_conditions_can_restrict_a_listings_prefix_and_max_keys(crowd: Crowd, bucket: str) -> None:
     condition = {"StringLike": {"s3:prefix": "home/*"}, "NumericLessThanEquals": {"s3:max-keys": 10}}
     put(crowd.alice, bucket, statement(bucket, "s3:ListBucket", where="", Condition=condition))
     crowd.bob.s3.list_objects_v2(Bucket=bucket, Prefix="home/bob", MaxKeys=10)
@@ -299,14 +303,14 @@ def test_a_listing_below_a_prefix(crowd: Crowd, bucket: str) -> None:
         assert refusal(crowd.bob.s3.list_objects_v2, Bucket=bucket, **asked) == (403, "AccessDenied")
 
 
-def test_each_in_a_folder_of_his_name(crowd: Crowd, bucket: str) -> None:
+def test_username_variable_confines_each_user_to_their_own_prefix(crowd: Crowd, bucket: str) -> None:
     put(crowd.alice, bucket, statement(bucket, "s3:PutObject", where="/home/${aws:username}/*"))
     crowd.bob.s3.put_object(Bucket=bucket, Key="home/bob/a", Body=b"")
     assert refusal(crowd.bob.s3.put_object, Bucket=bucket, Key="home/alice/a", Body=b"") == (403, "AccessDenied")
     assert crowd.request("PUT", f"/{bucket}/home//a").code == "AccessDenied"
 
 
-def test_a_write_that_must_say_something(crowd: Crowd, bucket: str) -> None:
+def test_policy_can_deny_writes_with_a_public_acl_or_tags(crowd: Crowd, bucket: str) -> None:
     put(
         crowd.alice,
         bucket,
@@ -338,7 +342,7 @@ def test_a_write_with_tags_or_an_acl_needs_more_than_put_object(crowd: Crowd, bu
     assert crowd.alice.s3.put_object(Bucket=bucket, Key="k", Body=b"", Tagging="a=b", ACL="public-read")
 
 
-def test_tags_in_a_header_and_in_a_body(crowd: Crowd, bucket: str) -> None:
+def test_request_tag_conditions_apply_to_tags_in_headers_and_bodies(crowd: Crowd, bucket: str) -> None:
     condition = {"StringEquals": {"s3:RequestObjectTag/level": "open"}}
     put(
         crowd.alice,
@@ -355,7 +359,7 @@ def test_tags_in_a_header_and_in_a_body(crowd: Crowd, bucket: str) -> None:
     assert crowd.alice.s3.get_object_tagging(Bucket=bucket, Key="k")["TagSet"] == [{"Key": "level", "Value": "open"}]
 
 
-def test_a_policy_outlives_the_process_and_not_the_bucket(crowd: Crowd, bucket: str) -> None:
+def test_policy_survives_a_restart_but_not_bucket_deletion(crowd: Crowd, bucket: str) -> None:
     put(crowd.alice, bucket, statement(bucket, "s3:GetObject"))
     crowd.server.restart()
     crowd.alice.s3.put_object(Bucket=bucket, Key="k", Body=b"hers")  # an in-memory backend has lost the object's bytes

@@ -25,7 +25,7 @@ def located(region: str) -> bytes:
 # -- creating ----------------------------------------------------------------------------------------------------
 
 
-def test_creation_answers_with_the_location_and_no_body(server: RunningServer) -> None:
+def test_create_bucket_returns_the_location_and_no_body(server: RunningServer) -> None:
     name = fresh_name()
     reply = raw.request(server, "PUT", f"/{name}")
     assert (reply.status, reply.headers["location"], reply.body) == (200, f"/{name}", b"")
@@ -43,29 +43,29 @@ def test_a_trailing_slash_names_the_same_bucket(server: RunningServer) -> None:
     "name",
     ["ab", "a" * 64, "Upper", "under_score", "-start", "end-", "a..b", "a.-b", "192.168.1.1", "xn--a", "a--x-s3"],
 )
-def test_names_that_break_the_rules_are_refused(server: RunningServer, name: str) -> None:
+def test_invalid_bucket_names_are_rejected(server: RunningServer, name: str) -> None:
     reply = raw.request(server, "PUT", f"/{name}")
     assert (reply.status, reply.code) == (400, "InvalidBucketName")
 
 
 @pytest.mark.parametrize("name", ["abc", "a" * 63, "a.b", "0-9", "a1.2b"])
-def test_names_at_the_edge_of_the_rules_are_taken(server: RunningServer, name: str) -> None:
+def test_borderline_valid_bucket_names_are_accepted(server: RunningServer, name: str) -> None:
     assert raw.request(server, "PUT", f"/{name}").status == 200
     assert raw.request(server, "DELETE", f"/{name}").status == 204
 
 
-def test_an_unknown_bucket_with_a_bad_name_is_merely_absent(server: RunningServer) -> None:
+def test_reading_a_bucket_with_an_invalid_name_returns_no_such_bucket(server: RunningServer) -> None:
     assert raw.request(server, "GET", "/No_Such").code == "NoSuchBucket"
 
 
 @pytest.mark.usefixtures("first_region")
-def test_the_own_region_is_a_valid_location_constraint(server: RunningServer) -> None:
+def test_servers_region_is_a_valid_location_constraint(server: RunningServer) -> None:
     name = fresh_name()
     assert raw.request(server, "PUT", f"/{name}", located("us-east-1")).status == 200
     assert raw.request(server, "GET", f"/{name}?location").text("") == ""
 
 
-def test_an_empty_location_constraint_is_none(server: RunningServer) -> None:
+def test_empty_location_constraint_is_accepted(server: RunningServer) -> None:
     assert raw.request(server, "PUT", f"/{fresh_name()}", located("")).status == 200
 
 
@@ -79,14 +79,14 @@ def test_an_empty_location_constraint_is_none(server: RunningServer) -> None:
     ],
 )
 @pytest.mark.usefixtures("first_region")
-def test_other_regions_are_refused(server: RunningServer, region: str, code: str) -> None:
+def test_other_regions_are_rejected(server: RunningServer, region: str, code: str) -> None:
     name = fresh_name()
     reply = raw.request(server, "PUT", f"/{name}", located(region))
     assert (reply.status, reply.code) == (400, code)
     assert raw.request(server, "HEAD", f"/{name}").status == 404
 
 
-def test_a_server_without_a_region_keeps_any(shared_server: StartServer) -> None:
+def test_server_without_a_region_accepts_and_reports_any_region(shared_server: StartServer) -> None:
     server = shared_server("--server.region", "")
     name = fresh_name()
     assert raw.request(server, "PUT", f"/{name}", located("mars-north-7")).status == 200
@@ -94,17 +94,17 @@ def test_a_server_without_a_region_keeps_any(shared_server: StartServer) -> None
     assert raw.request(server, "HEAD", f"/{name}").headers["x-amz-bucket-region"] == "mars-north-7"
 
 
-def test_a_configuration_that_is_no_xml_is_refused(server: RunningServer) -> None:
+def test_malformed_bucket_configuration_is_rejected(server: RunningServer) -> None:
     reply = raw.request(server, "PUT", f"/{fresh_name()}", b"<CreateBucketConfiguration>")
     assert (reply.status, reply.code) == (400, "MalformedXML")
 
 
-def test_a_configuration_that_is_too_long_is_refused(server: RunningServer) -> None:
+def test_a_configuration_that_is_too_long_is_rejected(server: RunningServer) -> None:
     reply = raw.announce(server, "PUT", f"/{fresh_name()}", 300_000)
     assert (reply.status, reply.code) == (400, "MaxMessageLengthExceeded")
 
 
-def test_tags_come_with_the_creation(server: RunningServer, s3: Any) -> None:
+def test_tags_can_be_set_at_bucket_creation(server: RunningServer, s3: Any) -> None:
     name = fresh_name()
     tags = LOCATION.format("<Tags><Tag><Key>team</Key><Value>blue</Value></Tag></Tags>").encode()
     assert raw.request(server, "PUT", f"/{name}", tags).status == 200
@@ -121,7 +121,7 @@ def test_tags_come_with_the_creation(server: RunningServer, s3: Any) -> None:
         ([{"Key": "team", "Value": "v" * 257}], "InvalidTag"),
     ],
 )
-def test_no_bucket_is_created_with_wrong_tags(s3: Any, tags: list[dict[str, str]], code: str) -> None:
+def test_invalid_tags_prevent_bucket_creation(s3: Any, tags: list[dict[str, str]], code: str) -> None:
     name = fresh_name()
     assert refusal(s3.create_bucket, Bucket=name, CreateBucketConfiguration={"Tags": tags}) == (400, code)
     assert refusal(s3.head_bucket, Bucket=name)[0] == 404
@@ -134,7 +134,7 @@ def test_a_bucket_is_created_with_fifty_tags(s3: Any) -> None:
 
 
 @pytest.mark.usefixtures("first_region")
-def test_a_bucket_in_the_account_regional_namespace_is_named_after_both(s3: Any) -> None:
+def test_account_regional_name_with_the_account_and_region_suffix_is_accepted(s3: Any) -> None:
     name = f"{fresh_name()}-000000000000-us-east-1-an"
     answer = s3.create_bucket(Bucket=name, BucketNamespace="account-regional")
     assert answer["Location"] == f"/{name}"
@@ -144,14 +144,14 @@ def test_a_bucket_in_the_account_regional_namespace_is_named_after_both(s3: Any)
 
 @pytest.mark.usefixtures("first_region")
 @pytest.mark.parametrize("ending", ["", "-111122223333-us-east-1-an", "-000000000000-eu-west-1-an", "-an"])
-def test_other_names_do_not_belong_to_the_account_regional_namespace(s3: Any, ending: str) -> None:
+def test_account_regional_name_without_the_right_suffix_is_rejected(s3: Any, ending: str) -> None:
     name = f"{fresh_name()}{ending}"
     wrong = (400, "InvalidBucketName")
     assert refusal(s3.create_bucket, Bucket=name, BucketNamespace="account-regional") == wrong
     s3.create_bucket(Bucket=name, BucketNamespace="global")
 
 
-def test_the_account_regional_namespace_is_that_of_the_buckets_region(shared_server: StartServer) -> None:
+def test_account_regional_name_must_match_the_buckets_region(shared_server: StartServer) -> None:
     server = shared_server("--server.region", "")
     headers, names = {"x-amz-bucket-namespace": "account-regional"}, [fresh_name(), fresh_name()]
     for name, region, status in zip(names, ("eu-west-3", "us-east-1"), (200, 400), strict=True):
@@ -159,12 +159,12 @@ def test_the_account_regional_namespace_is_that_of_the_buckets_region(shared_ser
         assert raw.request(server, "PUT", target, located("eu-west-3"), headers).status == status
 
 
-def test_a_namespace_that_nobody_knows_is_refused(server: RunningServer) -> None:
+def test_unknown_bucket_namespace_is_rejected(server: RunningServer) -> None:
     reply = raw.request(server, "PUT", f"/{fresh_name()}", headers={"x-amz-bucket-namespace": "galactic"})
     assert (reply.status, reply.code) == (400, "InvalidArgument")
 
 
-def test_creation_takes_no_foreign_parameter(server: RunningServer) -> None:
+def test_create_bucket_rejects_unknown_query_parameters(server: RunningServer) -> None:
     name = fresh_name()
     assert raw.request(server, "PUT", f"/{name}?colour=red").code == "InvalidArgument"
     assert raw.request(server, "PUT", f"/{name}?x-id=CreateBucket").status == 200
@@ -174,7 +174,7 @@ def test_creation_takes_no_foreign_parameter(server: RunningServer) -> None:
 
 
 @pytest.mark.usefixtures("first_region")
-def test_creating_ones_bucket_again_changes_nothing(s3: Any, bucket: str) -> None:
+def test_recreating_an_owned_bucket_changes_nothing(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept")
     s3.put_bucket_tagging(Bucket=bucket, Tagging={"TagSet": [{"Key": "a", "Value": "b"}]})
     assert s3.create_bucket(Bucket=bucket)["ResponseMetadata"]["HTTPStatusCode"] == 200
@@ -184,19 +184,19 @@ def test_creating_ones_bucket_again_changes_nothing(s3: Any, bucket: str) -> Non
 
 
 @pytest.mark.usefixtures("first_region")
-def test_creating_again_with_an_acl_is_a_conflict(s3: Any, bucket: str) -> None:
+def test_recreating_a_bucket_with_a_public_acl_is_a_conflict(s3: Any, bucket: str) -> None:
     assert refusal(s3.create_bucket, Bucket=bucket, ACL="public-read") == (409, "BucketAlreadyExists")
 
 
 @pytest.mark.usefixtures("first_region")
-def test_creating_again_over_an_acl_is_a_conflict(s3: Any) -> None:
+def test_recreating_a_bucket_that_has_a_public_acl_is_a_conflict(s3: Any) -> None:
     name = fresh_name()
     s3.create_bucket(Bucket=name, ACL="public-read")
     assert refusal(s3.create_bucket, Bucket=name) == (409, "BucketAlreadyExists")
     assert len(s3.get_bucket_acl(Bucket=name)["Grants"]) == 2
 
 
-def test_creating_again_elsewhere_is_a_conflict(shared_server: StartServer) -> None:
+def test_recreating_a_bucket_outside_us_east_1_is_a_conflict(shared_server: StartServer) -> None:
     server = shared_server("--server.region", "")
     name = fresh_name()
     assert raw.request(server, "PUT", f"/{name}", located("eu-west-3")).status == 200
@@ -205,20 +205,20 @@ def test_creating_again_elsewhere_is_a_conflict(shared_server: StartServer) -> N
         assert (reply.status, reply.code) == (409, "BucketAlreadyOwnedByYou")
 
 
-def test_the_name_of_anothers_bucket_is_taken(crowd: Crowd) -> None:
+def test_creating_another_users_bucket_is_a_conflict(crowd: Crowd) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
     assert refusal(crowd.bob.s3.create_bucket, Bucket=name) == (409, "BucketAlreadyExists")
 
 
-def test_anonymous_callers_create_nothing(crowd: Crowd) -> None:
+def test_anonymous_callers_cannot_create_buckets(crowd: Crowd) -> None:
     assert crowd.request("PUT", f"/{fresh_name()}").code == "AccessDenied"
 
 
 # -- deleting and querying ---------------------------------------------------------------------------------------
 
 
-def test_a_bucket_with_objects_stays(s3: Any, bucket: str) -> None:
+def test_non_empty_bucket_cannot_be_deleted(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     assert refusal(s3.delete_bucket, Bucket=bucket) == (409, "BucketNotEmpty")
     s3.delete_object(Bucket=bucket, Key="k")
@@ -226,7 +226,7 @@ def test_a_bucket_with_objects_stays(s3: Any, bucket: str) -> None:
     assert refusal(s3.delete_bucket, Bucket=bucket) == (404, "NoSuchBucket")
 
 
-def test_versions_and_markers_keep_a_bucket(s3: Any, bucket: str) -> None:
+def test_delete_marker_prevents_bucket_deletion(s3: Any, bucket: str) -> None:
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     marker = s3.delete_object(Bucket=bucket, Key="never-was")["VersionId"]
     assert refusal(s3.delete_bucket, Bucket=bucket) == (409, "BucketNotEmpty")
@@ -241,23 +241,23 @@ def test_a_deleted_buckets_configuration_is_gone(s3: Any, bucket: str) -> None:
     assert refusal(s3.get_bucket_tagging, Bucket=bucket) == (404, "NoSuchTagSet")
 
 
-def test_head_tells_the_region_and_nothing_else(server: RunningServer, bucket: str) -> None:
+def test_head_bucket_returns_the_region(server: RunningServer, bucket: str) -> None:
     reply = raw.request(server, "HEAD", f"/{bucket}")
     assert (reply.status, reply.headers["x-amz-bucket-region"], reply.body) == (200, raw.region_of(server), b"")
 
 
-def test_head_of_no_bucket_is_404_without_a_body(server: RunningServer) -> None:
+def test_head_of_a_missing_bucket_is_404(server: RunningServer) -> None:
     reply = raw.request(server, "HEAD", f"/{fresh_name()}")
     assert (reply.status, reply.body) == (404, b"")
 
 
 @pytest.mark.usefixtures("first_region")
-def test_the_location_of_the_first_region_is_an_empty_element(server: RunningServer, bucket: str) -> None:
+def test_location_of_us_east_1_is_an_empty_element(server: RunningServer, bucket: str) -> None:
     document = raw.request(server, "GET", f"/{bucket}?location").xml
     assert (document.tag, document.text) == (f"{raw.NAMESPACE}LocationConstraint", None)
 
 
-def test_the_wrong_expected_owner_is_refused_before_anything_else(s3: Any, bucket: str) -> None:
+def test_wrong_expected_bucket_owner_is_denied(s3: Any, bucket: str) -> None:
     other = "1" * 12
     assert refusal(s3.head_bucket, Bucket=bucket, ExpectedBucketOwner=other)[0] == 403
     assert refusal(s3.delete_bucket, Bucket=bucket, ExpectedBucketOwner=other) == (403, "AccessDenied")
@@ -266,7 +266,7 @@ def test_the_wrong_expected_owner_is_refused_before_anything_else(s3: Any, bucke
 # -- listing -----------------------------------------------------------------------------------------------------
 
 
-def test_each_sees_his_own_buckets_only(crowd: Crowd) -> None:
+def test_users_list_only_their_own_buckets(crowd: Crowd) -> None:
     ours, theirs = fresh_name("alice"), fresh_name("bob")
     crowd.alice.s3.create_bucket(Bucket=ours)
     crowd.bob.s3.create_bucket(Bucket=theirs, ACL="public-read-write")
@@ -277,7 +277,7 @@ def test_each_sees_his_own_buckets_only(crowd: Crowd) -> None:
     assert answer["Owner"] == {"ID": crowd.alice.id, "DisplayName": "alice"}
 
 
-def test_anonymous_callers_list_no_buckets(crowd: Crowd) -> None:
+def test_anonymous_callers_cannot_list_buckets(crowd: Crowd) -> None:
     assert crowd.request("GET", "/").code == "AccessDenied"
 
 
@@ -307,16 +307,16 @@ def test_buckets_are_filtered_by_region(server: RunningServer, s3: Any, bucket: 
 
 
 @pytest.mark.parametrize("value", ["0", "-1", "ten", "10001", "99999999999", "+1", "1.0"])
-def test_page_sizes_that_are_none_are_refused(server: RunningServer, value: str) -> None:
+def test_invalid_max_buckets_is_rejected(server: RunningServer, value: str) -> None:
     reply = raw.request(server, "GET", f"/?max-buckets={value.replace('+', '%2B')}")
     assert (reply.status, reply.code) == (400, "InvalidArgument")
 
 
 @pytest.mark.parametrize("token", ["nonsense", "bzE6", base64.urlsafe_b64encode(b"objects:x").decode(), "%C3%A9"])
-def test_tokens_that_we_never_gave_are_refused(server: RunningServer, token: str) -> None:
+def test_invalid_continuation_tokens_are_rejected(server: RunningServer, token: str) -> None:
     reply = raw.request(server, "GET", f"/?continuation-token={token}")
     assert (reply.status, reply.code) == (400, "InvalidArgument")
 
 
-def test_unknown_parameters_do_not_matter_to_a_listing(server: RunningServer) -> None:
+def test_list_buckets_ignores_unknown_parameters(server: RunningServer) -> None:
     assert raw.request(server, "GET", "/?x-id=ListBuckets&v=1").status == 200

@@ -34,7 +34,7 @@ def outcome(call: Any, **arguments: Any) -> int:
 
 
 @pytest.mark.parametrize("if_match", [False, True])
-def test_of_all_copies_with_one_condition_one_wins(crowd: Crowd, bucket: str, if_match: bool) -> None:
+def test_exactly_one_concurrent_conditional_copy_succeeds(crowd: Crowd, bucket: str, if_match: bool) -> None:
     s3 = crowd.root.s3
     for number in range(RACERS):
         s3.put_object(Bucket=bucket, Key=f"from/{number}", Body=b"%d" % number * 200_000)
@@ -52,7 +52,7 @@ def test_of_all_copies_with_one_condition_one_wins(crowd: Crowd, bucket: str, if
     assert s3.get_object(Bucket=bucket, Key="to")["Body"].read() == b"%d" % winner * 200_000
 
 
-def test_of_all_completes_with_one_condition_one_wins(crowd: Crowd, bucket: str) -> None:
+def test_exactly_one_concurrent_conditional_multipart_completion_succeeds(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.root.s3
 
     def upload(number: int) -> dict[str, Any]:
@@ -68,7 +68,7 @@ def test_of_all_completes_with_one_condition_one_wins(crowd: Crowd, bucket: str)
     assert s3.get_object(Bucket=bucket, Key="to")["Body"].read() == b"%d" % statuses.index(200)
 
 
-def test_if_none_match_with_an_etag_keeps_that_object(crowd: Crowd, bucket: str) -> None:
+def test_if_none_match_with_the_current_etag_prevents_overwriting(crowd: Crowd, bucket: str) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "k"}
     etag = s3.put_object(**named, Body=b"one", IfNoneMatch='"another"')["ETag"]
     assert refusal(s3.put_object, **named, Body=b"two", IfNoneMatch=etag) == FAILED
@@ -86,7 +86,7 @@ def test_if_none_match_with_an_etag_keeps_that_object(crowd: Crowd, bucket: str)
     assert s3.get_object(**named)["Body"].read() == b"two"
 
 
-def test_if_unmodified_since_keeps_what_is_newer(crowd: Crowd, bucket: str) -> None:
+def test_if_unmodified_since_prevents_overwriting_a_newer_object(crowd: Crowd, bucket: str) -> None:
     def put(when: datetime, body: bytes) -> int:
         since = {"if-unmodified-since": when.strftime("%a, %d %b %Y %H:%M:%S GMT")}
         return crowd.request("PUT", f"/{bucket}/k", body, by=crowd.root, headers=since).status
@@ -98,7 +98,7 @@ def test_if_unmodified_since_keeps_what_is_newer(crowd: Crowd, bucket: str) -> N
     assert crowd.request("PUT", f"/{bucket}/k", by=crowd.root, headers={"if-unmodified-since": "x"}).status == 400
 
 
-def test_a_version_is_deleted_only_if_it_is_the_expected_one(crowd: Crowd, bucket: str) -> None:
+def test_conditional_delete_of_a_version_checks_that_versions_etag_and_size(crowd: Crowd, bucket: str) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "k"}
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     old, new = (s3.put_object(**named, Body=body) for body in (b"old", b"newer"))
@@ -116,7 +116,7 @@ def test_a_version_is_deleted_only_if_it_is_the_expected_one(crowd: Crowd, bucke
     assert refusal(s3.delete_object, **named, VersionId=old["VersionId"], IfMatch="*") == (404, "NoSuchVersion")
 
 
-def test_who_may_not_read_learns_no_etag_by_a_condition(crowd: Crowd, bucket: str) -> None:
+def test_etag_conditions_are_denied_without_read_permission(crowd: Crowd, bucket: str) -> None:
     s3, bob = crowd.root.s3, crowd.bob.s3
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     stored = s3.put_object(Bucket=bucket, Key="k", Body=b"secret")

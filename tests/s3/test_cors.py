@@ -43,7 +43,7 @@ def put(s3: Any, bucket: str, *rules: dict[str, Any]) -> None:
 
 
 @pytest.mark.any_storage
-def test_a_configuration_is_kept_as_it_was_given(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_cors_configuration_round_trips_and_can_be_deleted(server: RunningServer, s3: Any, bucket: str) -> None:
     rules = [
         rule(
             ["https://*.example.com", "*"],
@@ -72,7 +72,7 @@ def test_a_configuration_is_kept_as_it_was_given(server: RunningServer, s3: Any,
 
 
 @pytest.mark.full
-def test_a_configuration_is_there_after_a_kill(start_server: StartServer) -> None:
+def test_cors_configuration_survives_a_kill(start_server: StartServer) -> None:
     server = start_server()
     s3 = server.client()
     s3.create_bucket(Bucket="kept")
@@ -138,7 +138,7 @@ MINIMAL = "<AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod>"
         ),
     ],
 )
-def test_a_wrong_configuration_changes_nothing(
+def test_invalid_cors_configuration_is_rejected_and_changes_nothing(
     server: RunningServer, s3: Any, bucket: str, document: str, code: str, message: str
 ) -> None:
     """In `document`, a pair of braces stands for a CORSRule element."""
@@ -152,14 +152,14 @@ def test_a_wrong_configuration_changes_nothing(
     assert s3.get_bucket_cors(Bucket=bucket)["CORSRules"] == [RULE]
 
 
-def test_there_may_be_100_rules(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_cors_configuration_may_have_100_rules(server: RunningServer, s3: Any, bucket: str) -> None:
     put(s3, bucket, *(rule([f"https://{number}.example.com"], ID="i" * 255) for number in range(100)))
     asked = {"Origin": "https://99.example.com", "Access-Control-Request-Method": "GET"}
     reply = raw.request(server, "OPTIONS", f"/{bucket}/k", headers=asked, is_anonymous=True)
     assert (reply.status, cors_headers(reply)["allow-origin"]) == (200, "https://99.example.com")
 
 
-def test_the_configuration_is_its_owners(crowd: Crowd) -> None:
+def test_only_the_owner_may_access_the_cors_configuration(crowd: Crowd) -> None:
     crowd.alice.s3.create_bucket(Bucket="cors-of-alice")
     put(crowd.alice.s3, "cors-of-alice", RULE)
     for method, body in (("GET", b""), ("PUT", b"<CORSConfiguration/>"), ("DELETE", b"")):
@@ -205,7 +205,7 @@ REQUESTS: tuple[tuple[str, str, bytes, int], ...] = (
 
 
 @pytest.mark.parametrize(("method", "target", "body", "status"), REQUESTS)
-def test_a_page_reads_what_its_rule_allows(
+def test_cors_headers_are_sent_only_when_a_rule_matches(
     pages: RunningServer, method: str, target: str, body: bytes, status: int
 ) -> None:
     """Each request is repeated, because later responses may come from the cache."""
@@ -221,7 +221,7 @@ def test_a_page_reads_what_its_rule_allows(
             assert reply.headers.get("vary") == (VARY if where == ruled and is_kept else None)
 
 
-def test_an_object_is_read_whole_with_the_headers(pages: RunningServer) -> None:
+def test_full_and_ranged_reads_of_a_large_object_have_cors_headers(pages: RunningServer) -> None:
     for _ in range(TIMES):
         reply = raw.request(pages, "GET", "/ruled/large", headers=ORIGIN)
         assert (reply.body, cors_headers(reply)) == (LARGE, ALLOWED)
@@ -229,7 +229,7 @@ def test_an_object_is_read_whole_with_the_headers(pages: RunningServer) -> None:
         assert (reply.status, reply.body, cors_headers(reply)) == (206, LARGE[5:10], ALLOWED)
 
 
-def test_a_page_learns_why_it_was_refused(pages: RunningServer) -> None:
+def test_error_and_not_modified_responses_have_cors_headers(pages: RunningServer) -> None:
     wrong = (pages.access_key, "not-the-secret-key")
     for headers, allowed in ((ORIGIN, ALLOWED), (STRANGER, {}), ({}, {})):
         for method, body in (("GET", b""), ("PUT", b"x"), ("DELETE", b"")):
@@ -243,12 +243,12 @@ def test_a_page_learns_why_it_was_refused(pages: RunningServer) -> None:
     assert (reply.status, cors_headers(reply)) == (304, ALLOWED)
 
 
-def test_a_rule_for_get_is_none_for_head(pages: RunningServer) -> None:
+def test_rule_for_get_does_not_match_head(pages: RunningServer) -> None:
     """As at AWS, CORS rules treat HEAD as a separate method from GET."""
     assert cors_headers(raw.request(pages, "HEAD", "/ruled/small", headers=ORIGIN)) == {}
 
 
-def test_the_headers_of_a_question_count_with_other_methods_too(pages: RunningServer) -> None:
+def test_preflight_request_headers_also_apply_to_other_methods(pages: RunningServer) -> None:
     """Access-Control-Request-* headers apply to any method, as at AWS, though browsers send them only with OPTIONS."""
     for asked, allowed in (
         ({"Access-Control-Request-Method": "HEAD"}, {}),
@@ -258,7 +258,7 @@ def test_the_headers_of_a_question_count_with_other_methods_too(pages: RunningSe
         assert cors_headers(raw.request(pages, "GET", "/ruled/small", headers=ORIGIN | asked)) == allowed
 
 
-def test_a_request_obeys_the_rules_from_before_it(pages: RunningServer) -> None:
+def test_response_uses_the_cors_rules_in_effect_before_the_request(pages: RunningServer) -> None:
     """Otherwise a page could not read the response to its own deletion of a bucket or of the bucket's rules."""
     s3 = pages.client()
     s3.create_bucket(Bucket="short-lived")
@@ -272,7 +272,7 @@ def test_a_request_obeys_the_rules_from_before_it(pages: RunningServer) -> None:
         assert (reply.status, cors_headers(reply)) == (status, {})
 
 
-def test_what_is_in_memory_obeys_a_changed_rule(pages: RunningServer) -> None:
+def test_cached_responses_follow_a_changed_cors_rule(pages: RunningServer) -> None:
     s3, keys = pages.client(), Keys(pages.access_key, pages.secret_key)
     s3.create_bucket(Bucket="changing")
     s3.put_object(Bucket="changing", Key="k", Body=b"body")
@@ -297,7 +297,7 @@ def test_what_is_in_memory_obeys_a_changed_rule(pages: RunningServer) -> None:
             s3.delete_bucket_cors(Bucket="changing")
 
 
-def test_a_form_is_answered_with_the_headers(crowd: Crowd) -> None:
+def test_form_upload_response_has_cors_headers(crowd: Crowd) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
     put(crowd.alice.s3, name, RULE)
@@ -353,7 +353,7 @@ def is_repeated(short_way: FastPath, target: str, headers: dict[str, str]) -> bo
 
 @pytest.mark.any_storage
 @pytest.mark.needs_sqlite
-def test_rules_keep_only_pages_from_answers_in_memory(short_way: FastPath) -> None:
+def test_only_cross_origin_requests_to_buckets_with_rules_bypass_the_response_cache(short_way: FastPath) -> None:
     for query in ("", "?tagging"):
         assert is_repeated(short_way, f"/plain/k{query}", {})
         assert is_repeated(short_way, f"/plain/k{query}", ORIGIN)

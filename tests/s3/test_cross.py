@@ -205,7 +205,7 @@ def site(engine: str, tmp_path: Path) -> Iterator[Site]:
         for tool in TOOLS
     ],
 )
-def test_every_kind_of_object_outlives_a_tool_and_the_sweep(site: Site, tool: Callable[[Site], None]) -> None:
+def test_every_kind_of_object_survives_each_tool_and_the_sweep(site: Site, tool: Callable[[Site], None]) -> None:
     tool(site)
     sweep(site.server)
     assert kinds.read_all(site.s3) == site.expected

@@ -24,7 +24,7 @@ SSE = "x-amz-server-side-encryption"
 
 
 @pytest.mark.parametrize("ownership", ["ObjectWriter", "BucketOwnerEnforced"])
-def test_they_set_nothing(s3: Any, ownership: str) -> None:
+def test_empty_acl_tagging_and_storage_class_headers_set_nothing(s3: Any, ownership: str) -> None:
     bucket = fresh_name()
     s3.create_bucket(Bucket=bucket, ACL="", GrantRead="", ObjectOwnership=ownership)
     s3.put_object(Bucket=bucket, Key="k", ACL="", GrantFullControl="", Tagging="", StorageClass="")
@@ -35,7 +35,7 @@ def test_they_set_nothing(s3: Any, ownership: str) -> None:
         ]
 
 
-def test_they_do_not_contradict_another_acl(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_empty_acl_headers_do_not_conflict_with_another_acl(server: RunningServer, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", ACL="public-read", GrantRead="")
     assert raw.request(server, "GET", f"/{bucket}/k", is_anonymous=True).status == 200
     owner = s3.get_bucket_acl(Bucket=bucket)["Owner"]
@@ -44,13 +44,13 @@ def test_they_do_not_contradict_another_acl(server: RunningServer, s3: Any, buck
     assert raw.request(server, "PUT", f"/{bucket}/k?acl", headers=UNSET).code == "MissingSecurityHeader"
 
 
-def test_they_are_no_change_for_a_copy_onto_itself(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_empty_headers_do_not_count_as_a_change_in_a_self_copy(server: RunningServer, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k")
     reply = raw.request(server, "PUT", f"/{bucket}/k", headers={**UNSET, "x-amz-copy-source": f"{bucket}/k"})
     assert reply.code == "InvalidRequest"
 
 
-def test_they_may_be_parameters_of_a_presigned_url(server: RunningServer, bucket: str) -> None:
+def test_empty_headers_are_accepted_as_presigned_url_parameters(server: RunningServer, bucket: str) -> None:
     request = AWSRequest("PUT", f"{server.endpoint}/{bucket}/k", params=UNSET)
     S3SigV4QueryAuth(Credentials(server.access_key, server.secret_key), "s3", raw.region_of(server)).add_auth(request)
     url = urlsplit(request.url)
@@ -75,7 +75,9 @@ def test_they_may_be_parameters_of_a_presigned_url(server: RunningServer, bucket
         ("x-amz-expected-bucket-owner", "AccessDenied"),
     ],
 )
-def test_an_empty_protection_is_refused(server: RunningServer, s3: Any, bucket: str, name: str, code: str) -> None:
+def test_empty_condition_checksum_encryption_and_lock_headers_are_rejected(
+    server: RunningServer, s3: Any, bucket: str, name: str, code: str
+) -> None:
     """An empty value may come from an unset variable, while the client relies on the protection that it requested."""
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept")
     assert raw.request(server, "PUT", f"/{bucket}/k", headers={name: ""}).code == code

@@ -25,14 +25,16 @@ def new_bucket(s3: Any) -> str:
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
-def test_a_read_cannot_ask_for_encryption(server: RunningServer, s3: Any, bucket: str, method: str) -> None:
+def test_read_with_a_server_side_encryption_header_is_rejected(
+    server: RunningServer, s3: Any, bucket: str, method: str
+) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"x")
     for kind, status in (("", 200), ("AES256", 400), ("aws:kms", 400)):
         assert raw.request(server, method, f"/{bucket}/k").status == 200  # so that the response is cached
         assert raw.request(server, method, f"/{bucket}/k", headers={SSE: kind}).status == status
 
 
-def test_attributes_need_the_customers_key(encrypting: RunningServer) -> None:
+def test_get_object_attributes_needs_the_sse_c_key(encrypting: RunningServer) -> None:
     s3 = encrypting.client()
     where = {"Bucket": new_bucket(s3), "Key": "k"}
     key = customer_key(b"k")

@@ -72,7 +72,7 @@ def put(s3: Any, bucket: str, key: str, data: bytes, kind: str, size: str) -> di
 
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("kind", KINDS)
-def test_what_is_read_is_what_was_written(s3: Any, bucket: str, kind: str, size: str) -> None:
+def test_objects_round_trip_with_every_kind_of_encryption(s3: Any, bucket: str, kind: str, size: str) -> None:
     data = secrets.token_bytes(SIZES[size])
     answer = put(s3, bucket, "k", data, kind, size)
     reading = {"Bucket": bucket, "Key": "k", **key_for_reading(kind)}
@@ -109,7 +109,9 @@ COPIES = [
 
 
 @pytest.mark.parametrize(("size", "source", "target"), COPIES)
-def test_copies_of_every_kind_to_every_kind(s3: Any, bucket: str, source: str, target: str, size: str) -> None:
+def test_objects_can_be_copied_between_all_kinds_of_encryption(
+    s3: Any, bucket: str, source: str, target: str, size: str
+) -> None:
     data = secrets.token_bytes(SIZES[size])
     put(s3, bucket, "k", data, source, size)
     from_customer = {f"CopySource{name}": value for name, value in key_for_reading(source).items()}
@@ -136,7 +138,7 @@ def test_copies_of_every_kind_to_every_kind(s3: Any, bucket: str, source: str, t
         assert s3.get_object(Key="part", **reading)["Body"].read() == data[70_000:2_000_001]
 
 
-def test_a_customers_key_is_needed_and_no_other(s3: Any, bucket: str) -> None:
+def test_sse_c_requests_need_exactly_the_objects_key(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"secret", **CUSTOMERS)
     s3.put_object(Bucket=bucket, Key="plain", Body=b"plain")
     for read in (s3.get_object, s3.head_object):
@@ -163,12 +165,12 @@ def test_a_customers_key_is_needed_and_no_other(s3: Any, bucket: str) -> None:
         ({**CUSTOMERS, "SSECustomerKeyMD5": base64.b64encode(bytes(16)).decode()}, "InvalidArgument"),
     ],
 )
-def test_wrong_wishes_are_refused(s3: Any, bucket: str, wish: dict[str, str], refusal: str) -> None:
+def test_invalid_encryption_headers_are_rejected(s3: Any, bucket: str, wish: dict[str, str], refusal: str) -> None:
     assert code(s3.put_object, Bucket=bucket, Key="k", Body=b"k", **wish) == refusal
     assert "Contents" not in s3.list_objects_v2(Bucket=bucket)
 
 
-def test_a_bucket_encrypts_by_default(s3: Any, bucket: str) -> None:
+def test_bucket_default_encryption_applies_to_new_objects(s3: Any, bucket: str) -> None:
     assert code(s3.get_bucket_encryption, Bucket=bucket) == "ServerSideEncryptionConfigurationNotFoundError"
     default = {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "second"}
     rule = {"ApplyServerSideEncryptionByDefault": default, "BucketKeyEnabled": True,
@@ -188,7 +190,7 @@ def test_a_bucket_encrypts_by_default(s3: Any, bucket: str) -> None:
 
 @pytest.mark.parametrize("wish", [KINDS["s3"], KINDS["kms"]], ids=["s3", "kms"])
 @own_server_only
-def test_without_master_keys_nobody_is_promised_anything(crowd: Crowd, wish: dict[str, str]) -> None:
+def test_without_master_keys_only_sse_c_is_available(crowd: Crowd, wish: dict[str, str]) -> None:
     s3, name = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=name)
     assert code(s3.put_object, Bucket=name, Key="k", Body=b"k", **wish) == "NotImplemented"
@@ -230,7 +232,7 @@ def command(server: RunningServer, *arguments: str, **environ: str) -> subproces
 
 @pytest.mark.any_storage
 @pytest.mark.needs_sqlite
-def test_nothing_lies_there_in_plain_and_no_command_needs_the_keys(own: RunningServer, tmp_path: Path) -> None:
+def test_no_plaintext_is_on_disk_and_fsck_and_backup_need_no_keys(own: RunningServer, tmp_path: Path) -> None:
     s3 = boto_client(own.endpoint, own.access_key, own.secret_key)
     s3.create_bucket(Bucket="b-ucket")
     s3.put_object(Bucket="b-ucket", Key="inline", Body=PLAIN)
@@ -260,7 +262,7 @@ def test_nothing_lies_there_in_plain_and_no_command_needs_the_keys(own: RunningS
 
 
 @pytest.mark.any_storage
-def test_master_keys_are_replaced_without_touching_objects(own: RunningServer) -> None:
+def test_objects_stay_readable_after_key_rotation_until_their_master_key_is_removed(own: RunningServer) -> None:
     s3 = boto_client(own.endpoint, own.access_key, own.secret_key)
     s3.create_bucket(Bucket="b-ucket")
     s3.put_object(Bucket="b-ucket", Key="old", Body=PLAIN)
@@ -279,7 +281,7 @@ def test_master_keys_are_replaced_without_touching_objects(own: RunningServer) -
 
 @pytest.mark.any_storage
 @pytest.mark.parametrize("kills", [1, pytest.param(3, marks=pytest.mark.full)])
-def test_killed_in_the_middle_of_uploads_every_object_can_be_read(own: RunningServer, kills: int) -> None:
+def test_encrypted_objects_are_readable_after_a_kill_during_uploads(own: RunningServer, kills: int) -> None:
     s3 = boto_client(own.endpoint, own.access_key, own.secret_key)
     s3.create_bucket(Bucket="b-ucket")
     acknowledged: dict[str, bytes] = {}

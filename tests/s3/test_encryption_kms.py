@@ -44,7 +44,7 @@ def server(kms: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Runni
         running.kill9()
 
 
-def test_the_service_wraps_the_data_keys(kms: Any, server: RunningServer) -> None:
+def test_aws_kms_wraps_the_data_keys(kms: Any, server: RunningServer) -> None:
     s3 = boto_client(server.endpoint, server.access_key, server.secret_key)
     s3.create_bucket(Bucket="b-ucket")
     default = server.environ["BLEEPSTORE_ENCRYPTION_KMS_KEY_ID"]
@@ -69,7 +69,7 @@ def test_the_service_wraps_the_data_keys(kms: Any, server: RunningServer) -> Non
         s3.put_object(Bucket="b-ucket", Key="k", Body=b"k", SSEKMSKeyId="00000000-0000-0000-0000-000000000000", **KMS)
 
 
-def test_a_service_that_is_away_is_unavailable(server: RunningServer) -> None:
+def test_unreachable_kms_is_reported_and_unencrypted_writes_still_work(server: RunningServer) -> None:
     s3 = boto_client(server.endpoint, server.access_key, server.secret_key)
     s3.create_bucket(Bucket="b-ucket")
     server.kill9()

@@ -67,7 +67,7 @@ def contents(s3: Any) -> dict[str, Any]:
         pytest.param(("",), "https", "eu-west-3", 480, marks=pytest.mark.full, id="all with TLS in another region"),
     ],
 )
-def test_a_run_leaves_the_store_as_it_was(
+def test_run_against_an_external_endpoint_leaves_the_store_unchanged(
     start_server: StartServer, tmp_path: Path, files: tuple[str, ...], scheme: str, region: str, passed_min: int
 ) -> None:
     pem = str(self_signed(tmp_path))
@@ -98,7 +98,9 @@ def test_a_run_leaves_the_store_as_it_was(
 
 
 @pytest.mark.ci
-def test_wrong_keys_give_one_message_and_other_folders_ignore_them(shared_server: StartServer, tmp_path: Path) -> None:
+def test_wrong_credentials_give_one_error_and_are_ignored_with_other_test_directories(
+    shared_server: StartServer, tmp_path: Path
+) -> None:
     environ = variables(shared_server(workers=2)) | {SECRET_KEY: "a-mistyped-secret"}
     status, output = run_pytest(tmp_path, environ, "tests/s3")
     (line,) = output.strip().splitlines()
@@ -134,7 +136,7 @@ def test_an_unusable_endpoint_is_explained(
     assert "hidden" not in str(caught.value)
 
 
-def test_only_harmless_requests_leave_the_process(shared_server: StartServer) -> None:
+def test_endpoint_guard_skips_tests_that_send_harmful_requests(shared_server: StartServer) -> None:
     server = shared_server(workers=2)
     foreign, s3 = fresh_name(), server.client()
     s3.create_bucket(Bucket=foreign)

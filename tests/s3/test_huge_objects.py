@@ -77,7 +77,7 @@ def read(s3: Any, first: int, last: int, **options: Any) -> bytes:
 
 
 @pytest.mark.full
-def test_an_object_of_50_tb(server: RunningServer, etags: list[str]) -> None:
+def test_object_of_50_tb_can_be_completed_read_renamed_and_deleted(server: RunningServer, etags: list[str]) -> None:
     s3 = server.client(read_timeout=120)
     (upload,) = s3.list_multipart_uploads(Bucket=NAMED["Bucket"])["Uploads"]
     pages = s3.get_paginator("list_parts").paginate(**NAMED, UploadId=upload["UploadId"])
@@ -124,7 +124,7 @@ def test_an_object_of_50_tb(server: RunningServer, etags: list[str]) -> None:
     s3.delete_object(Bucket=NAMED["Bucket"], Key="renamed", IfMatchSize=TOTAL_BYTES)
 
 
-def test_one_byte_more_is_too_large(start_server: StartServer) -> None:
+def test_multipart_object_one_byte_over_the_size_limit_is_rejected(start_server: StartServer) -> None:
     server = start_server("--server.max_object_size_bytes", "10485759")
     s3 = server.client()
     s3.create_bucket(Bucket=NAMED["Bucket"])

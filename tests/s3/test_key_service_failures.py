@@ -101,7 +101,7 @@ def failure(masters: MasterKeys) -> S3Error:
     return raised.value
 
 
-def test_what_may_pass_at_aws_is_retried_by_clients_and_logged(
+def test_transient_aws_kms_errors_are_logged_and_become_service_unavailable(
     service: Service, caplog: pytest.LogCaptureFixture
 ) -> None:
     masters = client_of("aws", service)
@@ -123,7 +123,7 @@ def test_what_may_pass_at_aws_is_retried_by_clients_and_logged(
         assert isinstance(failure(masters), KeyUnavailable), code
 
 
-def test_what_may_pass_at_vault_is_retried_by_clients_and_logged(
+def test_transient_vault_errors_are_logged_and_become_service_unavailable(
     service: Service, caplog: pytest.LogCaptureFixture
 ) -> None:
     masters = client_of("vault", service)
@@ -133,7 +133,7 @@ def test_what_may_pass_at_vault_is_retried_by_clients_and_logged(
         assert vars(caplog.records[-1])["reason"] == f"{status} {error}"
 
 
-def test_a_refusal_by_vault_names_the_key_on_one_line(service: Service) -> None:
+def test_vault_rejection_names_the_key_on_one_line(service: Service) -> None:
     service.answer = 400, {"errors": ["1 error occurred:\n\t* encryption key not found\n\n"]}
     refusal = failure(client_of("vault", service))
     assert refusal.message == "Vault refused the key main: 1 error occurred: * encryption key not found"
@@ -145,7 +145,7 @@ def test_vaults_token_may_end_with_a_newline(service: Service, monkeypatch: pyte
 
 
 @pytest.mark.parametrize("text", ["s3cret\nsecond", '{"token": "s3cret"}', "s3cret\u20ac"])
-def test_text_that_is_no_token_is_not_blamed_on_vault(
+def test_malformed_token_file_is_reported_without_calling_vault_or_leaking_the_token(
     text: str, service: Service, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     (tmp_path / "token").write_bytes(text.encode())
@@ -159,7 +159,7 @@ def test_text_that_is_no_token_is_not_blamed_on_vault(
 
 @pytest.mark.parametrize("general", ["REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"])
 @pytest.mark.parametrize(("kind", "variable"), [("vault", "VAULT_CACERT"), ("aws", "AWS_CA_BUNDLE")])
-def test_a_services_own_ca_wins_over_a_general_one(
+def test_service_specific_ca_bundle_overrides_the_general_one(
     kind: str, variable: str, general: str, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     right, wrong = (self_signed(tmp_path_factory.mktemp("ca"), LOOPBACK) for _ in range(2))
@@ -175,7 +175,7 @@ def test_a_services_own_ca_wins_over_a_general_one(
 
 @pytest.mark.full
 @pytest.mark.parametrize("kind", ["aws", "vault"])
-def test_a_service_that_hangs_holds_up_only_those_who_need_it(
+def test_hanging_key_service_blocks_only_sse_kms_requests(
     start_server: StartServer, service: Service, kind: str
 ) -> None:
     settings = {"KMS": kind, "KMS_KEY_ID": "main", "KMS_REGION": "eu-west-1", "KMS_ENDPOINT_URL": service.url}

@@ -46,7 +46,7 @@ class PlugIn(MasterKeys):
 
 
 @pytest.mark.parametrize("kind", [SSE_S3, SSE_KMS])
-def test_whoever_has_wrapped_a_key_unwraps_it(kind: str) -> None:
+def test_data_key_is_unwrapped_by_the_provider_that_wrapped_the_key(kind: str) -> None:
     """This test fails if the key provider is chosen by the kind of encryption."""
     own, former, present = KeyRing({"main": bytes(32)}), PlugIn(), PlugIn()
     made = [keys.make(EncryptionSpec(kind)) for keys in (Keys(own), Keys(None, former), Keys(None, present))]
@@ -60,7 +60,7 @@ def test_whoever_has_wrapped_a_key_unwraps_it(kind: str) -> None:
         keys.unwrap(made[1].encryption)
 
 
-def test_a_timeout_of_a_third_partys_service_is_one_that_clients_retry() -> None:
+def test_plug_in_key_service_timeout_becomes_service_unavailable() -> None:
     plug_in = PlugIn()
     made = Keys(None, plug_in).make(EncryptionSpec(SSE_KMS))
     plug_in.failure = TimeoutError()
@@ -68,7 +68,7 @@ def test_a_timeout_of_a_third_partys_service_is_one_that_clients_retry() -> None
         Keys(None, plug_in).unwrap(made.encryption)
 
 
-def test_the_log_says_why_vault_was_not_reached(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_log_gives_the_reason_why_vault_was_unreachable(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     """Clients get the same error for a wrong address and for a missing token, so the log must give the cause."""
     address, token = f"http://{nowhere.ADDRESS}", tmp_path / "token"
     for reason in ("FileNotFoundError", "ConnectionError"):
@@ -80,7 +80,14 @@ def test_the_log_says_why_vault_was_not_reached(tmp_path: Path, caplog: pytest.L
 
 
 @pytest.mark.full
-def test_from_a_ring_to_aws_to_vault_and_back(kms: Any, service: tuple[str, Ask], tmp_path: Path) -> None:  # noqa: F811
+def test_objects_stay_readable_when_moving_from_key_ring_to_aws_to_vault_and_back(
+    kms: Any,  # noqa: F811
+    service: tuple[
+        str,  # noqa: F811
+        Ask,
+    ],
+    tmp_path: Path,
+) -> None:
     address, ask = service
     aws = {"KMS": "aws", "KMS_ENDPOINT_URL": kms.meta.endpoint_url}
     vault = {"KMS": "vault", "KMS_ENDPOINT_URL": address}

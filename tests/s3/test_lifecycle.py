@@ -54,7 +54,7 @@ def refusal(call: Any, *args: Any) -> tuple[str, str]:
     return error["Code"], error["Message"]
 
 
-def test_rules_come_back_as_they_were_put(crowd: Crowd) -> None:
+def test_lifecycle_rules_round_trip_and_can_be_deleted(crowd: Crowd) -> None:
     s3, bucket = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=bucket)
     put(s3, bucket, *RULES)
@@ -65,7 +65,7 @@ def test_rules_come_back_as_they_were_put(crowd: Crowd) -> None:
     assert refusal(lambda: s3.get_bucket_lifecycle_configuration(Bucket=bucket))[0] == "NoSuchLifecycleConfiguration"
 
 
-def test_the_older_form_keeps_its_prefix(crowd: Crowd) -> None:
+def test_legacy_rule_keeps_its_top_level_prefix(crowd: Crowd) -> None:
     s3, bucket = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=bucket)
     old = {"ID": "old", "Status": "Enabled", "Prefix": "logs/", "Expiration": {"Date": "2030-01-01T00:00:00Z"}}
@@ -101,7 +101,7 @@ def test_the_older_form_keeps_its_prefix(crowd: Crowd) -> None:
         ({"Transitions": [{"Days": 0, "StorageClass": "GLACIER"}]}, "InvalidStorageClass", "GLACIER"),
     ],
 )
-def test_wrong_rules_are_refused(crowd: Crowd, change: dict[str, Any], code: str, words: str) -> None:
+def test_invalid_rules_are_rejected(crowd: Crowd, change: dict[str, Any], code: str, words: str) -> None:
     s3, bucket = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=bucket)
     refused = refusal(put, s3, bucket, {**RULES[0], **change})
@@ -110,13 +110,13 @@ def test_wrong_rules_are_refused(crowd: Crowd, change: dict[str, Any], code: str
     assert refusal(lambda: s3.get_bucket_lifecycle_configuration(Bucket=bucket))[0] == "NoSuchLifecycleConfiguration"
 
 
-def test_two_rules_cannot_have_one_id(crowd: Crowd) -> None:
+def test_duplicate_rule_ids_are_rejected(crowd: Crowd) -> None:
     s3, bucket = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=bucket)
     assert refusal(put, s3, bucket, RULES[0], RULES[0])[0] == "InvalidArgument"
 
 
-def test_what_is_not_understood_is_refused_by_its_name(crowd: Crowd) -> None:
+def test_unknown_rule_element_is_rejected_by_name(crowd: Crowd) -> None:
     """An unknown element might have been meant to restrict what the rule deletes."""
     bucket = fresh_name()
     crowd.root.s3.create_bucket(Bucket=bucket)
@@ -129,14 +129,14 @@ def test_what_is_not_understood_is_refused_by_its_name(crowd: Crowd) -> None:
     assert b"Unless" in reply.body
 
 
-def test_only_who_may_changes_rules(crowd: Crowd) -> None:
+def test_other_users_cannot_read_or_change_lifecycle_rules(crowd: Crowd) -> None:
     bucket = fresh_name()
     crowd.root.s3.create_bucket(Bucket=bucket)
     assert refusal(put, crowd.bob.s3, bucket, RULES[0])[0] == "AccessDenied"
     assert refusal(lambda: crowd.bob.s3.get_bucket_lifecycle_configuration(Bucket=bucket))[0] == "AccessDenied"
 
 
-def test_answers_say_when_an_object_expires(crowd: Crowd) -> None:
+def test_responses_report_when_an_object_expires(crowd: Crowd) -> None:
     s3, bucket = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=bucket)
     s3.put_object(Bucket=bucket, Key="before", Body=b"b")
@@ -176,7 +176,7 @@ def hasty(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
         server.kill9()
 
 
-def test_objects_versions_markers_and_uploads_go(hasty: RunningServer) -> None:
+def test_rules_expire_objects_versions_delete_markers_and_uploads(hasty: RunningServer) -> None:
     s3, bucket = boto_client(hasty.endpoint, hasty.access_key, hasty.secret_key), fresh_name()
     s3.create_bucket(Bucket=bucket)
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
@@ -216,7 +216,9 @@ def test_objects_versions_markers_and_uploads_go(hasty: RunningServer) -> None:
         *(pytest.param("xml", encoding, marks=pytest.mark.full) for encoding in ("utf-8", "utf-8-sig")),
     ],
 )
-def test_a_preview_says_what_a_file_of_rules_would_do(crowd: Crowd, tmp_path: Path, encoding: str, form: str) -> None:
+def test_preview_lists_the_actions_of_a_rules_file_without_running_them(
+    crowd: Crowd, tmp_path: Path, encoding: str, form: str
+) -> None:
     s3, bucket = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=bucket)
     s3.put_object(Bucket=bucket, Key="tmp/ü\n", Body=b"x")
@@ -241,7 +243,7 @@ def test_a_preview_says_what_a_file_of_rules_would_do(crowd: Crowd, tmp_path: Pa
 
 
 @pytest.mark.beside_the_server
-def test_a_preview_knows_that_locked_versions_stay(crowd: Crowd, tmp_path: Path) -> None:
+def test_preview_defers_the_deletion_of_locked_versions(crowd: Crowd, tmp_path: Path) -> None:
     s3, bucket = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
     locks: dict[str, dict[str, str]] = {
@@ -264,7 +266,7 @@ def test_a_preview_knows_that_locked_versions_stay(crowd: Crowd, tmp_path: Path)
 
 
 @pytest.mark.beside_the_server
-def test_a_preview_needs_rules(crowd: Crowd, tmp_path: Path) -> None:
+def test_preview_fails_without_valid_rules(crowd: Crowd, tmp_path: Path) -> None:
     bucket = fresh_name()
     crowd.root.s3.create_bucket(Bucket=bucket)
     shown = preview(crowd.server, bucket)
@@ -285,7 +287,7 @@ def preview(server: RunningServer, *arguments: str) -> subprocess.CompletedProce
 
 
 @pytest.mark.parametrize(("objects", "kills"), [(30, 1), pytest.param(300, 3, marks=pytest.mark.full)])
-def test_nothing_that_is_not_due_goes_when_the_server_is_killed(
+def test_expiry_resumes_after_a_kill_and_deletes_only_due_objects(
     hasty: RunningServer, metadata_engine: str | None, objects: int, kills: int
 ) -> None:
     s3, bucket = boto_client(hasty.endpoint, hasty.access_key, hasty.secret_key), fresh_name()

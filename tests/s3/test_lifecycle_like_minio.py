@@ -39,7 +39,7 @@ def rules(crowd: Crowd, bucket: str) -> Any:
     return crowd.root.s3.get_bucket_lifecycle_configuration(Bucket=bucket)["Rules"]
 
 
-def test_a_rule_without_a_filter_is_for_all_objects(crowd: Crowd, bucket: str) -> None:
+def test_rule_without_a_filter_applies_to_all_objects(crowd: Crowd, bucket: str) -> None:
     assert put(crowd, bucket, WEEK) == 200
     assert rules(crowd, bucket) == [
         {"ID": "rule", "Status": "Enabled", "Filter": {"Prefix": ""}, "Expiration": {"Days": 7}}
@@ -47,12 +47,12 @@ def test_a_rule_without_a_filter_is_for_all_objects(crowd: Crowd, bucket: str) -
     assert 'rule-id="rule"' in crowd.root.s3.put_object(Bucket=bucket, Key="any/key")["Expiration"]
 
 
-def test_an_empty_filter_may_have_blanks(crowd: Crowd, bucket: str) -> None:
+def test_empty_filter_may_contain_whitespace(crowd: Crowd, bucket: str) -> None:
     assert put(crowd, bucket, WEEK + "<Filter>\n  </Filter>") == 200
     assert rules(crowd, bucket)[0]["Filter"] == {}
 
 
-def test_a_number_of_versions_needs_no_days(crowd: Crowd, bucket: str) -> None:
+def test_newer_noncurrent_versions_is_accepted_without_noncurrent_days(crowd: Crowd, bucket: str) -> None:
     assert put(crowd, bucket, noncurrent(NewerNoncurrentVersions=3)) == 200
     assert rules(crowd, bucket)[0]["NoncurrentVersionExpiration"] == {"NewerNoncurrentVersions": 3}
 
@@ -77,7 +77,7 @@ def test_a_number_of_versions_needs_no_days(crowd: Crowd, bucket: str) -> None:
         (WEEK + noncurrent(), "", 400),
     ],
 )
-def test_a_mistake_does_not_become_a_rule_that_deletes_more(
+def test_malformed_rule_that_could_delete_too_much_is_rejected(
     crowd: Crowd, bucket: str, action: str, beside: str, status: int
 ) -> None:
     assert put(crowd, bucket, action, beside) == status

@@ -51,7 +51,7 @@ def v2_pages(s3: Any, **arguments: Any) -> Iterator[dict[str, Any]]:
 # -- order and pages ---------------------------------------------------------------------------------------------
 
 
-def test_keys_come_in_the_order_of_their_bytes(s3: Any, bucket: str) -> None:
+def test_keys_are_listed_in_byte_order(s3: Any, bucket: str) -> None:
     fill(s3, bucket, AWKWARD)
     assert keys_of(s3.list_objects_v2(Bucket=bucket)) == sorted(AWKWARD, key=str.encode)
     assert keys_of(s3.list_objects(Bucket=bucket)) == sorted(AWKWARD, key=str.encode)
@@ -92,7 +92,7 @@ def test_a_page_that_ends_with_the_last_key_is_not_truncated(s3: Any, bucket: st
 
 
 @pytest.mark.parametrize("operation", ["list_objects", "list_objects_v2", "list_object_versions"])
-def test_no_keys_may_be_asked_for(s3: Any, bucket: str, operation: str) -> None:
+def test_max_keys_0_returns_an_empty_untruncated_page(s3: Any, bucket: str, operation: str) -> None:
     fill(s3, bucket, ["a"])
     answer = getattr(s3, operation)(Bucket=bucket, MaxKeys=0)
     assert (answer["MaxKeys"], answer["IsTruncated"]) == (0, False)
@@ -102,7 +102,7 @@ def test_no_keys_may_be_asked_for(s3: Any, bucket: str, operation: str) -> None:
 
 @pytest.mark.parametrize("listing", ["list-type=2&", "", "versions&"])
 @pytest.mark.parametrize("value", ["-1", "ten", "1.5", "99999999999", "%2B1", "1_0", "%D9%A1"])
-def test_page_sizes_that_are_none_are_refused(server: RunningServer, bucket: str, listing: str, value: str) -> None:
+def test_invalid_max_keys_is_rejected(server: RunningServer, bucket: str, listing: str, value: str) -> None:
     reply = raw.request(server, "GET", f"/{bucket}?{listing}max-keys={value}")
     assert (reply.status, reply.code) == (400, "InvalidArgument")
 
@@ -115,19 +115,19 @@ def test_page_sizes_are_clamped(server: RunningServer, bucket: str) -> None:
 # -- prefixes ----------------------------------------------------------------------------------------------------
 
 
-def test_a_token_jumps_over_a_whole_prefix(s3: Any, bucket: str) -> None:
+def test_continuation_token_skips_a_whole_common_prefix(s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a/1", "a/2", "b", "c/1"])
     pages = [keys_of(page) + prefixes_of(page) for page in v2_pages(s3, Bucket=bucket, Delimiter="/", MaxKeys=1)]
     assert pages == [["a/"], ["b"], ["c/"]]
 
 
-def test_a_delimiter_may_be_long(s3: Any, bucket: str) -> None:
+def test_delimiter_may_have_several_characters(s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a--b--c", "a--d", "e"])
     answer = s3.list_objects_v2(Bucket=bucket, Delimiter="--")
     assert (keys_of(answer), prefixes_of(answer)) == (["e"], ["a--"])
 
 
-def test_an_empty_delimiter_is_none(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_empty_delimiter_is_ignored(server: RunningServer, s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a/1", "a/2"])
     reply = raw.request(server, "GET", f"/{bucket}?list-type=2&delimiter=")
     assert b"<Delimiter>" not in reply.body
@@ -143,13 +143,13 @@ def test_a_prefix_may_end_inside_a_name(s3: Any, bucket: str) -> None:
 # -- version 2 ---------------------------------------------------------------------------------------------------
 
 
-def test_a_listing_starts_behind_start_after(s3: Any, bucket: str) -> None:
+def test_listing_begins_after_the_start_after_key(s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a", "b", "c"])
     answer = s3.list_objects_v2(Bucket=bucket, StartAfter="a")
     assert (keys_of(answer), answer["StartAfter"]) == (["b", "c"], "a")
 
 
-def test_a_token_beats_start_after(s3: Any, bucket: str) -> None:
+def test_continuation_token_overrides_start_after(s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a", "b", "c", "d"])
     token = s3.list_objects_v2(Bucket=bucket, MaxKeys=1, StartAfter="a")["NextContinuationToken"]
     answer = s3.list_objects_v2(Bucket=bucket, ContinuationToken=token, StartAfter="c")
@@ -157,7 +157,7 @@ def test_a_token_beats_start_after(s3: Any, bucket: str) -> None:
     assert (answer["ContinuationToken"], answer["StartAfter"]) == (token, "c")
 
 
-def test_an_empty_token_begins_at_the_beginning(s3: Any, bucket: str) -> None:
+def test_empty_continuation_token_starts_at_the_first_key(s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a"])
     answer = s3.list_objects_v2(Bucket=bucket, ContinuationToken="")
     assert (keys_of(answer), answer["ContinuationToken"], answer["IsTruncated"]) == (["a"], "", False)
@@ -166,11 +166,11 @@ def test_an_empty_token_begins_at_the_beginning(s3: Any, bucket: str) -> None:
 @pytest.mark.parametrize(
     "token", ["nonsense", "bzE6===", base64.urlsafe_b64encode(b"buckets:x").decode(), "b2JqZWN0czr/"]
 )
-def test_tokens_that_we_never_gave_are_refused(s3: Any, bucket: str, token: str) -> None:
+def test_invalid_continuation_tokens_are_rejected(s3: Any, bucket: str, token: str) -> None:
     assert refusal(s3.list_objects_v2, Bucket=bucket, ContinuationToken=token) == (400, "InvalidArgument")
 
 
-def test_tokens_hold_any_key_and_need_no_escaping(s3: Any, bucket: str) -> None:
+def test_continuation_tokens_are_url_safe_for_any_key(s3: Any, bucket: str) -> None:
     fill(s3, bucket, AWKWARD)
     tokens = [page.get("NextContinuationToken", "") for page in v2_pages(s3, Bucket=bucket, MaxKeys=1)]
     assert all(re.fullmatch(r"[A-Za-z0-9_-]*", token) for token in tokens)
@@ -178,7 +178,7 @@ def test_tokens_hold_any_key_and_need_no_escaping(s3: Any, bucket: str) -> None:
 
 
 @own_server_only
-def test_owners_are_shown_when_asked_for(s3: Any, bucket: str) -> None:
+def test_v2_listing_includes_owners_only_with_fetch_owner(s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a"])
     assert "Owner" not in s3.list_objects_v2(Bucket=bucket)["Contents"][0]
     assert s3.list_objects_v2(Bucket=bucket, FetchOwner=True)["Contents"][0]["Owner"]["DisplayName"] == "root"
@@ -208,7 +208,7 @@ def test_the_marker_is_always_shown(server: RunningServer, bucket: str) -> None:
     assert raw.request(server, "GET", f"/{bucket}?marker=k").text("Marker") == "k"
 
 
-def test_the_next_marker_comes_only_with_a_delimiter(s3: Any, bucket: str) -> None:
+def test_next_marker_is_returned_only_with_a_delimiter(s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a/1", "b", "c"])
     assert "NextMarker" not in s3.list_objects(Bucket=bucket, MaxKeys=1)
     first = s3.list_objects(Bucket=bucket, MaxKeys=1, Delimiter="/")
@@ -220,12 +220,12 @@ def test_the_next_marker_comes_only_with_a_delimiter(s3: Any, bucket: str) -> No
 
 
 @own_server_only
-def test_version_one_always_shows_owners(s3: Any, bucket: str) -> None:
+def test_v1_listing_always_includes_owners(s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a"])
     assert s3.list_objects(Bucket=bucket)["Contents"][0]["Owner"]["DisplayName"] == "root"
 
 
-def test_a_marker_may_be_no_key(s3: Any, bucket: str) -> None:
+def test_marker_need_not_be_an_existing_key(s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a", "c"])
     assert keys_of(s3.list_objects(Bucket=bucket, Marker="b")) == ["c"]
 
@@ -234,7 +234,9 @@ def test_a_marker_may_be_no_key(s3: Any, bucket: str) -> None:
 
 
 @pytest.mark.parametrize("listing", ["list-type=2&", "", "versions&"])
-def test_names_are_encoded_when_asked_for(server: RunningServer, s3: Any, bucket: str, listing: str) -> None:
+def test_keys_and_prefixes_are_url_encoded_on_request(
+    server: RunningServer, s3: Any, bucket: str, listing: str
+) -> None:
     fill(s3, bucket, ["a b+c/d\x01é", "a b+c/x y"])
     parameters = f"{listing}encoding-type=url&prefix={quote('a b')}&delimiter={quote(' ')}"
     reply = raw.request(server, "GET", f"/{bucket}?{parameters}")
@@ -244,14 +246,16 @@ def test_names_are_encoded_when_asked_for(server: RunningServer, s3: Any, bucket
     assert b"<Key>a%20b%2Bc/d%01%C3%A9</Key>" in reply.body
 
 
-def test_names_that_xml_cannot_hold_are_references(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_control_characters_in_keys_become_xml_character_references(
+    server: RunningServer, s3: Any, bucket: str
+) -> None:
     s3.put_object(Bucket=bucket, Key="a\rb\x01c", Body=b"")
     assert b"<Key>a&#13;b&#1;c</Key>" in raw.request(server, "GET", f"/{bucket}?list-type=2").body
 
 
 @pytest.mark.parametrize("listing", ["list-type=2&", "", "versions&"])
 @pytest.mark.parametrize("encoding", ["", "base64", "URL"])
-def test_unknown_encodings_are_refused(server: RunningServer, bucket: str, listing: str, encoding: str) -> None:
+def test_unknown_encodings_are_rejected(server: RunningServer, bucket: str, listing: str, encoding: str) -> None:
     reply = raw.request(server, "GET", f"/{bucket}?{listing}encoding-type={encoding}")
     assert (reply.status, reply.code) == (400, "InvalidArgument")
 
@@ -263,14 +267,14 @@ def version_entries(answer: dict[str, Any]) -> list[tuple[str, str]]:
     return [(entry["Key"], entry["VersionId"]) for entry in answer.get("Versions", ())]
 
 
-def test_a_bucket_without_versions_lists_null_ones(s3: Any, bucket: str) -> None:
+def test_unversioned_bucket_lists_null_versions(s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a", "b"])
     answer = s3.list_object_versions(Bucket=bucket)
     assert version_entries(answer) == [("a", "null"), ("b", "null")]
     assert [entry["IsLatest"] for entry in answer["Versions"]] == [True, True]
 
 
-def test_versions_and_markers_are_one_sequence_newest_first(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_versions_and_delete_markers_are_interleaved_newest_first(server: RunningServer, s3: Any, bucket: str) -> None:
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     ids = [s3.put_object(Bucket=bucket, Key="k", Body=body)["VersionId"] for body in (b"1", b"2")]
     ids.append(s3.delete_object(Bucket=bucket, Key="k")["VersionId"])
@@ -356,7 +360,7 @@ def test_a_version_marker_needs_a_key_marker(server: RunningServer, bucket: str)
     assert (reply.status, reply.code) == (400, "InvalidArgument")
 
 
-def test_a_malformed_version_marker_is_refused(server: RunningServer, bucket: str) -> None:
+def test_a_malformed_version_marker_is_rejected(server: RunningServer, bucket: str) -> None:
     reply = raw.request(server, "GET", f"/{bucket}?versions&key-marker=k&version-id-marker=short")
     assert (reply.status, reply.code) == (400, "InvalidArgument")
 
@@ -364,7 +368,7 @@ def test_a_malformed_version_marker_is_refused(server: RunningServer, bucket: st
 # -- permissions and owners --------------------------------------------------------------------------------------
 
 
-def test_owners_are_the_writers_until_ownership_is_enforced(crowd: Crowd) -> None:
+def test_listed_owner_is_the_writer_until_bucket_ownership_is_enforced(crowd: Crowd) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name, ACL="public-read-write")
     crowd.bob.s3.put_object(Bucket=name, Key="k", Body=b"")
@@ -388,6 +392,6 @@ def test_listing_needs_read_on_the_bucket(crowd: Crowd) -> None:
     assert crowd.bob.s3.list_object_versions(Bucket=name)["IsTruncated"] is False
 
 
-def test_no_bucket_is_no_bucket_for_everybody(crowd: Crowd) -> None:
+def test_listing_a_missing_bucket_returns_no_such_bucket_to_any_caller(crowd: Crowd) -> None:
     assert crowd.request("GET", f"/{fresh_name()}?list-type=2").code == "NoSuchBucket"
     assert refusal(crowd.bob.s3.list_objects_v2, Bucket=fresh_name()) == (404, "NoSuchBucket")

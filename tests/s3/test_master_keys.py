@@ -42,7 +42,7 @@ def read(server: RunningServer) -> bytes:
     return bytes(server.client().get_object(Bucket="b-ucket", Key="k")["Body"].read())
 
 
-def test_another_key_under_the_same_name_is_refused_at_the_start(server: Configured) -> None:
+def test_server_refuses_to_start_with_a_different_key_under_a_known_name(server: Configured) -> None:
     """This test fails if recovery does not compare the keys."""
     write(server.start())
     server.kill9()
@@ -54,7 +54,7 @@ def test_another_key_under_the_same_name_is_refused_at_the_start(server: Configu
 
 @pytest.mark.full
 @pytest.mark.needs_sqlite
-def test_a_reload_records_new_keys_and_refuses_wrong_ones(server: Configured) -> None:
+def test_reload_records_new_keys_and_rejects_wrong_ones(server: Configured) -> None:
     """This test fails if a reload does not compare the keys."""
     give(server, ring("early"))
     write(server.start())
@@ -69,7 +69,9 @@ def test_a_reload_records_new_keys_and_refuses_wrong_ones(server: Configured) ->
 @pytest.mark.full
 @pytest.mark.needs_sqlite
 @pytest.mark.parametrize(("out", "back"), [("export", "import"), ("backup", "restore")])
-def test_check_values_travel_with_the_metadata(server: Configured, tmp_path: Path, out: str, back: str) -> None:
+def test_exports_and_backups_include_the_key_check_values(
+    server: Configured, tmp_path: Path, out: str, back: str
+) -> None:
     """The store has no encrypted object that could reveal a wrong key, so the export must include the check values."""
     server.start().kill9()
     other = RunningServer(tmp_path / "other", environ={"BLEEPSTORE_ENCRYPTION_KEYS": IMPOSTOR})

@@ -42,7 +42,7 @@ def locked(crowd: Crowd) -> str:
     return name
 
 
-def test_a_bucket_with_locks_stays_versioned(crowd: Crowd, locked: str) -> None:
+def test_versioning_cannot_be_suspended_on_a_bucket_with_object_lock(crowd: Crowd, locked: str) -> None:
     s3 = crowd.root.s3
     assert s3.get_bucket_versioning(Bucket=locked)["Status"] == "Enabled"
     assert s3.get_object_lock_configuration(Bucket=locked)["ObjectLockConfiguration"] == {
@@ -53,7 +53,7 @@ def test_a_bucket_with_locks_stays_versioned(crowd: Crowd, locked: str) -> None:
     s3.put_bucket_versioning(Bucket=locked, VersioningConfiguration={"Status": "Enabled"})
 
 
-def test_a_bucket_can_get_locks_later(crowd: Crowd) -> None:
+def test_object_lock_can_be_enabled_on_an_existing_versioned_bucket(crowd: Crowd) -> None:
     s3, name = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=name)
     enabled = {"ObjectLockEnabled": "Enabled"}
@@ -140,11 +140,13 @@ def test_headers_lock_new_objects(crowd: Crowd, locked: str) -> None:
         ({"ObjectLockLegalHoldStatus": "on"}, "InvalidArgument"),
     ],
 )
-def test_wrong_headers_are_refused(crowd: Crowd, locked: str, lock: dict[str, Any], refusal: str) -> None:
+def test_invalid_object_lock_headers_are_rejected(
+    crowd: Crowd, locked: str, lock: dict[str, Any], refusal: str
+) -> None:
     assert code(crowd.root.s3.put_object, Bucket=locked, Key="k", Body=b"", **lock) == refusal
 
 
-def test_without_a_lock_configuration_nothing_is_locked(crowd: Crowd) -> None:
+def test_legal_hold_requests_are_rejected_without_a_lock_configuration(crowd: Crowd) -> None:
     s3, name = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=name)
     s3.put_object(Bucket=name, Key="k", Body=b"")
@@ -155,7 +157,7 @@ def test_without_a_lock_configuration_nothing_is_locked(crowd: Crowd) -> None:
 
 
 @pytest.mark.parametrize("mode", ["GOVERNANCE", "COMPLIANCE"])
-def test_a_retention_grows_and_never_shrinks(crowd: Crowd, locked: str, mode: str) -> None:
+def test_retention_can_be_extended_but_weakened_only_by_governance_bypass(crowd: Crowd, locked: str, mode: str) -> None:
     s3 = crowd.root.s3
     version = s3.put_object(Bucket=locked, Key="k", Body=b"k")["VersionId"]
 
@@ -181,7 +183,7 @@ def test_a_retention_grows_and_never_shrinks(crowd: Crowd, locked: str, mode: st
         assert "Versions" not in s3.list_object_versions(Bucket=locked)
 
 
-def test_only_who_may_bypasses_governance(crowd: Crowd, locked: str) -> None:
+def test_bypassing_governance_needs_the_permission_and_the_header(crowd: Crowd, locked: str) -> None:
     root, bob = crowd.root.s3, crowd.bob.s3
     allowed = ["s3:DeleteObjectVersion", "s3:DeleteObject", "s3:PutObject", "s3:GetObject"]
 
@@ -305,7 +307,7 @@ def test_no_operation_bypasses_a_lock(crowd: Crowd, locked: str, who: str) -> No
 MAY_BYPASS = {"DeleteObject", "DeleteObjects", "PutObjectRetention"}
 
 
-def test_a_lock_ends_in_its_time(start_server: StartServer, tmp_path: Path) -> None:
+def test_version_can_be_deleted_after_its_retention_expires(start_server: StartServer, tmp_path: Path) -> None:
     clock = Clock(tmp_path)
     s3 = start_server(**clock.fields).client()
     s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)

@@ -30,7 +30,7 @@ def put_parts(s3: Any, bucket: str, algorithm: str, type_: str) -> dict[int, str
 
 
 @pytest.mark.parametrize("read", ["get_object", "head_object"])
-def test_a_part_shows_its_own_checksum_and_the_objects_type(s3: Any, bucket: str, read: str) -> None:
+def test_part_has_its_own_checksum_and_the_objects_checksum_type(s3: Any, bucket: str, read: str) -> None:
     """A part has no checksum type of its own. The type says how the parts' checksums combine into the object's."""
     put_parts(s3, bucket, "SHA256", "COMPOSITE")
     for number, content in PARTS.items():
@@ -39,7 +39,7 @@ def test_a_part_shows_its_own_checksum_and_the_objects_type(s3: Any, bucket: str
 
 
 @pytest.mark.parametrize("type_", ["COMPOSITE", "FULL_OBJECT"])
-def test_the_type_is_the_uploads_for_the_whole_and_for_parts(s3: Any, bucket: str, type_: str) -> None:
+def test_object_and_parts_report_the_uploads_checksum_type(s3: Any, bucket: str, type_: str) -> None:
     checksums = put_parts(s3, bucket, "CRC32", type_)
     assert s3.head_object(Bucket=bucket, Key="k", ChecksumMode="ENABLED")["ChecksumType"] == type_
     for number, checksum in checksums.items():

@@ -34,7 +34,7 @@ def bucket(crowd: Crowd) -> str:
 
 
 @pytest.mark.parametrize("key", EVERYWHERE)
-def test_a_deny_bites_by_a_key_that_every_request_has(crowd: Crowd, bucket: str, key: str) -> None:
+def test_deny_applies_for_each_condition_key_that_every_request_has(crowd: Crowd, bucket: str, key: str) -> None:
     assert key in PRESENT
     put(crowd, bucket, statement(bucket, "GetObject", effect="Deny", condition={"Null": {key: "false"}}))
     assert refusal(crowd.alice.s3.get_object, Bucket=bucket, Key="k") == (403, "AccessDenied")
@@ -49,13 +49,15 @@ def test_a_deny_bites_by_a_key_that_every_request_has(crowd: Crowd, bucket: str,
         {"DateGreaterThan": {"aws:CurrentTime": "2020-01-01T00:00:00Z", "aws:EpochTime": "1577836800"}},
     ],
 )
-def test_their_values(crowd: Crowd, bucket: str, condition: dict[str, Any]) -> None:
+def test_global_condition_keys_have_the_expected_values(crowd: Crowd, bucket: str, condition: dict[str, Any]) -> None:
     put(crowd, bucket, statement(bucket, "GetObject", who=crowd.bob.id, condition=condition))
     assert crowd.bob.s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"hers"
 
 
 @pytest.mark.parametrize("spelling", ["s3:ExistingObjectTag", "S3:existingobjecttag"])
-def test_a_tag_as_a_variable(crowd: Crowd, bucket: str, spelling: str) -> None:
+def test_object_tag_can_be_a_policy_variable_with_a_case_sensitive_key(
+    crowd: Crowd, bucket: str, spelling: str
+) -> None:
     """The tag key in a policy variable is case-sensitive, but the rest of the variable's name is not."""
     condition = {"StringEquals": {"aws:username": f"${{{spelling}/Reader}}"}}
     put(crowd, bucket, statement(bucket, "GetObject", who=crowd.bob.id, condition=condition))
@@ -67,7 +69,7 @@ def test_a_tag_as_a_variable(crowd: Crowd, bucket: str, spelling: str) -> None:
             assert refusal(crowd.bob.s3.get_object, Bucket=bucket, Key="k") == expected
 
 
-def test_only_what_creates_an_object_has_to_be_conditional(crowd: Crowd, bucket: str) -> None:
+def test_policy_can_require_if_none_match_only_on_operations_that_create_objects(crowd: Crowd, bucket: str) -> None:
     """Source: "Enforce conditional writes on Amazon S3 buckets", AWS S3 user guide."""
     unconditional = {"Null": {"s3:if-none-match": "true"}, "Bool": {"s3:ObjectCreationOperation": "true"}}
     put(crowd, bucket, statement(bucket, "PutObject", effect="Deny", condition=unconditional))
@@ -92,7 +94,7 @@ def test_only_what_creates_an_object_has_to_be_conditional(crowd: Crowd, bucket:
         ("10.0.0.0/8", "https", False),
     ],
 )
-def test_a_trusted_proxy_says_whether_the_client_uses_tls(
+def test_secure_transport_follows_x_forwarded_proto_only_from_a_trusted_proxy(
     shared_server: StartServer, trusted: str, said: str, is_secure: bool
 ) -> None:
     server = shared_server("--server.trusted_proxies", trusted)

@@ -40,7 +40,7 @@ def allow(crowd: Crowd, bucket: str, *statements: dict[str, Any]) -> None:
     crowd.alice.s3.put_bucket_policy(Bucket=bucket, Policy=policy(*statements))
 
 
-def test_a_condition_on_the_version_holds_for_copies_and_for_deletes(crowd: Crowd, bucket: str, target: str) -> None:
+def test_version_id_condition_applies_to_copies_and_batch_deletes(crowd: Crowd, bucket: str, target: str) -> None:
     put = partial(crowd.alice.s3.put_object, Bucket=bucket, Key="k")
     closed, opened = (put(Body=text)["VersionId"] for text in (b"one", b"two"))
     both = statement(bucket, "GetObjectVersion", "DeleteObjectVersion", who=crowd.bob.id)
@@ -59,14 +59,14 @@ def test_a_condition_on_the_version_holds_for_copies_and_for_deletes(crowd: Crow
     assert [(each["VersionId"], each["Code"]) for each in answer["Errors"]] == [(closed, "AccessDenied")]
 
 
-def test_a_delete_marker_is_no_source_of_a_copy(crowd: Crowd, bucket: str) -> None:
+def test_delete_marker_cannot_be_a_copy_source(crowd: Crowd, bucket: str) -> None:
     marker = crowd.alice.s3.delete_object(Bucket=bucket, Key="k")["VersionId"]
     copy = partial(crowd.alice.s3.copy_object, Bucket=bucket, Key="copy")
     assert refusal(copy, CopySource={"Bucket": bucket, "Key": "k", "VersionId": marker}) == (400, "InvalidRequest")
     assert refusal(copy, CopySource={"Bucket": bucket, "Key": "k"}) == (404, "NoSuchKey")
 
 
-def test_deletes_by_etag_meet_a_condition_on_if_match(crowd: Crowd, bucket: str) -> None:
+def test_etag_in_a_batch_delete_satisfies_an_if_match_condition(crowd: Crowd, bucket: str) -> None:
     """Source: "Enforce conditional deletes on Amazon S3 buckets", AWS S3 user guide."""
     etag = crowd.alice.s3.head_object(Bucket=bucket, Key="k")["ETag"]
     needs_etag = {"Null": {"s3:if-match": "true"}}
@@ -91,7 +91,7 @@ def test_deletes_by_etag_meet_a_condition_on_if_match(crowd: Crowd, bucket: str)
         "{bucket}/{raw}?versionId=null",
     ],
 )
-def test_a_condition_on_the_source_sees_the_key_however_it_is_spelled(crowd: Crowd, target: str, spelled: str) -> None:
+def test_copy_source_condition_matches_however_the_source_is_encoded(crowd: Crowd, target: str, spelled: str) -> None:
     """In the copy source header, a space and a "?" may appear unescaped."""
     crowd.bob.s3.put_object(Bucket=target, Key=KEY, Body=b"his")
     source = {"StringEquals": {"s3:x-amz-copy-source": f"{target}/{KEY}"}}
@@ -103,7 +103,7 @@ def test_a_condition_on_the_source_sees_the_key_however_it_is_spelled(crowd: Cro
 
 
 @pytest.mark.parametrize("directive", ["REPLACE", "replace"])
-def test_a_condition_on_the_directive_sees_it_in_upper_case(crowd: Crowd, target: str, directive: str) -> None:
+def test_metadata_directive_condition_compares_the_upper_case_value(crowd: Crowd, target: str, directive: str) -> None:
     crowd.bob.s3.put_object(Bucket=target, Key="k", Body=b"his")
     replaces = {"StringEquals": {"s3:x-amz-metadata-directive": "REPLACE"}}
     denial = statement(target, "PutObject", effect="Deny", condition=replaces)
@@ -116,7 +116,7 @@ def test_a_condition_on_the_directive_sees_it_in_upper_case(crowd: Crowd, target
 # -- tags --------------------------------------------------------------------------------------------------------
 
 
-def test_a_copy_with_its_tags_needs_the_right_to_read_them(crowd: Crowd, bucket: str, target: str) -> None:
+def test_copying_tags_needs_get_object_tagging_permission(crowd: Crowd, bucket: str, target: str) -> None:
     copy = partial(crowd.bob.s3.copy_object, Bucket=target, Key="copy", CopySource=f"{bucket}/k")
     allow(crowd, bucket, statement(bucket, "GetObject", who=crowd.bob.id))
     assert refusal(copy) == DENIED
@@ -127,7 +127,7 @@ def test_a_copy_with_its_tags_needs_the_right_to_read_them(crowd: Crowd, bucket:
     assert tags == [{"Key": "level", "Value": "secret"}]
 
 
-def test_a_copy_with_its_tags_needs_the_right_to_set_them(crowd: Crowd, bucket: str) -> None:
+def test_copying_tags_needs_put_object_tagging_permission(crowd: Crowd, bucket: str) -> None:
     copy = partial(crowd.bob.s3.copy_object, Bucket=bucket, Key="copy", CopySource=f"{bucket}/k")
     actions = ["GetObject", "GetObjectTagging", "PutObject"]
     allow(crowd, bucket, statement(bucket, *actions, who=crowd.bob.id))
@@ -136,7 +136,7 @@ def test_a_copy_with_its_tags_needs_the_right_to_set_them(crowd: Crowd, bucket: 
     copy()
 
 
-def test_a_condition_on_tags_sees_those_that_a_copy_gets(crowd: Crowd, bucket: str) -> None:
+def test_request_tag_condition_uses_the_tags_that_the_copy_will_have(crowd: Crowd, bucket: str) -> None:
     """The tags in the request header are ignored unless the tagging directive is REPLACE."""
     actions = ["GetObject", "GetObjectTagging", "PutObject", "PutObjectTagging"]
     is_open = {"StringEquals": {"s3:RequestObjectTag/level": "open"}}

@@ -102,7 +102,7 @@ def test_the_file_becomes_an_object(crowd: Crowd, bucket: str, size_bytes: int) 
     assert answer["ContentType"] == "binary/octet-stream"
 
 
-def test_fields_say_what_headers_do(crowd: Crowd, bucket: str) -> None:
+def test_form_fields_set_the_same_properties_as_headers(crowd: Crowd, bucket: str) -> None:
     fields = {
         "acl": "public-read",
         "Content-Type": "text/plain",
@@ -126,13 +126,13 @@ def test_fields_say_what_headers_do(crowd: Crowd, bucket: str) -> None:
     assert tags == [{"Key": "a b", "Value": "c/d"}]
 
 
-def test_the_key_may_take_the_files_name(crowd: Crowd, bucket: str) -> None:
+def test_filename_variable_in_the_key_is_replaced_with_the_files_name(crowd: Crowd, bucket: str) -> None:
     fields = signed(crowd, bucket, {}, [], key="up/${filename}")
     assert send(crowd.server, bucket, form(fields, filename="C:\\\\tmp\\\\b.txt")).status == 204
     assert keys(crowd, bucket) == ["up/b.txt"]
 
 
-def test_what_the_answer_is(crowd: Crowd, bucket: str) -> None:
+def test_success_action_fields_determine_the_response(crowd: Crowd, bucket: str) -> None:
     def ask(**fields: str) -> raw.Reply:
         return send(crowd.server, bucket, form(signed(crowd, bucket, fields, [{k: v} for k, v in fields.items()])))
 
@@ -151,7 +151,7 @@ def test_what_the_answer_is(crowd: Crowd, bucket: str) -> None:
         assert ask(success_action_redirect=odd).status == 204
 
 
-def test_fields_with_filenames_and_fields_behind_the_file(crowd: Crowd, bucket: str) -> None:
+def test_fields_may_have_filenames_and_fields_after_the_file_are_ignored(crowd: Crowd, bucket: str) -> None:
     fields = signed(crowd, bucket, {}, [])
     body = form(fields).replace(b'name="policy"', b'name="policy"; filename="policy"')
     end = f"--{BOUNDARY}--\r\n".encode()
@@ -161,14 +161,14 @@ def test_fields_with_filenames_and_fields_behind_the_file(crowd: Crowd, bucket: 
     assert keys(crowd, bucket) == ["k"]
 
 
-def test_everybody_where_everybody_may_write(crowd: Crowd) -> None:
+def test_anonymous_form_can_upload_to_a_publicly_writable_bucket(crowd: Crowd) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name, ACL="public-read-write")
     assert send(crowd.server, name, form([("key", "k")])).status == 204
     assert read(crowd, name)["Body"].read() == b"the file"
 
 
-def test_a_policy_of_the_bucket_decides_by_the_forms_key(crowd: Crowd, bucket: str) -> None:
+def test_bucket_policy_is_evaluated_against_the_forms_key(crowd: Crowd, bucket: str) -> None:
     statement = {
         "Effect": "Allow",
         "Principal": "*",
@@ -181,7 +181,7 @@ def test_a_policy_of_the_bucket_decides_by_the_forms_key(crowd: Crowd, bucket: s
     assert keys(crowd, bucket) == ["drop/a"]
 
 
-def test_a_policy_of_the_bucket_may_want_forms_only(crowd: Crowd, bucket: str) -> None:
+def test_bucket_policy_can_allow_only_form_uploads(crowd: Crowd, bucket: str) -> None:
     conditions = [{"s3:authType": "POST"}, {"s3:signatureversion": "AWS4-HMAC-SHA256"}]
     denials = [
         {"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{bucket}/*",
@@ -221,7 +221,7 @@ def changed(fields: list[tuple[str, str]], **other: str | None) -> list[tuple[st
         ({"x_amz_security_token": "x"}, 400, "InvalidToken"),
     ],
 )  # fmt: skip
-def test_a_form_that_is_not_as_it_was_signed(
+def test_form_changed_after_signing_is_rejected(
     crowd: Crowd, bucket: str, other: dict[str, str | None], status: int, code: str
 ) -> None:
     reply = send(crowd.server, bucket, form(changed(signed(crowd, bucket, {}, []), **other)))
@@ -255,7 +255,9 @@ LATER = "2999-01-01T00:00:00Z"
     ],
 )  # fmt: skip
 @own_server_only
-def test_a_policy_that_does_not_allow_the_form(crowd: Crowd, bucket: str, policy: Any, status: int, code: str) -> None:
+def test_form_with_an_invalid_expired_or_unmet_policy_is_rejected(
+    crowd: Crowd, bucket: str, policy: Any, status: int, code: str
+) -> None:
     text = b"{" if policy is None else json.dumps(policy).encode()
     ours = {"x-amz-algorithm", "x-amz-credential", "x-amz-date"}
     if isinstance(policy, dict) and policy.get("conditions"):
@@ -271,7 +273,7 @@ def test_a_policy_that_does_not_allow_the_form(crowd: Crowd, bucket: str, policy
 
 
 @own_server_only
-def test_what_a_policy_allows(crowd: Crowd, bucket: str) -> None:
+def test_form_policy_accepts_any_case_string_lengths_and_exempt_fields(crowd: Crowd, bucket: str) -> None:
     """A policy accepts names in any case and lengths given as strings, and some fields need no condition."""
     conditions = [["starts-with", "$KEY", "user/"], ["content-length-range", "8", 8]]
     named = ("x-amz-algorithm", "x-amz-credential", "x-amz-date", "bucket")
@@ -282,7 +284,7 @@ def test_what_a_policy_allows(crowd: Crowd, bucket: str) -> None:
     assert keys(crowd, bucket) == ["user/a"]
 
 
-def test_a_condition_on_the_type_is_about_each_of_a_list(crowd: Crowd, bucket: str) -> None:
+def test_content_type_condition_applies_to_each_type_in_a_list(crowd: Crowd, bucket: str) -> None:
     """Source: "POST policy", AWS S3 API reference."""
     conditions = [["starts-with", "$Content-Type", "image/"]]
     for types, status in (
@@ -298,7 +300,7 @@ def test_a_condition_on_the_type_is_about_each_of_a_list(crowd: Crowd, bucket: s
 # -- malformed forms ---------------------------------------------------------------------------------------------
 
 
-def test_broken_forms_change_nothing(crowd: Crowd, bucket: str) -> None:
+def test_malformed_forms_are_rejected_and_store_nothing(crowd: Crowd, bucket: str) -> None:
     fields = signed(crowd, bucket, {}, [])
     whole = form(fields)
     cases = [
@@ -329,7 +331,7 @@ def test_a_field_cannot_smuggle_a_header(crowd: Crowd, bucket: str) -> None:
     assert keys(crowd, bucket) == []
 
 
-def test_who_and_what_are_in_the_log(crowd: Crowd, bucket: str) -> None:
+def test_form_upload_is_logged_with_its_key_and_principal(crowd: Crowd, bucket: str) -> None:
     send(crowd.server, bucket, form(signed(crowd, bucket, {}, [], key="logged")))
     expected = f"operation=PostObject bucket={bucket} key=logged status=204"
     # The line is logged after the response is sent.

@@ -69,7 +69,7 @@ def refused(reply: raw.Reply, status: int, code: str) -> str:
 
 @pytest.mark.parametrize("headers", [{}, {"Access-Control-Request-Method": "GET"}, {"Origin": ""}])
 @pytest.mark.parametrize("target", ["/{}", "/{}/k", "/{}-absent/k"])
-def test_a_question_of_no_origin_is_a_bad_request(
+def test_preflight_without_an_origin_is_a_bad_request(
     server: RunningServer, configure: Configure, headers: dict[str, str], target: str
 ) -> None:
     reply = ask(server, target.format(configure(rule(["*"]))), headers)
@@ -77,7 +77,7 @@ def test_a_question_of_no_origin_is_a_bad_request(
 
 
 @pytest.mark.parametrize("method", [None, "", "PATCH", "OPTIONS", "get", "GET, PUT"])
-def test_a_question_about_no_method_of_ours_is_a_bad_request(
+def test_preflight_for_a_missing_or_unsupported_method_is_a_bad_request(
     server: RunningServer, configure: Configure, method: str | None
 ) -> None:
     reply = ask(server, f"/{configure(rule())}/k", asked(method))
@@ -87,7 +87,7 @@ def test_a_question_about_no_method_of_ours_is_a_bad_request(
 
 @pytest.mark.parametrize("method", [*METHODS, None])
 @pytest.mark.parametrize("target", ["/{}", "/{}/k"])
-def test_without_rules_every_origin_is_refused(
+def test_without_rules_every_origin_is_rejected(
     server: RunningServer, bucket: str, target: str, method: str | None
 ) -> None:
     reply = ask(server, target.format(bucket), asked(method))
@@ -96,11 +96,11 @@ def test_without_rules_every_origin_is_refused(
 
 
 @pytest.mark.parametrize("target", ["/", "/absent-bucket", "/absent-bucket/k", "/Not_A_Bucket/k"])
-def test_a_bucket_that_is_absent_allows_nobody(server: RunningServer, target: str) -> None:
+def test_preflight_for_a_missing_bucket_is_forbidden(server: RunningServer, target: str) -> None:
     assert refused(ask(server, target, asked("GET")), 403, "AccessForbidden") == "CORSResponse: Bucket not found"
 
 
-def test_a_rule_that_matches_is_the_answer(server: RunningServer, configure: Configure) -> None:
+def test_matching_rule_determines_the_preflight_response_headers(server: RunningServer, configure: Configure) -> None:
     bucket = configure(
         rule(
             methods=["GET", "PUT"],
@@ -127,7 +127,7 @@ def test_a_rule_that_matches_is_the_answer(server: RunningServer, configure: Con
         }
 
 
-def test_a_rule_for_everybody_allows_no_credentials(server: RunningServer, configure: Configure) -> None:
+def test_wildcard_origin_rule_does_not_allow_credentials(server: RunningServer, configure: Configure) -> None:
     reply = ask(server, f"/{configure(rule(['*']))}/k", asked("GET"))
     assert reply.status == 200
     assert cors_headers(reply) == {"allow-origin": "*", "allow-methods": "GET"}
@@ -154,7 +154,7 @@ def test_a_rule_for_everybody_allows_no_credentials(server: RunningServer, confi
         ("", "null", False),
     ],
 )
-def test_an_origin_matches_as_text_with_one_wildcard(
+def test_origin_is_matched_literally_apart_from_one_wildcard(
     server: RunningServer, configure: Configure, pattern: str, origin: str, is_allowed: bool
 ) -> None:
     reply = ask(server, f"/{configure(rule([pattern]))}/k", asked("GET", origin=origin))
@@ -190,7 +190,7 @@ def test_all_requested_headers_have_to_be_allowed(
         assert (reply.text("Method"), reply.text("ResourceType")) == ("GET", "OBJECT")
 
 
-def test_the_first_rule_that_allows_everything_counts(server: RunningServer, configure: Configure) -> None:
+def test_first_rule_matching_origin_method_and_headers_applies(server: RunningServer, configure: Configure) -> None:
     bucket = configure(
         rule(methods=["PUT"], MaxAgeSeconds=1),
         rule(["https://other.example.com"], MaxAgeSeconds=2),
@@ -210,7 +210,7 @@ def test_the_first_rule_that_allows_everything_counts(server: RunningServer, con
         assert cors_headers(ask(server, f"/{bucket}/k", headers))["max-age"] == max_age, headers
 
 
-def test_a_changed_rule_counts_for_the_next_question(server: RunningServer, s3: Any, configure: Configure) -> None:
+def test_changed_rule_applies_to_the_next_preflight(server: RunningServer, s3: Any, configure: Configure) -> None:
     """Every worker must apply the change, even if it has cached the bucket."""
     bucket = configure(rule())
     for _ in range(5):
@@ -222,7 +222,7 @@ def test_a_changed_rule_counts_for_the_next_question(server: RunningServer, s3: 
         configure(rule())
 
 
-def test_a_virtual_host_and_a_presigned_url_are_asked_about_too(start_server: StartServer) -> None:
+def test_preflight_works_for_virtual_hosts_and_presigned_urls(start_server: StartServer) -> None:
     server = start_server("--server.domain", "s3.test")
     s3 = server.client()
     s3.create_bucket(Bucket="pages")

@@ -49,7 +49,7 @@ def grantees(acl: dict[str, Any]) -> list[str]:
 # -- the document ------------------------------------------------------------------------------------------------
 
 
-def test_there_is_none_until_somebody_sets_one_and_it_outlives_the_process(crowd: Crowd, bucket: str) -> None:
+def test_public_access_block_is_absent_until_set_and_survives_a_restart(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     absent = (404, "NoSuchPublicAccessBlockConfiguration")
     assert refusal(s3.get_public_access_block, Bucket=bucket) == absent
@@ -62,7 +62,9 @@ def test_there_is_none_until_somebody_sets_one_and_it_outlives_the_process(crowd
     assert refusal(s3.get_public_access_block, Bucket=bucket) == absent
 
 
-def test_it_is_the_owners_unless_the_policy_says_otherwise(crowd: Crowd, bucket: str) -> None:
+def test_only_the_owner_may_access_the_public_access_block_unless_a_policy_allows_others(
+    crowd: Crowd, bucket: str
+) -> None:
     block(crowd, bucket)
     for call in (crowd.bob.s3.get_public_access_block, crowd.bob.s3.delete_public_access_block):
         assert refusal(call, Bucket=bucket) == REFUSED
@@ -82,7 +84,9 @@ def test_it_is_the_owners_unless_the_policy_says_otherwise(crowd: Crowd, bucket:
          "MalformedXML"),
     ],
 )  # fmt: skip
-def test_what_is_no_block_is_refused_and_changes_nothing(crowd: Crowd, bucket: str, body: bytes, code: str) -> None:
+def test_invalid_public_access_block_is_rejected_and_changes_nothing(
+    crowd: Crowd, bucket: str, body: bytes, code: str
+) -> None:
     block(crowd, bucket, "BlockPublicPolicy")
     assert crowd.request("PUT", f"/{bucket}?publicAccessBlock", body, by=crowd.alice).code == code
     shown = crowd.alice.s3.get_public_access_block(Bucket=bucket)["PublicAccessBlockConfiguration"]
@@ -92,7 +96,7 @@ def test_what_is_no_block_is_refused_and_changes_nothing(crowd: Crowd, bucket: s
 # -- ACLs --------------------------------------------------------------------------------------------------------
 
 
-def test_blocked_acls_are_refused_wherever_they_can_be_given(crowd: Crowd, bucket: str) -> None:
+def test_block_public_acls_rejects_public_acl_headers_on_every_write(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     source = {"Bucket": bucket, "Key": "k"}
     writes: list[tuple[Callable[..., Any], dict[str, Any]]] = [
@@ -121,7 +125,7 @@ def test_blocked_acls_are_refused_wherever_they_can_be_given(crowd: Crowd, bucke
         call(Bucket=bucket, ACL="public-read", **arguments)
 
 
-def test_blocked_acls_are_refused_in_documents_and_forms(crowd: Crowd, bucket: str) -> None:
+def test_block_public_acls_rejects_public_acls_in_xml_bodies_and_forms(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     s3.put_bucket_acl(Bucket=bucket, ACL="public-read-write")
     policy = {key: s3.get_bucket_acl(Bucket=bucket)[key] for key in ("Owner", "Grants")}
@@ -132,7 +136,7 @@ def test_blocked_acls_are_refused_in_documents_and_forms(crowd: Crowd, bucket: s
     assert post_form(crowd, bucket, key="posted", acl="private").status == 204
 
 
-def test_a_presigned_write_cannot_give_a_blocked_acl(crowd: Crowd, bucket: str) -> None:
+def test_block_public_acls_rejects_a_presigned_write_with_a_public_acl(crowd: Crowd, bucket: str) -> None:
     parameters = {"Bucket": bucket, "Key": "signed", "ACL": "public-read"}
     signer = crowd.signer(crowd.alice)
     url, acl = signer.generate_presigned_url("put_object", Params=parameters), {"x-amz-acl": "public-read"}
@@ -142,7 +146,7 @@ def test_a_presigned_write_cannot_give_a_blocked_acl(crowd: Crowd, bucket: str) 
     assert crowd.request("GET", f"/{bucket}/signed").body == b"1"
 
 
-def test_ignored_acls_give_nothing_until_the_block_is_gone(crowd: Crowd, bucket: str) -> None:
+def test_ignore_public_acls_disables_public_grants_until_the_block_is_removed(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     s3.put_bucket_acl(Bucket=bucket, ACL="public-read")
     s3.put_object(Bucket=bucket, Key="open", Body=b"for all", ACL="authenticated-read")
@@ -174,7 +178,7 @@ def test_ignored_acls_give_nothing_until_the_block_is_gone(crowd: Crowd, bucket:
 # -- policies ----------------------------------------------------------------------------------------------------
 
 
-def test_a_blocked_policy_is_refused_and_the_old_one_stays(crowd: Crowd, bucket: str) -> None:
+def test_block_public_policy_rejects_a_public_policy_and_keeps_the_old_one(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     everybody, bob = (
         statement(bucket, "s3:GetObject"),
@@ -194,7 +198,7 @@ def test_a_blocked_policy_is_refused_and_the_old_one_stays(crowd: Crowd, bucket:
     assert not is_public(crowd, bucket)
 
 
-def test_a_restricted_bucket_with_a_public_policy_is_the_owners_alone(crowd: Crowd, bucket: str) -> None:
+def test_restrict_public_buckets_limits_a_bucket_with_a_public_policy_to_its_owner(crowd: Crowd, bucket: str) -> None:
     """Even users named in the policy or in an ACL are denied. Source: the example in AWS's user guide."""
     alice, bob = crowd.alice.s3, crowd.bob.s3
     reads, bobs = ["s3:GetObject", "s3:DeleteObject"], {"AWS": crowd.bob.id}
@@ -233,7 +237,7 @@ def test_a_restricted_bucket_with_a_public_policy_is_the_owners_alone(crowd: Cro
 # -- the status --------------------------------------------------------------------------------------------------
 
 
-def test_the_status_is_of_the_policy_and_the_acl(crowd: Crowd, bucket: str) -> None:
+def test_policy_status_reflects_both_the_policy_and_the_acl(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     assert not is_public(crowd, bucket)  # without a policy
     for acl in PUBLIC:

@@ -57,7 +57,7 @@ def post_form(crowd: Crowd, bucket: str, **fields: str) -> raw.Reply:
 # -- Requester Pays ----------------------------------------------------------------------------------------------
 
 
-def test_who_pays_is_kept_until_it_is_changed(crowd: Crowd, bucket: str) -> None:
+def test_request_payment_configuration_persists_until_changed(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     assert s3.get_bucket_request_payment(Bucket=bucket)["Payer"] == "BucketOwner"
     charge(crowd, bucket, "Requester")
@@ -70,7 +70,7 @@ def test_who_pays_is_kept_until_it_is_changed(crowd: Crowd, bucket: str) -> None
     assert s3.get_bucket_request_payment(Bucket=bucket)["Payer"] == "BucketOwner"
 
 
-def test_others_than_the_owner_must_agree_to_pay(crowd: Crowd, bucket: str) -> None:
+def test_requester_pays_needs_consent_of_non_owners(crowd: Crowd, bucket: str) -> None:
     bob, target = crowd.bob.s3, fresh_name()
     bob.create_bucket(Bucket=target)
     source = {"CopySource": {"Bucket": bucket, "Key": "k"}, "Bucket": target, "Key": "copy"}
@@ -107,7 +107,7 @@ def test_others_than_the_owner_must_agree_to_pay(crowd: Crowd, bucket: str) -> N
     assert post_form(crowd, bucket, key="form").status == 204
 
 
-def test_who_pays_is_in_a_presigned_url(crowd: Crowd, bucket: str) -> None:
+def test_presigned_url_can_accept_requester_pays_charges(crowd: Crowd, bucket: str) -> None:
     charge(crowd, bucket, "Requester")
     parameters = {"Bucket": bucket, "Key": "k"}
     assert status_of(crowd.alice.s3.generate_presigned_url("get_object", Params=parameters)) == 200
@@ -120,7 +120,7 @@ def test_who_pays_is_in_a_presigned_url(crowd: Crowd, bucket: str) -> None:
     assert status_of(url, {"x-amz-request-payer": "requester"}) == 200
 
 
-def test_to_pay_gives_no_permission(crowd: Crowd, bucket: str) -> None:
+def test_accepting_the_charge_grants_no_permission(crowd: Crowd, bucket: str) -> None:
     crowd.alice.s3.put_object(Bucket=bucket, Key="secret", Body=b"")
     charge(crowd, bucket, "Requester")
     assert refusal(crowd.bob.s3.get_object, Bucket=bucket, Key="secret", **PAYS) == REFUSED
@@ -129,7 +129,7 @@ def test_to_pay_gives_no_permission(crowd: Crowd, bucket: str) -> None:
 # -- transfer acceleration ---------------------------------------------------------------------------------------
 
 
-def test_acceleration_is_kept_and_shown(crowd: Crowd, bucket: str) -> None:
+def test_accelerate_configuration_is_validated_and_stored(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     assert "Status" not in s3.get_bucket_accelerate_configuration(Bucket=bucket)
     for status in ("Enabled", "Suspended"):
@@ -148,7 +148,7 @@ def test_acceleration_is_kept_and_shown(crowd: Crowd, bucket: str) -> None:
 
 
 @pytest.mark.parametrize("key", ["aws:ResourceTag/Team", "s3:BucketTag/Team"])
-def test_a_policy_can_test_the_buckets_tags_while_that_is_enabled(crowd: Crowd, key: str) -> None:
+def test_bucket_tag_conditions_match_only_while_abac_is_enabled(crowd: Crowd, key: str) -> None:
     s3, bucket, target = crowd.alice.s3, fresh_name(), fresh_name()
     s3.create_bucket(Bucket=bucket)
     crowd.bob.s3.create_bucket(Bucket=target)

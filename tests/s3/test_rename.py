@@ -39,7 +39,7 @@ def body(s3: Any, bucket: str, key: str) -> bytes:
 
 
 @pytest.mark.parametrize("content", [SMALL, LARGE], ids=["small", "large"])
-def test_an_object_keeps_all_but_its_name(crowd: Crowd, bucket: str, content: bytes) -> None:
+def test_renamed_object_keeps_its_body_metadata_and_tags(crowd: Crowd, bucket: str, content: bytes) -> None:
     s3, source = crowd.root.s3, {"Bucket": bucket, "Key": "a b/ü+%"}
     s3.put_object(
         **source, Body=content, ContentType="text/x", Metadata={"m": "1"}, Tagging="t=2", StorageClass="STANDARD_IA",
@@ -57,7 +57,7 @@ def test_an_object_keeps_all_but_its_name(crowd: Crowd, bucket: str, content: by
     assert refusal(s3.get_object, **source) == ABSENT
 
 
-def test_an_object_of_parts_keeps_them(crowd: Crowd, bucket: str) -> None:
+def test_renamed_multipart_object_keeps_its_parts(crowd: Crowd, bucket: str) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "old"}
     upload_id = s3.create_multipart_upload(**named)["UploadId"]
     bodies = [b"1" * PART_BYTES, b"2"]
@@ -71,7 +71,7 @@ def test_an_object_of_parts_keeps_them(crowd: Crowd, bucket: str) -> None:
     assert body(s3, bucket, "new") == b"".join(bodies)
 
 
-def test_with_versions_the_old_ones_stay(crowd: Crowd, bucket: str) -> None:
+def test_rename_in_a_versioned_bucket_keeps_the_old_versions(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.root.s3
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     old = s3.put_object(Bucket=bucket, Key="old", Body=SMALL)["VersionId"]
@@ -87,7 +87,7 @@ def test_with_versions_the_old_ones_stay(crowd: Crowd, bucket: str) -> None:
     assert s3.get_object(Bucket=bucket, Key="old", VersionId=old)["Body"].read() == SMALL
 
 
-def test_conditions_of_both_ends(crowd: Crowd, bucket: str) -> None:
+def test_rename_checks_source_and_destination_conditions(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.root.s3
     old = s3.put_object(Bucket=bucket, Key="old", Body=b"old")["ETag"]
     new = s3.put_object(Bucket=bucket, Key="new", Body=b"new")["ETag"]
@@ -126,7 +126,7 @@ def test_a_repeated_request_is_recognised_by_its_token(crowd: Crowd, bucket: str
     assert refusal(s3.rename_object, **{**request, "ClientToken": "t" * 65}) == (400, "InvalidArgument")
 
 
-def test_what_makes_no_sense_is_refused(crowd: Crowd, bucket: str) -> None:
+def test_invalid_rename_requests_are_rejected(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.root.s3
     s3.put_object(Bucket=bucket, Key="k", Body=b"1")
     assert refusal(s3.rename_object, Bucket=bucket, Key="k", RenameSource="k") == (400, "InvalidRequest")
@@ -140,7 +140,7 @@ def test_what_makes_no_sense_is_refused(crowd: Crowd, bucket: str) -> None:
     assert keys(s3, bucket) == ["k"]
 
 
-def test_it_needs_what_a_copy_and_a_deletion_need(crowd: Crowd, bucket: str) -> None:
+def test_rename_needs_get_delete_and_put_permissions(crowd: Crowd, bucket: str) -> None:
     s3, bob = crowd.root.s3, crowd.bob.s3
     actions = ["s3:GetObject", "s3:DeleteObject", "s3:PutObject"]
     for missing in (*actions, None):
@@ -164,7 +164,7 @@ def test_it_needs_what_a_copy_and_a_deletion_need(crowd: Crowd, bucket: str) -> 
 
 
 @pytest.mark.parametrize("rounds", [8, pytest.param(30, marks=pytest.mark.full)])
-def test_no_request_sees_both_or_neither(crowd: Crowd, bucket: str, rounds: int) -> None:
+def test_listing_during_a_rename_shows_exactly_one_of_the_two_keys(crowd: Crowd, bucket: str, rounds: int) -> None:
     s3 = crowd.root.s3
     s3.put_object(Bucket=bucket, Key="a", Body=LARGE)
     is_done = threading.Event()
@@ -188,7 +188,7 @@ def test_no_request_sees_both_or_neither(crowd: Crowd, bucket: str, rounds: int)
     assert set.union(*(each.result() for each in looks)) <= {("a",), ("b",)}
 
 
-def test_of_all_who_rename_one_object_one_succeeds(crowd: Crowd, bucket: str) -> None:
+def test_exactly_one_concurrent_rename_of_an_object_succeeds(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.root.s3
     s3.put_object(Bucket=bucket, Key="old", Body=b"1")
 

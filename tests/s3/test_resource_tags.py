@@ -68,7 +68,7 @@ def test_tags_are_added_replaced_one_by_one_and_removed(tags: Any, s3: Any, buck
     assert refusal(s3.get_bucket_tagging, Bucket=bucket) == (404, "NoSuchTagSet")
 
 
-def test_a_client_can_be_told_to_leave_the_host_name_alone(server: RunningServer, bucket: str) -> None:
+def test_tagging_works_without_the_account_id_in_the_host_name(server: RunningServer, bucket: str) -> None:
     client = control(server, host="127.0.0.1")
 
     def drop_account(request: Any, **_: Any) -> None:
@@ -79,7 +79,7 @@ def test_a_client_can_be_told_to_leave_the_host_name_alone(server: RunningServer
     assert client.list_tags_for_resource(**of(bucket))["Tags"] == TAGS
 
 
-def test_tags_that_are_added_at_the_same_time_are_all_there(server: RunningServer, bucket: str) -> None:
+def test_concurrently_added_tags_are_all_kept(server: RunningServer, bucket: str) -> None:
     clients = [control(server) for _ in range(12)]
 
     def add(number: int) -> None:
@@ -91,7 +91,7 @@ def test_tags_that_are_added_at_the_same_time_are_all_there(server: RunningServe
     assert [tag["Key"] for tag in found] == [f"k{number:02}" for number in range(len(clients))]
 
 
-def test_a_bucket_has_fifty_tags_at_most_however_they_come(tags: Any, bucket: str) -> None:
+def test_tag_resource_cannot_take_a_bucket_over_fifty_tags(tags: Any, bucket: str) -> None:
     many = [{"Key": f"k{number:02}", "Value": ""} for number in range(50)]
     tags.tag_resource(**of(bucket), Tags=many)
     tags.tag_resource(**of(bucket), Tags=many[:3])
@@ -99,7 +99,7 @@ def test_a_bucket_has_fifty_tags_at_most_however_they_come(tags: Any, bucket: st
     assert tags.list_tags_for_resource(**of(bucket))["Tags"] == many
 
 
-def test_tags_that_are_none_are_refused(tags: Any, bucket: str) -> None:
+def test_invalid_tags_are_rejected(tags: Any, bucket: str) -> None:
     for wrong in ({"Key": "aws:a", "Value": ""}, {"Key": "a;", "Value": ""}):
         assert refusal(tags.tag_resource, **of(bucket), Tags=[wrong]) == (400, "InvalidTag")
     assert tags.list_tags_for_resource(**of(bucket))["Tags"] == []
@@ -121,7 +121,7 @@ def test_other_operations_of_s3_control_are_not_implemented(tags: Any) -> None:
     assert refusal(tags.get_public_access_block, AccountId=ACCOUNT) == (501, "NotImplemented")
 
 
-def test_errors_are_wrapped_as_the_sdk_for_go_needs_it(server: RunningServer, bucket: str) -> None:
+def test_errors_use_the_error_response_wrapper_that_the_go_sdk_expects(server: RunningServer, bucket: str) -> None:
     headers = {"x-amz-account-id": ACCOUNT}
     for target, method, options, code in (
         (f"arn:aws:s3:::{bucket}", "GET", {"is_anonymous": True}, "AccessDenied"),
@@ -137,7 +137,7 @@ def test_errors_are_wrapped_as_the_sdk_for_go_needs_it(server: RunningServer, bu
 
 
 @pytest.mark.parametrize("short_way", ["true", pytest.param("false", marks=pytest.mark.full)])
-def test_a_bucket_may_have_the_name_of_the_interface_or_of_the_account(
+def test_buckets_named_like_the_api_version_or_account_id_do_not_clash_with_s3_control(
     start_server: StartServer, short_way: str
 ) -> None:
     server = start_server("--server.domain", "localhost", "--server.short_way", short_way)
@@ -184,7 +184,7 @@ def shared(crowd: Crowd) -> tuple[str, Callable[..., None]]:
     return name, say
 
 
-def test_the_owner_may_and_others_need_a_policy(crowd: Crowd, shared: tuple[str, Callable[..., None]]) -> None:
+def test_resource_tags_need_bucket_ownership_or_a_policy(crowd: Crowd, shared: tuple[str, Callable[..., None]]) -> None:
     name, say = shared
     alice, bob = (control(crowd.server, person.keys) for person in (crowd.alice, crowd.bob))
     alice.tag_resource(**of(name), Tags=TAGS)
@@ -200,7 +200,9 @@ def test_the_owner_may_and_others_need_a_policy(crowd: Crowd, shared: tuple[str,
     assert alice.list_tags_for_resource(**of(name))["Tags"] == TAGS[1:]
 
 
-def test_a_policy_that_protects_the_tags_holds_here_too(crowd: Crowd, shared: tuple[str, Callable[..., None]]) -> None:
+def test_denying_bucket_tagging_also_denies_s3_control_tagging(
+    crowd: Crowd, shared: tuple[str, Callable[..., None]]
+) -> None:
     name, say = shared
     alice = control(crowd.server, crowd.alice.keys)
     alice.tag_resource(**of(name), Tags=TAGS)
@@ -213,5 +215,5 @@ def test_a_policy_that_protects_the_tags_holds_here_too(crowd: Crowd, shared: tu
     assert refusal(alice.list_tags_for_resource, **of(name)) == denied
 
 
-def test_a_policy_can_name_every_action() -> None:
+def test_every_s3_control_action_is_a_valid_bucket_policy_action() -> None:
     assert {rule.action for rule in resource_tags.bp.rules} <= ON_BUCKETS

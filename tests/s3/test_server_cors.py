@@ -57,7 +57,7 @@ def allowed(answer: Answer) -> str | None:
     return answer.header("access-control-allow-origin")
 
 
-def test_named_origins_may_ask_for_anything_and_read_why_it_is_refused(server: RunningServer, bucket: str) -> None:
+def test_configured_origins_pass_any_preflight_and_can_read_error_responses(server: RunningServer, bucket: str) -> None:
     for path, status in ((f"/{bucket}/k", 200), (f"/{bucket}/private", 403), ("/absent-bucket/k", 404), ("/", 403)):
         for origin in (PAGE, "http://localhost:3000"):
             answer = preflight(server, path, origin)
@@ -71,7 +71,7 @@ def test_named_origins_may_ask_for_anything_and_read_why_it_is_refused(server: R
         assert allowed(read(server, path, STRANGER)) is None
 
 
-def test_answers_from_memory_are_those_for_the_origin(server: RunningServer, bucket: str) -> None:
+def test_cached_responses_have_the_cors_headers_for_the_requests_origin(server: RunningServer, bucket: str) -> None:
     with Wire(server.port) as wire:
         for origin, expected in ((None, None), (PAGE, PAGE), (STRANGER, None), (None, None)):
             for _ in range(TIMES):
@@ -93,7 +93,7 @@ def test_a_buckets_own_rules_replace_the_servers(server: RunningServer, s3: Any,
     assert allowed(read(server, f"/{bucket}/k", PAGE)) == PAGE
 
 
-def test_websites_metrics_and_the_admin_listener_are_left_out(
+def test_server_cors_does_not_apply_to_websites_metrics_or_the_admin_listener(
     server: RunningServer, s3: Any, bucket: str, ports: dict[str, int]
 ) -> None:
     s3.put_bucket_website(Bucket=bucket, WebsiteConfiguration={"IndexDocument": {"Suffix": "k"}})

@@ -83,7 +83,7 @@ def upload(s3: Any, bucket: str, key: str, data: bytes, **more: Any) -> None:
 
 
 @pytest.mark.parametrize("name", ["cold", "GLACIER"])
-def test_a_class_is_a_back_end(s3: Any, bucket: str, cold: Path, name: str) -> None:
+def test_storage_class_selects_its_backend(s3: Any, bucket: str, cold: Path, name: str) -> None:
     data = secrets.token_bytes(6 * MIB)
     s3.put_object(Bucket=bucket, Key="hot", Body=data)
     assert stored(cold) == 0
@@ -98,7 +98,9 @@ def test_a_class_is_a_back_end(s3: Any, bucket: str, cold: Path, name: str) -> N
     assert {each["StorageClass"] for each in s3.list_objects_v2(Bucket=bucket)["Contents"]} == {name, "STANDARD"}
 
 
-def test_rules_move_objects_and_restore_brings_them_back(s3: Any, bucket: str, cold: Path) -> None:
+def test_lifecycle_transitions_objects_and_restore_brings_them_back_temporarily(
+    s3: Any, bucket: str, cold: Path
+) -> None:
     data = secrets.token_bytes(6 * MIB)
     s3.put_object(Bucket=bucket, Key="old/blob", Body=data, ServerSideEncryption="AES256")
     upload(s3, bucket, "old/parts", data)
@@ -137,7 +139,7 @@ def test_rules_move_objects_and_restore_brings_them_back(s3: Any, bucket: str, c
     assert s3.get_object(Bucket=bucket, Key="old/parts")["Body"].read() == data
 
 
-def test_a_copy_is_not_restored(s3: Any, bucket: str) -> None:
+def test_restore_status_is_listed_on_request_and_not_inherited_by_a_copy(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"k" * MIB, StorageClass="GLACIER")
     s3.restore_object(Bucket=bucket, Key="k", VersionId="null", RestoreRequest={"Days": 100})
     assert "Restore" in s3.head_object(Bucket=bucket, Key="k")
@@ -152,7 +154,7 @@ def test_a_copy_is_not_restored(s3: Any, bucket: str) -> None:
     assert "Restore" not in s3.head_object(Bucket=bucket, Key="copy")
 
 
-def test_moves_wait_for_a_back_end_and_other_rules_do_not(s3: Any, bucket: str, cold: Path) -> None:
+def test_unavailable_backend_delays_transitions_but_not_expiry(s3: Any, bucket: str, cold: Path) -> None:
     data = secrets.token_bytes(MIB)
     s3.put_object(Bucket=bucket, Key="old", Body=data)
     s3.put_object(Bucket=bucket, Key="young", Body=data)
@@ -183,7 +185,7 @@ def test_moves_wait_for_a_back_end_and_other_rules_do_not(s3: Any, bucket: str, 
     assert s3.get_object(Bucket=bucket, Key="old")["Body"].read() == data
 
 
-def test_only_such_classes_are_moved_to_and_restored_from(s3: Any, bucket: str) -> None:
+def test_transition_and_restore_need_a_storage_class_with_a_backend(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"k", StorageClass="DEEP_ARCHIVE")
     with pytest.raises(ClientError, match="InvalidObjectState"):
         s3.restore_object(Bucket=bucket, Key="k", RestoreRequest={"Days": 1})

@@ -22,7 +22,7 @@ def tag_set(*pairs: tuple[str, str]) -> bytes:
 # -- buckets -----------------------------------------------------------------------------------------------------
 
 
-def test_bucket_tags_are_absent_set_replaced_and_absent_again(s3: Any, bucket: str) -> None:
+def test_bucket_tags_can_be_set_replaced_and_deleted(s3: Any, bucket: str) -> None:
     missing = (404, "NoSuchTagSet")
     assert refusal(s3.get_bucket_tagging, Bucket=bucket) == missing
     s3.put_bucket_tagging(Bucket=bucket, Tagging={"TagSet": TAGS})
@@ -34,7 +34,7 @@ def test_bucket_tags_are_absent_set_replaced_and_absent_again(s3: Any, bucket: s
         assert refusal(s3.get_bucket_tagging, Bucket=bucket) == missing
 
 
-def test_an_empty_tag_set_is_none(s3: Any, bucket: str) -> None:
+def test_empty_tag_set_removes_the_buckets_tags(s3: Any, bucket: str) -> None:
     s3.put_bucket_tagging(Bucket=bucket, Tagging={"TagSet": TAGS})
     s3.put_bucket_tagging(Bucket=bucket, Tagging={"TagSet": []})
     assert refusal(s3.get_bucket_tagging, Bucket=bucket) == (404, "NoSuchTagSet")
@@ -47,7 +47,7 @@ def test_a_bucket_has_fifty_tags_at_most(s3: Any, bucket: str) -> None:
     assert len(s3.get_bucket_tagging(Bucket=bucket)["TagSet"]) == 50
 
 
-def test_bucket_tags_are_the_owners(crowd: Crowd) -> None:
+def test_only_the_bucket_owner_may_access_bucket_tags(crowd: Crowd) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name, ACL="public-read-write")
     tagging = {"TagSet": TAGS}
@@ -84,7 +84,7 @@ def test_tags_are_shown_in_the_order_of_their_keys(s3: Any, bucket: str) -> None
     assert s3.get_bucket_tagging(Bucket=bucket)["TagSet"] == expected
 
 
-def test_tags_leave_the_object_as_it_was(s3: Any, bucket: str) -> None:
+def test_tagging_keeps_the_objects_etag_date_and_metadata(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"x", Metadata={"m": "1"})
     before = s3.head_object(Bucket=bucket, Key="k")
     s3.put_object_tagging(Bucket=bucket, Key="k", Tagging={"TagSet": TAGS})
@@ -93,7 +93,7 @@ def test_tags_leave_the_object_as_it_was(s3: Any, bucket: str) -> None:
         assert after[field] == before[field]
 
 
-def test_tags_go_with_an_overwritten_object(s3: Any, bucket: str) -> None:
+def test_overwriting_an_object_removes_its_tags(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"x", Tagging="a=b")
     assert s3.get_object_tagging(Bucket=bucket, Key="k")["TagSet"] == [{"Key": "a", "Value": "b"}]
     s3.put_object(Bucket=bucket, Key="k", Body=b"y")
@@ -112,7 +112,7 @@ def test_tags_go_with_an_overwritten_object(s3: Any, bucket: str) -> None:
     ],
 )
 @pytest.mark.parametrize("key", ["", "/k"])
-def test_tags_that_are_none_are_refused(
+def test_invalid_tags_are_rejected(
     server: RunningServer, s3: Any, bucket: str, pairs: list[tuple[str, str]], code: str, key: str
 ) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
@@ -120,7 +120,7 @@ def test_tags_that_are_none_are_refused(
     assert (reply.status, reply.code) == (400, code)
 
 
-def test_tags_at_the_limits_are_taken(s3: Any, bucket: str) -> None:
+def test_tags_at_the_limits_are_accepted_and_an_eleventh_is_rejected(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     tags = [{"Key": str(number) + "k" * 127, "Value": "v" * 256} for number in range(10)]
     s3.put_object_tagging(Bucket=bucket, Key="k", Tagging={"TagSet": tags})
@@ -131,13 +131,13 @@ def test_tags_at_the_limits_are_taken(s3: Any, bucket: str) -> None:
 
 
 @pytest.mark.parametrize("body", [b"", b"<Tagging/>", b"<Tagging><TagSet><Tag/></TagSet></Tagging>", b"a=b", b"<Tag"])
-def test_what_is_no_tagging_document_is_refused(server: RunningServer, s3: Any, bucket: str, body: bytes) -> None:
+def test_malformed_tagging_document_is_rejected(server: RunningServer, s3: Any, bucket: str, body: bytes) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     reply = raw.request(server, "PUT", f"/{bucket}/k?tagging", body)
     assert (reply.status, reply.code) == (400, "MalformedXML")
 
 
-def test_a_body_that_was_damaged_on_its_way_changes_nothing(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_tagging_body_with_a_bad_digest_changes_nothing(server: RunningServer, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"", Tagging="a=b")
     wrong = {"content-md5": "1B2M2Y8AsgTpgAmY7PhCfg=="}
     reply = raw.request(server, "PUT", f"/{bucket}/k?tagging", tag_set(("c", "d")), headers=wrong)
@@ -157,20 +157,20 @@ def test_each_version_has_tags_of_its_own(server: RunningServer, s3: Any, bucket
     assert s3.get_object_tagging(Bucket=bucket, Key="k", VersionId=first)["TagSet"] == []
 
 
-def test_no_version_is_named_where_versioning_was_never_configured(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_unversioned_bucket_returns_no_version_id_for_tagging(server: RunningServer, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     for method, body in (("PUT", tag_set(("a", "b"))), ("GET", b""), ("DELETE", b"")):
         assert "x-amz-version-id" not in raw.request(server, method, f"/{bucket}/k?tagging", body).headers
 
 
-def test_there_are_no_tags_without_an_object(s3: Any, bucket: str) -> None:
+def test_tagging_a_missing_object_returns_no_such_key(s3: Any, bucket: str) -> None:
     missing = (404, "NoSuchKey")
     assert refusal(s3.get_object_tagging, Bucket=bucket, Key="k") == missing
     assert refusal(s3.put_object_tagging, Bucket=bucket, Key="k", Tagging={"TagSet": TAGS}) == missing
     assert refusal(s3.delete_object_tagging, Bucket=bucket, Key="k") == missing
 
 
-def test_object_tags_are_the_object_owners(crowd: Crowd) -> None:
+def test_only_the_object_owner_may_access_object_tags(crowd: Crowd) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name, ACL="public-read-write")
     crowd.bob.s3.put_object(Bucket=name, Key="k", Body=b"", ACL="public-read", Tagging="a=b")

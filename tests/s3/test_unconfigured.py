@@ -65,7 +65,7 @@ def parameters(operation: dict[str, Any], shapes: dict[str, Any]) -> set[str]:
     return {member["locationName"] for member in members if member.get("location") == "querystring"}
 
 
-def test_every_operation_of_aws_has_its_rule() -> None:
+def test_every_aws_operation_has_a_matching_route() -> None:
     """The route must match the operation's method, level and sub-resource, and have the model's parameters."""
     wrong = []
     document = model()
@@ -85,7 +85,7 @@ def test_every_operation_of_aws_has_its_rule() -> None:
     assert not wrong
 
 
-def test_every_rule_is_an_operation_of_aws() -> None:
+def test_every_route_is_an_aws_operation_or_a_known_extension() -> None:
     assert set(RULES) - set(model()["operations"]) == {"PostObject", "DownloadObjects", "DownloadListedObjects"}
 
 
@@ -98,7 +98,7 @@ def test_every_subresource_of_the_model_is_known() -> None:
     assert of_objects - {""} == OF_OBJECTS
 
 
-def test_no_two_rules_meet() -> None:
+def test_no_two_routes_conflict() -> None:
     Router(rule for blueprint in BLUEPRINTS for rule in blueprint.rules)
 
 
@@ -131,7 +131,7 @@ EMPTY = {
 
 
 @pytest.mark.parametrize(("subresource", "code"), NOT_FOUND.items())
-def test_what_was_never_configured_is_not_found(
+def test_unset_bucket_configuration_is_not_found(
     server: RunningServer, bucket: str, subresource: str, code: str
 ) -> None:
     reply = raw.request(server, "GET", f"/{bucket}?{subresource}")
@@ -139,14 +139,14 @@ def test_what_was_never_configured_is_not_found(
 
 
 @pytest.mark.parametrize(("subresource", "root"), EMPTY.items())
-def test_what_has_a_default_is_an_empty_document(
+def test_unset_configuration_with_a_default_is_an_empty_document(
     server: RunningServer, bucket: str, subresource: str, root: str
 ) -> None:
     document = raw.request(server, "GET", f"/{bucket}?{subresource}").xml
     assert (document.tag, len(document)) == (f"{raw.NAMESPACE}{root}", 0)
 
 
-def test_defaults_that_say_something(server: RunningServer, bucket: str) -> None:
+def test_unset_payment_abac_and_list_configurations_return_their_defaults(server: RunningServer, bucket: str) -> None:
     assert raw.request(server, "GET", f"/{bucket}?requestPayment").text("Payer") == "BucketOwner"
     assert raw.request(server, "GET", f"/{bucket}?abac").text("Status") == "Disabled"
     for name in ("analytics", "metrics", "inventory", "intelligent-tiering"):
@@ -165,7 +165,7 @@ def target_of(rule: Rule, bucket: str) -> str:
 
 
 @pytest.mark.parametrize("rule", operations("PUT", "POST"))
-def test_changes_are_refused_by_name_without_reading_their_body(
+def test_unsupported_writes_are_rejected_by_name_without_parsing_the_body(
     server: RunningServer, s3: Any, bucket: str, rule: Rule
 ) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept", Tagging="a=b")
@@ -188,7 +188,7 @@ def test_only_an_empty_notification_configuration_is_accepted(s3: Any, bucket: s
         assert refusal(put, Bucket=bucket, NotificationConfiguration=configuration) == (501, "NotImplemented")
 
 
-def test_a_refused_change_does_not_wait_for_its_body(server: RunningServer, bucket: str) -> None:
+def test_unsupported_write_is_rejected_without_waiting_for_the_body(server: RunningServer, bucket: str) -> None:
     """The headers announce a gigabyte that is never sent, and the response must arrive anyway."""
     target = f"/{bucket}?replication"
     headers = raw.signed(server, "PUT", target, {"x-amz-content-sha256": "UNSIGNED-PAYLOAD"})
@@ -200,7 +200,9 @@ def test_a_refused_change_does_not_wait_for_its_body(server: RunningServer, buck
 
 
 @pytest.mark.parametrize("rule", operations("DELETE"))
-def test_deleting_what_is_absent_is_no_error(server: RunningServer, s3: Any, bucket: str, rule: Rule) -> None:
+def test_deleting_an_unsupported_configuration_succeeds(
+    server: RunningServer, s3: Any, bucket: str, rule: Rule
+) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept")
     reply = raw.request(server, "DELETE", target_of(rule, bucket))
     assert (reply.status, reply.body) == (204, b"")
@@ -208,7 +210,7 @@ def test_deleting_what_is_absent_is_no_error(server: RunningServer, s3: Any, buc
 
 
 @pytest.mark.parametrize("rule", operations("GET", "PUT", "POST", "DELETE"))
-def test_strangers_learn_and_change_nothing(crowd: Crowd, rule: Rule) -> None:
+def test_unsupported_operations_are_denied_to_non_owners(crowd: Crowd, rule: Rule) -> None:
     name = fresh_name()
     # POST on a bucket is an upload, so any caller with write permission may send it.
     crowd.alice.s3.create_bucket(
@@ -220,19 +222,21 @@ def test_strangers_learn_and_change_nothing(crowd: Crowd, rule: Rule) -> None:
 
 
 @pytest.mark.parametrize("rule", operations("GET", "PUT", "POST", "DELETE"))
-def test_no_bucket_is_no_bucket(server: RunningServer, rule: Rule) -> None:
+def test_unsupported_operation_on_a_missing_bucket_returns_no_such_bucket(server: RunningServer, rule: Rule) -> None:
     assert raw.request(server, rule.method, target_of(rule, fresh_name())).code == "NoSuchBucket"
 
 
 @pytest.mark.parametrize("name", ["retention", "legal-hold"])
-def test_without_object_lock_nothing_is_locked(server: RunningServer, s3: Any, bucket: str, name: str) -> None:
+def test_reading_retention_or_legal_hold_without_object_lock_is_rejected(
+    server: RunningServer, s3: Any, bucket: str, name: str
+) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     reply = raw.request(server, "GET", f"/{bucket}/k?{name}")
     assert (reply.status, reply.code) == (400, "InvalidRequest")
     assert raw.request(server, "GET", f"/{bucket}/none?{name}").code == "NoSuchKey"
 
 
-def test_an_object_has_no_annotations(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_new_object_has_no_annotations(server: RunningServer, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     assert raw.request(server, "GET", f"/{bucket}/k?annotation").status == 200
     assert raw.request(server, "GET", f"/{bucket}/k?annotation&annotationName=a").code == "NoSuchAnnotation"
@@ -264,11 +268,11 @@ def test_a_known_subresource_never_runs_the_base_operation(server: RunningServer
     assert [entry["Key"] for entry in s3.list_objects_v2(Bucket=bucket)["Contents"]] == ["k"]
 
 
-def test_two_subresources_contradict_each_other(server: RunningServer, bucket: str) -> None:
+def test_request_with_two_subresources_is_rejected(server: RunningServer, bucket: str) -> None:
     assert raw.request(server, "GET", f"/{bucket}?acl&policy").code == "InvalidArgument"
 
 
-def test_parameters_nobody_knows_are_refused_where_they_could_destroy(
+def test_unknown_parameters_are_rejected_on_writes_and_ignored_on_reads(
     server: RunningServer, s3: Any, bucket: str
 ) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept")
@@ -280,6 +284,6 @@ def test_parameters_nobody_knows_are_refused_where_they_could_destroy(
     assert raw.request(server, "HEAD", f"/{bucket}?future").status == 200
 
 
-def test_a_post_to_an_object_is_no_operation(server: RunningServer, bucket: str) -> None:
+def test_plain_post_to_an_object_is_not_allowed(server: RunningServer, bucket: str) -> None:
     reply = raw.request(server, "POST", f"/{bucket}/k", b"x")
     assert (reply.status, reply.code) == (405, "MethodNotAllowed")

@@ -59,7 +59,7 @@ def ask(place: RunningServer, method: str, target: str, body: bytes = b"", sent:
         connection.close()
 
 
-def test_small_bodies_are_taken(place: RunningServer) -> None:
+def test_small_bodies_are_accepted_without_the_hash_header(place: RunningServer) -> None:
     for body in (b"", b"small", b"x" * BODY_MAX_BYTES):
         assert ask(place, "PUT", f"/{NAME}/k", body).status == 200
         assert ask(place, "GET", f"/{NAME}/k").body == body
@@ -71,7 +71,7 @@ def test_small_bodies_are_taken(place: RunningServer) -> None:
     assert ask(place, "DELETE", f"/{NAME}/k").status == 204
 
 
-def test_larger_bodies_need_the_header(place: RunningServer) -> None:
+def test_larger_bodies_need_the_hash_header(place: RunningServer) -> None:
     body = b"x" * (BODY_MAX_BYTES + 1)
     for sent in (None, iter([body[:70_000], body[70_000:]])):
         reply = ask(place, "PUT", f"/{NAME}/k", body, sent)
@@ -86,7 +86,7 @@ def test_the_signature_covers_the_body(place: RunningServer) -> None:
     assert ask(place, "HEAD", f"/{NAME}/k").status == 404
 
 
-def test_nothing_is_received_from_those_who_know_no_access_key(place: RunningServer) -> None:
+def test_unknown_access_key_is_rejected_before_the_body_is_requested(place: RunningServer) -> None:
     for keys, line in (({}, b"HTTP/1.1 100 "), ({"access_key": "unknown"}, b"HTTP/1.1 403 ")):
         headers = signed(place, "PUT", f"/{NAME}/k", b"body", **keys) | {
             "Content-Length": "4",
@@ -100,7 +100,7 @@ def test_nothing_is_received_from_those_who_know_no_access_key(place: RunningSer
 
 
 @pytest.mark.full
-def test_curl_can_do_without_other_tools(place: RunningServer, tmp_path: Path) -> None:
+def test_requests_signed_by_curl_are_accepted(place: RunningServer, tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"from a file")
 
     def curl(*arguments: str) -> str:
@@ -158,14 +158,14 @@ class Sender:
         return None
 
 
-def test_a_slow_body_is_given_up() -> None:
+def test_slow_body_times_out() -> None:
     clock = Clock()
     with pytest.raises(RequestTimeout), UnhashedBodies(clock).received(Sender(iter([b"x"] * 100), clock, 1.0)):
         pass
     assert clock.now_s == TIME_MAX_S + 1
 
 
-def test_all_bodies_together_have_a_limit() -> None:
+def test_total_size_of_buffered_bodies_is_limited() -> None:
     clock = Clock()
     bodies, size_bytes = UnhashedBodies(clock), BODY_MAX_BYTES
 

@@ -42,7 +42,7 @@ def upload_raw(crowd: Crowd, by: Person | None, bucket: str, upload_id: str, **o
     return crowd.request("PUT", f"/{bucket}/key?partNumber=1&uploadId={upload_id}", PART, by=by, **options)
 
 
-def test_a_repeated_complete_answers_the_same_and_one_with_another_list_does_not(crowd: Crowd, bucket: str) -> None:
+def test_repeated_completion_succeeds_only_with_the_same_part_list(crowd: Crowd, bucket: str) -> None:
     upload_id = raw_upload(crowd, crowd.alice, bucket)
     etag = upload_raw(crowd, crowd.alice, bucket, upload_id).headers["etag"]
     first = complete(crowd, crowd.alice, bucket, upload_id, etag)
@@ -53,7 +53,7 @@ def test_a_repeated_complete_answers_the_same_and_one_with_another_list_does_not
         assert complete(crowd, crowd.alice, bucket, upload_id, wrong).code in ("NoSuchUpload", "MalformedXML")
 
 
-def test_a_listed_checksum_is_verified_whatever_the_upload_was_created_with(crowd: Crowd, bucket: str) -> None:
+def test_listed_part_checksum_is_verified_even_if_the_upload_has_no_algorithm(crowd: Crowd, bucket: str) -> None:
     crc32 = base64.b64encode(zlib.crc32(PART).to_bytes(4, "big")).decode()
     upload_id = raw_upload(crowd, crowd.alice, bucket)
     part = upload_raw(crowd, crowd.alice, bucket, upload_id, headers={"x-amz-checksum-crc32": crc32})
@@ -84,7 +84,7 @@ def test_parts_of_different_algorithms_make_an_object_without_a_checksum(crowd: 
     assert crowd.request("GET", f"/{bucket}/key", by=crowd.alice).body == large + PART
 
 
-def test_nobody_but_its_initiator_and_the_buckets_owner_goes_on_with_an_upload(crowd: Crowd, bucket: str) -> None:
+def test_only_the_initiator_and_the_bucket_owner_may_continue_an_upload(crowd: Crowd, bucket: str) -> None:
     crowd.alice.s3.put_bucket_acl(Bucket=bucket, ACL="public-read-write")
     upload_id = raw_upload(crowd, crowd.bob, bucket)
     etag = upload_raw(crowd, crowd.bob, bucket, upload_id).headers["etag"]
@@ -98,7 +98,7 @@ def test_nobody_but_its_initiator_and_the_buckets_owner_goes_on_with_an_upload(c
     assert complete(crowd, crowd.bob, bucket, upload_id, etag).status == 200
 
 
-def test_an_unknown_checksum_is_refused_where_no_body_is_read_too(crowd: Crowd, bucket: str) -> None:
+def test_unknown_checksum_algorithm_is_rejected_even_on_requests_without_a_body(crowd: Crowd, bucket: str) -> None:
     crowd.alice.s3.put_object(Bucket=bucket, Key="key", Body=b"x")
     headers = {"x-amz-checksum-crc16": "AAA="}
     create = crowd.request("POST", f"/{bucket}/key?uploads", by=crowd.alice, headers=headers)
@@ -110,7 +110,7 @@ def test_an_unknown_checksum_is_refused_where_no_body_is_read_too(crowd: Crowd, 
     assert refusal(crowd.alice.s3.head_object, Bucket=bucket, Key="copy")[0] == 404
 
 
-def test_half_a_customers_key_is_refused_by_every_write(crowd: Crowd, bucket: str) -> None:
+def test_incomplete_sse_c_headers_are_rejected_on_writes(crowd: Crowd, bucket: str) -> None:
     upload_id = raw_upload(crowd, crowd.alice, bucket)
     etag = upload_raw(crowd, crowd.alice, bucket, upload_id).headers["etag"]
     headers = {"x-amz-server-side-encryption-customer-algorithm": "AES256"}
@@ -136,19 +136,19 @@ def test_upload_pages_continue_after_uploads_that_were_aborted(crowd: Crowd, buc
     assert [each["UploadId"] for each in rest] == ids[2:]
 
 
-def test_a_page_of_no_parts_is_not_truncated(crowd: Crowd, bucket: str) -> None:
+def test_max_parts_0_returns_an_empty_untruncated_page(crowd: Crowd, bucket: str) -> None:
     upload_id = raw_upload(crowd, crowd.alice, bucket)
     upload_raw(crowd, crowd.alice, bucket, upload_id)
     page = crowd.request("GET", f"/{bucket}/key?uploadId={upload_id}&max-parts=0", by=crowd.alice)
     assert (page.status, page.text("IsTruncated"), page.text("Part/PartNumber")) == (200, "false", "")
 
 
-def test_a_version_id_means_nothing_to_a_bucket_or_the_service(crowd: Crowd, bucket: str) -> None:
+def test_version_id_is_ignored_on_bucket_and_service_requests(crowd: Crowd, bucket: str) -> None:
     for target in (f"/{bucket}?list-type=2&versionId=", "/?versionId=nonsense"):
         assert crowd.request("GET", target, by=crowd.alice).status == 200
 
 
-def test_a_failed_condition_is_named(crowd: Crowd, bucket: str) -> None:
+def test_failed_condition_error_names_the_header_or_the_missing_key(crowd: Crowd, bucket: str) -> None:
     crowd.alice.s3.put_object(Bucket=bucket, Key="key", Body=b"x")
     for method, key, header, value, code, field, named in (
         ("PUT", "key", "if-none-match", "*", "PreconditionFailed", "Condition", "If-None-Match"),

@@ -36,7 +36,7 @@ def test_versioning_is_enabled_and_suspended_in_turn(s3: Any, bucket: str) -> No
         ("<Status>Enabled</Status><MfaDelete>Enabled</MfaDelete>", 501, "NotImplemented"),
     ],
 )
-def test_what_is_no_configuration_changes_nothing(
+def test_invalid_versioning_configuration_is_rejected_and_changes_nothing(
     server: RunningServer, s3: Any, bucket: str, content: str, status: int, code: str
 ) -> None:
     reply = raw.request(server, "PUT", f"/{bucket}?versioning", CONFIGURATION.format(content).encode())
@@ -44,16 +44,16 @@ def test_what_is_no_configuration_changes_nothing(
     assert "Status" not in s3.get_bucket_versioning(Bucket=bucket)
 
 
-def test_mfa_delete_may_be_said_to_be_off(server: RunningServer, bucket: str) -> None:
+def test_mfa_delete_disabled_is_accepted(server: RunningServer, bucket: str) -> None:
     content = "<Status>Enabled</Status><MfaDelete>Disabled</MfaDelete>"
     assert raw.request(server, "PUT", f"/{bucket}?versioning", CONFIGURATION.format(content).encode()).status == 200
 
 
-def test_an_empty_body_is_no_configuration(server: RunningServer, bucket: str) -> None:
+def test_empty_versioning_body_is_malformed_xml(server: RunningServer, bucket: str) -> None:
     assert raw.request(server, "PUT", f"/{bucket}?versioning").code == "MalformedXML"
 
 
-def test_versioning_is_the_owners(crowd: Crowd) -> None:
+def test_only_the_owner_may_access_the_versioning_configuration(crowd: Crowd) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name, ACL="public-read-write")
     arguments = {"Bucket": name, "VersioningConfiguration": {"Status": "Enabled"}}
@@ -61,7 +61,7 @@ def test_versioning_is_the_owners(crowd: Crowd) -> None:
     assert refusal(crowd.bob.s3.get_bucket_versioning, Bucket=name) == (403, "AccessDenied")
 
 
-def test_what_was_there_before_is_the_null_version(s3: Any, bucket: str) -> None:
+def test_object_written_before_versioning_becomes_the_null_version(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"old", Tagging="a=b")
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     assert s3.get_object_tagging(Bucket=bucket, Key="k")["VersionId"] == "null"

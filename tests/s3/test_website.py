@@ -104,7 +104,7 @@ def site(sites: Sites) -> str:
 # -- pages ---------------------------------------------------------------------------------------------------------
 
 
-def test_a_site_shows_its_pages_on_both_ports(sites: Sites, site: str) -> None:
+def test_site_is_served_on_both_the_s3_and_website_ports(sites: Sites, site: str) -> None:
     for port in (sites.server.port, sites.port):
         for path, key in (
             ("/", "index.html"),
@@ -120,7 +120,7 @@ def test_a_site_shows_its_pages_on_both_ports(sites: Sites, site: str) -> None:
             assert head.headers["content-length"] == str(len(shown.body))
 
 
-def test_the_own_port_knows_a_site_by_its_whole_host_name(sites: Sites) -> None:
+def test_website_port_selects_the_bucket_by_the_full_host_name(sites: Sites) -> None:
     name = sites.make(name=f"www.{fresh_name()}.example")
     for host in (name, f"{name}:8080", name.upper()):
         assert sites.get("", port=sites.port, host=host).body == b"<h1>home</h1>"
@@ -133,7 +133,7 @@ def test_a_directory_without_a_slash_is_redirected_if_it_has_an_index(sites: Sit
     assert sites.get(site, "/doc").status == 404
 
 
-def test_ranges_and_conditions_are_those_of_s3(sites: Sites, site: str) -> None:
+def test_website_supports_ranges_and_conditional_requests(sites: Sites, site: str) -> None:
     whole = sites.get(site, "/film.bin")
     part = sites.get(site, "/film.bin", headers={"Range": "bytes=1000-1999"})
     assert (part.status, part.body) == (206, LARGE[1000:2000])
@@ -145,7 +145,7 @@ def test_ranges_and_conditions_are_those_of_s3(sites: Sites, site: str) -> None:
     assert (beyond.status, beyond.headers["content-range"]) == (416, f"bytes */{len(LARGE)}")
 
 
-def test_pages_of_other_origins_may_use_a_site_by_the_rules_of_its_bucket(sites: Sites) -> None:
+def test_website_follows_the_buckets_cors_rules(sites: Sites) -> None:
     name = sites.make()
     assert "access-control-allow-origin" not in sites.get(name, headers={"Origin": "http://a.example"}).headers
     rule = {"AllowedOrigins": ["http://a.example"], "AllowedMethods": ["GET"]}
@@ -162,7 +162,7 @@ def test_pages_of_other_origins_may_use_a_site_by_the_rules_of_its_bucket(sites:
 # -- errors --------------------------------------------------------------------------------------------------------
 
 
-def test_the_error_document_comes_with_the_status_of_the_error(sites: Sites, site: str) -> None:
+def test_error_document_is_served_with_the_errors_status(sites: Sites, site: str) -> None:
     conditional = {"If-None-Match": "*", "Range": "bytes=0-1"}
     for headers in ({}, conditional):
         reply = sites.get(site, "/missing.html", headers=headers)
@@ -172,7 +172,7 @@ def test_the_error_document_comes_with_the_status_of_the_error(sites: Sites, sit
     assert (head.status, head.headers["content-length"]) == (404, "13")
 
 
-def test_without_an_error_document_the_server_shows_a_page_of_its_own(sites: Sites) -> None:
+def test_built_in_error_page_is_served_without_an_error_document(sites: Sites) -> None:
     bare = sites.make(RoutingRules=RULES)
     reply = sites.get(bare, "/%3Cscript%3E")
     assert (reply.status, reply.headers["content-type"]) == (404, "text/html; charset=utf-8")
@@ -183,14 +183,14 @@ def test_without_an_error_document_the_server_shows_a_page_of_its_own(sites: Sit
     assert b"nowhere.html: The specified key does not exist." in sites.get(lost, "/missing").body
 
 
-def test_who_may_not_list_learns_nothing_of_missing_pages(sites: Sites) -> None:
+def test_missing_page_is_403_without_list_permission(sites: Sites) -> None:
     name = sites.make(lists=False)
     reply = sites.get(name, "/missing.html")
     assert (reply.status, reply.body) == (403, b"<h1>lost</h1>")
     assert reply.headers["x-amz-error-code"] == "AccessDenied"
 
 
-def test_a_site_shows_only_what_everybody_may_read(sites: Sites) -> None:
+def test_site_serves_only_publicly_readable_objects(sites: Sites) -> None:
     name = sites.make()
     sites.let_read(name, lists=False, resource="index.html")
     assert sites.get(name).status == 200
@@ -212,7 +212,7 @@ def test_the_public_access_block_closes_a_site(sites: Sites) -> None:
     assert sites.get(name).status == 200
 
 
-def test_a_policy_may_ask_for_the_page_that_links_here(sites: Sites) -> None:
+def test_policy_can_restrict_a_site_by_referer(sites: Sites) -> None:
     name = sites.make(ErrorDocument={"Key": "error.html"})
     condition = {"StringLike": {"aws:Referer": "http://friend.example/*"}}
     sites.let_read(name, lists=False, Condition=condition)
@@ -220,7 +220,7 @@ def test_a_policy_may_ask_for_the_page_that_links_here(sites: Sites) -> None:
     assert sites.get(name, "/film.bin", headers={"Referer": "http://other.example/x"}).status == 403
 
 
-def test_only_get_and_head_are_answered(sites: Sites, site: str) -> None:
+def test_website_allows_only_get_and_head(sites: Sites, site: str) -> None:
     for method in ("PUT", "POST", "DELETE", "PATCH"):
         for port in (sites.server.port, sites.port):
             reply = sites.get(site, "/index.html", method, port=port)
@@ -228,7 +228,7 @@ def test_only_get_and_head_are_answered(sites: Sites, site: str) -> None:
     assert sites.get(site).status == 200
 
 
-def test_other_hosts_have_no_site(sites: Sites) -> None:
+def test_host_without_a_bucket_or_website_configuration_is_not_found(sites: Sites) -> None:
     name = fresh_name()
     sites.s3.create_bucket(Bucket=name, ACL="public-read")
     assert sites.get(name).headers["x-amz-error-code"] == "NoSuchWebsiteConfiguration"
@@ -236,12 +236,12 @@ def test_other_hosts_have_no_site(sites: Sites) -> None:
     assert sites.get("", port=sites.port, host="127.0.0.1").status == 404
 
 
-def test_a_path_that_is_no_key_is_a_bad_request(sites: Sites, site: str) -> None:
+def test_path_that_is_not_a_valid_key_is_a_bad_request(sites: Sites, site: str) -> None:
     for path in ("/%FF", "/%zz", "/" + "k" * 1025):
         assert sites.get(site, path).status == 400
 
 
-def test_a_deleted_page_is_missing(sites: Sites) -> None:
+def test_page_hidden_by_a_delete_marker_is_not_found(sites: Sites) -> None:
     name = sites.make()
     sites.s3.put_bucket_versioning(Bucket=name, VersioningConfiguration={"Status": "Enabled"})
     sites.s3.delete_object(Bucket=name, Key="index.html")
@@ -260,17 +260,17 @@ def test_a_deleted_page_is_missing(sites: Sites) -> None:
         ("/app/page/7", 301, "https://app.example.com/#!/page/7"),
     ],
 )
-def test_routing_rules(sites: Sites, site: str, path: str, status: int, where: str) -> None:
+def test_routing_rules_redirect_matching_paths(sites: Sites, site: str, path: str, status: int, where: str) -> None:
     reply = sites.get(site, path)
     assert (reply.status, reply.headers["location"], reply.body) == (status, where, b"")
 
 
-def test_a_rule_for_an_error_leaves_pages_that_exist_alone(sites: Sites, site: str) -> None:
+def test_error_routing_rule_does_not_redirect_existing_pages(sites: Sites, site: str) -> None:
     sites.s3.put_object(Bucket=site, Key="app/there", Body=b"here")
     assert sites.get(site, "/app/there").body == b"here"
 
 
-def test_an_object_may_be_a_redirect_itself(sites: Sites, site: str) -> None:
+def test_object_with_a_redirect_location_redirects(sites: Sites, site: str) -> None:
     where = "https://example.com/new?a=b#c"
     sites.s3.put_object(Bucket=site, Key="moved", Body=b"old", WebsiteRedirectLocation=where)
     reply = sites.get(site, "/moved")
@@ -285,7 +285,7 @@ def test_a_whole_site_may_be_redirected(sites: Sites) -> None:
     assert sites.get(secure, "/").headers["location"] == "https://example.com/"
 
 
-def test_a_path_never_becomes_the_name_of_another_host(sites: Sites, site: str) -> None:
+def test_path_with_a_leading_double_slash_cannot_redirect_to_another_host(sites: Sites, site: str) -> None:
     sites.s3.put_object(Bucket=site, Key="/other.example/index.html", Body=b"x")
     assert sites.get(site, "//other.example").headers["location"] == f"http://{site}.{DOMAIN}//other.example/"
 
@@ -293,7 +293,7 @@ def test_a_path_never_becomes_the_name_of_another_host(sites: Sites, site: str) 
 # -- configuration -------------------------------------------------------------------------------------------------
 
 
-def test_the_configuration_comes_back_as_it_was_put(sites: Sites) -> None:
+def test_website_configuration_round_trips_and_can_be_deleted(sites: Sites) -> None:
     name = sites.make()
     found = sites.s3.get_bucket_website(Bucket=name)
     del found["ResponseMetadata"]
@@ -311,7 +311,7 @@ def test_the_configuration_comes_back_as_it_was_put(sites: Sites) -> None:
 
 
 @pytest.mark.any_storage
-def test_a_site_outlives_a_kill(sites: Sites) -> None:
+def test_site_survives_a_kill(sites: Sites) -> None:
     name = sites.make()
     sites.server.restart()
     assert sites.get(name).body == b"<h1>home</h1>"
@@ -362,7 +362,7 @@ def rule(inside: str) -> str:
         ),
     ],
 )  # fmt: skip
-def test_a_configuration_that_cannot_work_is_refused(crowd: Crowd, document: str, code: str, says: str) -> None:
+def test_invalid_website_configuration_is_rejected(crowd: Crowd, document: str, code: str, says: str) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
     body = f"<WebsiteConfiguration>{document}</WebsiteConfiguration>".encode()

@@ -19,7 +19,7 @@ PAGE = (ROOT / "docs/websites.md").read_text()
 
 
 @pytest.mark.full
-def test_the_commands_of_the_manual_make_a_site(start_server: StartServer, tmp_path: Path) -> None:
+def test_documented_commands_create_a_working_website(start_server: StartServer, tmp_path: Path) -> None:
     script, local = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
     serve, curl = (shlex.split(line) for line in local.splitlines())
     server = start_server(*serve[2:])

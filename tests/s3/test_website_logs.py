@@ -13,7 +13,7 @@ from tests.support.waiting import PATIENCE_S
 
 
 @pytest.mark.full
-def test_visits_are_in_the_access_log(tmp_path: Path) -> None:
+def test_website_requests_appear_in_the_access_log(tmp_path: Path) -> None:
     args = ("--server.website_domain", "web.test")
     server = RunningServer(tmp_path / "data", args, module="tests.s3.access_logs_often").start()
     try:

@@ -29,16 +29,16 @@ IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
         ({"WEBSITE_DOMAIN": "a b"}, "expected a host name"),
     ],
 )  # fmt: skip
-def test_settings_that_cannot_work_are_refused(settings: dict[str, str], says: str) -> None:
+def test_invalid_website_settings_are_rejected(settings: dict[str, str], says: str) -> None:
     with pytest.raises(ConfigError, match=says):
         load_config({}, {f"BLEEPSTORE_SERVER_{name}": text for name, text in settings.items()}, None)
 
 
-def test_a_domain_of_websites_may_lie_below_that_of_s3() -> None:
+def test_website_domain_may_be_a_subdomain_of_the_s3_domain() -> None:
     load_config({"server.domain": "a.b", "server.website_domain": "web.a.b"}, {}, None)
 
 
-def test_each_port_answers_what_it_is_for(start_server: StartServer) -> None:
+def test_requests_are_routed_to_s3_website_or_console_by_port_and_host(start_server: StartServer) -> None:
     console, websites = free_port(), free_port()
     server = start_server(
         *IN_MEMORY,
@@ -78,7 +78,7 @@ def _ask(connection: http.client.HTTPConnection, host: str, path: str) -> tuple[
     return answer.status, answer.read()
 
 
-def test_redirects_know_whether_the_visitor_uses_tls(start_server: StartServer, tmp_path: Path) -> None:
+def test_redirects_keep_the_scheme_that_the_client_used(start_server: StartServer, tmp_path: Path) -> None:
     both, port = str(self_signed(tmp_path)), free_port()
     server = start_server(
         *(*IN_MEMORY, "--server.website_bind", f"127.0.0.1:{port}", "--server.trusted_proxies", "127.0.0.1"),
@@ -99,7 +99,7 @@ def test_redirects_know_whether_the_visitor_uses_tls(start_server: StartServer, 
     connection.close()
 
 
-def test_the_websites_port_holds_as_many_visitors_as_that_of_s3(start_server: StartServer) -> None:
+def test_website_port_keeps_150_connections_open(start_server: StartServer) -> None:
     port = free_port()
     start_server(*IN_MEMORY, "--server.website_bind", f"127.0.0.1:{port}")
     visitors = [http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S) for _ in range(150)]

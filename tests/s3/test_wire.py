@@ -39,7 +39,7 @@ COPIED = {
 
 
 @pytest.mark.parametrize("name", COPIED)
-def test_a_presigned_upload_may_have_its_headers_in_the_query_too(
+def test_presigned_upload_accepts_headers_repeated_in_the_query(
     server: RunningServer, s3: Any, bucket: str, name: str
 ) -> None:
     """The AWS SDK for JavaScript v2 signs this way. As at AWS, the server stores the values sent as headers."""
@@ -52,7 +52,7 @@ def test_a_presigned_upload_may_have_its_headers_in_the_query_too(
         assert (stored == COPIED[name]) is is_stored
 
 
-def test_headers_in_the_query_are_unknown_parameters_of_other_requests(server: RunningServer, bucket: str) -> None:
+def test_header_in_the_query_is_rejected_unless_the_upload_is_presigned(server: RunningServer, bucket: str) -> None:
     answer = ask(server, Draft("PUT", f"/{bucket}/k?Content-Type=image%2Fpng", body=b"hi"))
     assert (answer.status, answer.code) == (400, "InvalidArgument")
 
@@ -60,7 +60,7 @@ def test_headers_in_the_query_are_unknown_parameters_of_other_requests(server: R
 # -- The bucket's region
 
 
-def test_a_refusal_names_the_region_of_an_existing_bucket_to_everybody(crowd: Crowd) -> None:
+def test_error_responses_include_the_region_of_an_existing_bucket(crowd: Crowd) -> None:
     """A client configured for another region finds the right one in this header, even for HEAD, which has no body."""
     crowd.root.s3.create_bucket(Bucket="region")
     stranger = Keys(crowd.server.access_key, "another secret")
@@ -83,7 +83,9 @@ def test_a_refusal_names_the_region_of_an_existing_bucket_to_everybody(crowd: Cr
 
 
 @own_server_only
-def test_a_client_of_another_region_finds_the_right_one(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_client_configured_for_another_region_discovers_the_bucket_region(
+    server: RunningServer, s3: Any, bucket: str
+) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"x")
     for ask_first in ("head_object", "get_object"):
         other = boto_client(server.endpoint, server.access_key, server.secret_key, region="eu-west-1")
@@ -93,7 +95,7 @@ def test_a_client_of_another_region_finds_the_right_one(server: RunningServer, s
 
 
 @pytest.mark.full
-def test_the_region_told_is_the_one_that_is_accepted(start_server: StartServer) -> None:
+def test_reported_bucket_region_follows_a_change_of_server_region(start_server: StartServer) -> None:
     """A bucket keeps the region in which it was created, but the server's region may have changed since then."""
     server = start_server("--server.region", "eu-north-1")
     client = boto_client(server.endpoint, server.access_key, server.secret_key, region="eu-north-1")
@@ -109,7 +111,7 @@ def test_the_region_told_is_the_one_that_is_accepted(start_server: StartServer) 
 
 
 @pytest.mark.parametrize(("target", "status"), [("/absent-bucket", 404), ("/{}/absent", 404), ("/{}/k?acl", 405)])
-def test_head_claims_no_length_of_a_document_that_it_does_not_have(
+def test_head_error_omits_content_length_and_keeps_the_connection_open(
     server: RunningServer, bucket: str, target: str, status: int
 ) -> None:
     """Content-Length would have to be that of the GET response (RFC 9110, section 8.6). The connection stays open."""
@@ -136,7 +138,7 @@ def test_head_claims_no_length_of_a_document_that_it_does_not_have(
         ("BREW", "/{}/k", "GET, HEAD, PUT, POST, DELETE"),
     ],
 )
-def test_a_refused_method_comes_with_those_that_are_allowed(
+def test_405_response_lists_the_allowed_methods(
     server: RunningServer, bucket: str, method: str, target: str, allowed: str
 ) -> None:
     """Source: RFC 9110, section 15.5.6."""
@@ -156,7 +158,9 @@ def test_a_refused_method_comes_with_those_that_are_allowed(
         (b"a  b=", "a  b="),
     ],
 )
-def test_metadata_come_back_in_ascii(server: RunningServer, bucket: str, sent: bytes, text: str) -> None:
+def test_non_ascii_metadata_is_returned_in_rfc_2047_encoding(
+    server: RunningServer, bucket: str, sent: bytes, text: str
+) -> None:
     """Non-ASCII metadata is encoded as in RFC 2047, because clients written in Rust reject non-ASCII headers.
 
     Source: "Working with object metadata", AWS S3 user guide.
@@ -170,7 +174,7 @@ def test_metadata_come_back_in_ascii(server: RunningServer, bucket: str, sent: b
         assert str(make_header(decode_header(found))) == text
 
 
-def test_an_empty_region_is_accepted_where_any_is(shared_server: StartServer) -> None:
+def test_empty_region_is_accepted_if_the_server_accepts_any_region(shared_server: StartServer) -> None:
     """Apache Libcloud's MinIO driver signs with an empty region."""
     server, target = shared_server("--server.region", ""), f"/{fresh_name()}"
     keys = Keys(server.access_key, server.secret_key)
@@ -179,6 +183,6 @@ def test_an_empty_region_is_accepted_where_any_is(shared_server: StartServer) ->
     assert [answer.status for answer in exchange(server.port, requests, lanes=1)] == [200, 200, 200, 200]
 
 
-def test_an_empty_region_is_a_wrong_one_elsewhere(server: RunningServer) -> None:
+def test_empty_region_is_rejected_if_the_server_has_a_region(server: RunningServer) -> None:
     answer = ask(server, Draft("GET", "/", region=""))
     assert (answer.status, answer.code) == (400, "AuthorizationHeaderMalformed")

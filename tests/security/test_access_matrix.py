@@ -19,6 +19,6 @@ def test_each_route_has_its_documented_action() -> None:
 
 
 @pytest.mark.parametrize("means", Means, ids=lambda means: means.name.lower())
-def test_everybody_may_do_what_is_documented(guarded: RunningServer, means: Means) -> None:
+def test_every_caller_has_exactly_the_access_that_aws_documents(guarded: RunningServer, means: Means) -> None:
     """S-09: Access is tested with no grant, with an ACL, with a policy that allows it, and with one that denies it."""
     assert check_access(World(guarded), means) == len(list(routes())) * len(CALLERS)

@@ -22,13 +22,13 @@ from tests.support.servers import RunningServer
 
 @pytest.mark.parametrize("kind", BUCKETS)
 @pytest.mark.parametrize("caller", CALLERS)
-def test_everybody_may_do_what_the_table_says(guarded: RunningServer, caller: str, kind: str) -> None:
+def test_every_caller_has_exactly_the_access_in_the_acl_table(guarded: RunningServer, caller: str, kind: str) -> None:
     """S-09: Every route is tested. Routes that address an object are tested with each kind of object."""
     check_table(World(guarded), caller, kind)
 
 
 @pytest.mark.parametrize("kind", BUCKETS)
 @pytest.mark.parametrize("caller", [BOB, ROOT, ANYBODY])
-def test_what_is_refused_changes_nothing(guarded: RunningServer, caller: str, kind: str) -> None:
+def test_denied_requests_change_nothing(guarded: RunningServer, caller: str, kind: str) -> None:
     """S-09: Only the requests that the table denies are sent, including those that name a version by its id."""
     check_refusals_change_nothing(World(guarded), caller, kind)

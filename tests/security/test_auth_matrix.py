@@ -37,6 +37,6 @@ def test_every_wrong_signature_is_denied_on_every_route_and_nothing_is_stored(
         assert inventory(client, scene.bucket) == before
 
 
-def test_the_same_requests_without_a_flaw_are_let_in(scene: Scene) -> None:
+def test_correctly_signed_requests_are_authenticated(scene: Scene) -> None:
     """S-01: This control shows that the flawed requests are rejected because of their flaws."""
     check_right_is_let_in(scene)

@@ -74,13 +74,13 @@ def check_form(answer: Answer, method: str) -> None:
         ("GET /" + "k" * 9_000 + " HTTP/1.1", "InvalidURI"),
     ],
 )
-def test_every_refusal_has_the_same_form(scene: Scene, request_line: str, code: str) -> None:
+def test_rejected_requests_get_the_standard_error_format(scene: Scene, request_line: str, code: str) -> None:
     (answer,) = exchange(scene.port, [("GET", f"{request_line}\r\nHost: localhost\r\n\r\n".encode())])
     assert answer.code == code
     check_form(answer, "GET")
 
 
-def test_every_operation_refuses_in_that_form(scene: Scene) -> None:
+def test_every_operation_rejects_anonymous_requests_in_the_standard_error_format(scene: Scene) -> None:
     """The test sends an anonymous request to each route."""
     paths = {Level.SERVICE: "/", Level.BUCKET: f"/{scene.bucket}", Level.OBJECT: f"/{scene.bucket}/there"}
     drafts = [Draft(rule.method, f"{paths[rule.level]}?{rule.subresource}") for rule in RULES]
@@ -117,7 +117,7 @@ def test_a_subresource_without_an_operation_never_runs_the_base_operation(scene:
 @pytest.mark.parametrize(
     "parameter", ["v=1", "12345", "Policy", "tomorrow", "acl2", "version-id=null", "%00", "=", "versionid=null"]
 )
-def test_an_unknown_parameter_is_ignored_by_reads_and_refused_by_writes(
+def test_unknown_parameter_is_ignored_by_reads_and_rejected_by_writes(
     scene: Scene, client: Any, ten: str, parameter: str
 ) -> None:
     before = inventory(client, scene.bucket)
@@ -142,7 +142,7 @@ def test_an_unknown_parameter_is_ignored_by_reads_and_refused_by_writes(
         ("acl&tagging", "InvalidArgument"), ("policy&cors", "InvalidArgument"),
     ],
 )  # fmt: skip
-def test_absurd_parameters_of_a_bucket_are_refused(scene: Scene, query: str, code: str) -> None:
+def test_invalid_bucket_query_parameters_are_rejected(scene: Scene, query: str, code: str) -> None:
     (answer,) = _ask(scene, [Draft("GET", f"/{scene.bucket}?{query}")])
     assert (answer.status, answer.code) == (400, code)
 
@@ -157,7 +157,9 @@ def test_absurd_parameters_of_a_bucket_are_refused(scene: Scene, query: str, cod
         ("uploadId=x&max-parts=-1", 404, "NoSuchUpload"), ("attributes", 400, "InvalidArgument"), ("torrent", 501, "NotImplemented"),
     ],
 )  # fmt: skip
-def test_absurd_parameters_of_an_object_are_refused(scene: Scene, ten: str, query: str, status: int, code: str) -> None:
+def test_invalid_object_query_parameters_are_rejected(
+    scene: Scene, ten: str, query: str, status: int, code: str
+) -> None:
     (answer,) = _ask(scene, [Draft("GET", f"{ten}?{query}")])
     assert (answer.status, answer.code) == (status, code)
     assert answer.header("x-injected") is None
@@ -177,7 +179,7 @@ def test_absurd_parameters_of_an_object_are_refused(scene: Scene, ten: str, quer
         ("bytes=" + "0-0," * 1_500, 200, OBJECT), ("bytes=\u0661-2", 200, OBJECT),
     ],
 )  # fmt: skip
-def test_an_impossible_range_is_416_and_a_malformed_one_ignored(
+def test_unsatisfiable_range_returns_416_and_malformed_range_is_ignored(
     scene: Scene, ten: str, header: str, status: int, body: bytes
 ) -> None:
     sent = header.encode().decode("latin-1")
@@ -200,7 +202,7 @@ def test_an_impossible_range_is_416_and_a_malformed_one_ignored(
         ("If-None-Match", "\xff\xfe", 200), ("If-None-Match", '"' * 4_000, 200),
     ],
 )  # fmt: skip
-def test_odd_conditions_hold_or_fail_and_never_break(
+def test_unusual_conditional_headers_get_the_expected_status(
     scene: Scene, ten: str, header: str, value: str, status: int
 ) -> None:
     (answer,) = _ask(scene, [Draft("GET", ten, [(header, value)])])
@@ -227,7 +229,7 @@ def test_odd_conditions_hold_or_fail_and_never_break(
         ("x-amz-meta-", "nameless", 400, "InvalidArgument"), ("x-amz-write-offset-bytes", "1", 400, "InvalidWriteOffset"),
     ],
 )  # fmt: skip
-def test_a_write_with_a_header_that_makes_no_sense_stores_nothing(
+def test_write_with_an_invalid_header_is_rejected_and_stores_nothing(
     scene: Scene, client: Any, header: str, value: str, status: int, code: str
 ) -> None:
     before = inventory(client, scene.bucket)

@@ -30,7 +30,7 @@ CALLERS: dict[str, Caller] = {
 
 
 @pytest.mark.parametrize("caller", CALLERS)
-def test_who_may_not_write_is_refused_before_the_body_is_asked_for(
+def test_unauthorised_write_is_denied_before_100_continue(
     guarded: RunningServer, client: Any, scene: Scene, caller: str
 ) -> None:
     before = inventory(client, scene.bucket)
@@ -43,7 +43,7 @@ def test_who_may_not_write_is_refused_before_the_body_is_asked_for(
         assert inventory(client, scene.bucket) == before
 
 
-def test_who_may_write_is_asked_for_the_body(scene: Scene) -> None:
+def test_authorised_write_gets_100_continue(scene: Scene) -> None:
     answer = _first_answer(scene, next(rule for rule in RULES if rule.operation == "PutObject"), sign)
     assert answer.status == 100
 

@@ -64,12 +64,12 @@ def check_uploads(account, condition, good, bad):
 
 
 @pytest.mark.parametrize("name", DEMANDS)
-def test_parts_have_the_encryption_of_their_upload(shared_server, name):
+def test_parts_are_authorised_by_the_encryption_of_their_upload(shared_server, name):
     check_uploads(account_of(shared_server("--encryption.keys", KEYS)), *DEMANDS[name])
 
 
 @pytest.mark.full
-def test_parts_name_the_master_key_as_their_upload_did(start_server):
+def test_parts_are_authorised_by_the_kms_key_name_that_their_upload_used(start_server):
     """The key management service returns the key's ARN, whichever name the request used for the key."""
     with moto() as endpoint:
         kms = boto3.client(

@@ -39,7 +39,7 @@ def test_a_denial_is_the_same_whether_the_key_exists_or_not(client: Any, scene: 
     check_answers_are_alike(scene, own_bucket)
 
 
-def test_the_comparison_of_times_passes_over_noise_and_sees_a_tenth() -> None:
+def test_timing_comparison_ignores_noise_and_detects_a_ten_percent_difference() -> None:
     """S-11: The simulated response times have a long tail, as on a busy machine."""
     rng = random.Random(1)
     times = [[1 + rng.paretovariate(1.5) / 10 for _ in range(PAIRS)] for _ in range(2)]

@@ -19,7 +19,7 @@ from tests.security.fuzz import check_nothing_hurts
         pytest.param(100_000, marks=[pytest.mark.nightly, pytest.mark.timeout(3_600)]),
     ],
 )
-def test_no_request_hurts_the_server(start_server: StartServer, count: int) -> None:
+def test_fuzzed_requests_cause_no_worker_exit_or_internal_error(start_server: StartServer, count: int) -> None:
     """S-24: Requests that are mutated before or after signing cause no worker exit and no HTTP 500."""
     server = start_server(workers=2)
     check_nothing_hurts(server, server.client(), count)

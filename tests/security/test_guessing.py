@@ -67,7 +67,7 @@ def root(server: RunningServer) -> Keys:
 
 
 @pytest.mark.parametrize("signing", [sign, presign])
-def test_an_address_that_guesses_is_told_to_slow_down(strict: RunningServer, signing: Any) -> None:
+def test_address_that_guesses_secrets_is_throttled_with_slow_down(strict: RunningServer, signing: Any) -> None:
     """S-22: The limit applies however many workers serve the address."""
     address = f"203.0.113.{1 if signing is sign else 2}"
     answers = []
@@ -83,7 +83,7 @@ def test_an_address_that_guesses_is_told_to_slow_down(strict: RunningServer, sig
     assert b"SignatureDoesNotMatch" in slowed.body  # so that a user with an old key still learns what is wrong
 
 
-def test_valid_requests_from_the_same_address_go_on(strict: RunningServer, stored: Keys) -> None:
+def test_valid_requests_from_a_throttled_address_still_succeed(strict: RunningServer, stored: Keys) -> None:
     """S-22: A whole company may share one address, and a pod with an old key may run next to pods with valid keys."""
     address = "203.0.113.3"
     stale = requests_of(Keys("an-old-key", WRONG), address, 100) + requests_of(
@@ -94,14 +94,14 @@ def test_valid_requests_from_the_same_address_go_on(strict: RunningServer, store
         assert {answer.status for answer in exchange(strict.port, requests_of(keys, address, 50))} == {200}
 
 
-def test_other_mistakes_are_no_guesses(strict: RunningServer) -> None:
+def test_clock_skew_errors_do_not_count_towards_the_failure_limit(strict: RunningServer) -> None:
     address = "203.0.113.4"
     late = sign(Draft("GET", "/", [("X-Forwarded-For", address)], moment_s=time.time() - 3_600), root(strict)).wire()
     found = codes(exchange(strict.port, [("GET", late)] * 2 * PER_MIN))
     assert found == {"RequestTimeTooSkewed": 2 * PER_MIN}
 
 
-def test_failures_are_counted_by_reason_and_logged_without_guesses(strict: RunningServer) -> None:
+def test_failures_are_counted_by_reason_and_unknown_access_keys_are_not_logged(strict: RunningServer) -> None:
     before = metrics(strict)
     exchange(strict.port, requests_of(Keys(strict.access_key, WRONG), "203.0.113.5", 50), lanes=1)
     exchange(strict.port, requests_of(Keys("my-secret-by-mistake", WRONG), "203.0.113.5", 50), lanes=1)

@@ -21,7 +21,7 @@ TYPICAL = ["the account's, with a policy", "another account's, for some"]
 @pytest.mark.parametrize(
     "kinds", [pytest.param(TYPICAL, id="two buckets"), pytest.param(list(places()), id="all", marks=pytest.mark.full)]
 )
-def test_users_and_roles_may_do_what_aws_allows(tmp_path: Path, kinds: list[str]) -> None:
+def test_users_and_roles_have_the_same_permissions_as_at_aws(tmp_path: Path, kinds: list[str]) -> None:
     """S-09: Every route is tested for each kind of caller and bucket. Denied requests never reach the backend."""
     notes = tmp_path / "spy"
     environ = {

@@ -12,12 +12,12 @@ from tests.security.internal_metadata import check_internal_metadata
 from tests.support.servers import RunningServer
 
 
-def test_internal_metadata_cannot_be_set_from_outside(guarded: RunningServer, scene: Scene) -> None:
+def test_clients_cannot_set_internal_metadata(guarded: RunningServer, scene: Scene) -> None:
     """S-08: The test tries headers, copies, forms and XML documents."""
     check_internal_metadata(guarded.data_dir, scene)
 
 
-def test_user_metadata_stays_what_it_is(client: Any, scene: Scene) -> None:
+def test_reserved_names_have_no_special_meaning_in_user_metadata(client: Any, scene: Scene) -> None:
     """S-08: A name that is special elsewhere has no special meaning after x-amz-meta-, even in a copy."""
     client.put_object(Bucket=scene.bucket, Key="plain", Body=b"body")
     metadata = {"x-amz-acl": "public-read", "content-type": "text/html", "owner-id": "1", "x-amz-version-id": "1"}

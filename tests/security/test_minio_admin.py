@@ -66,7 +66,9 @@ def promotion(ann: Key) -> bytes:
 
 
 @pytest.mark.parametrize("path", [*OPERATIONS, "set-config-kv", "no-such-operation", ""])
-def test_a_user_of_s3_is_refused_everywhere(server: RunningServer, ann: Key, promotion: bytes, path: str) -> None:
+def test_user_with_only_s3_permissions_is_denied_every_admin_operation(
+    server: RunningServer, ann: Key, promotion: bytes, path: str
+) -> None:
     operation = OPERATIONS.get(path)
     methods = ("GET", "PUT", "POST", "DELETE") if operation is None else (operation.method,)
     for method in methods:
@@ -75,7 +77,9 @@ def test_a_user_of_s3_is_refused_everywhere(server: RunningServer, ann: Key, pro
         assert (status, error["Code"]) == (403, "AccessDenied")
 
 
-def test_nobody_without_a_valid_signature_learns_anything(server: RunningServer, root: Key) -> None:
+def test_invalid_credentials_get_the_same_403_for_known_and_unknown_operations(
+    server: RunningServer, root: Key
+) -> None:
     for key, code in (
         (Key(root.access, "wrong"), "SignatureDoesNotMatch"), (Key("nobody", "wrong"), "InvalidAccessKeyId"),
     ):  # fmt: skip
@@ -102,7 +106,7 @@ def test_nobody_without_a_valid_signature_learns_anything(server: RunningServer,
         (b"[" * 100_000, "not JSON"),
     ],
 )
-def test_bodies_that_cannot_be_are_refused_in_words(
+def test_invalid_body_is_rejected_with_the_reason(
     server: RunningServer, root: Key, body: bytes | None, said: str
 ) -> None:
     is_plain = said == "not encrypted"
@@ -112,17 +116,17 @@ def test_bodies_that_cannot_be_are_refused_in_words(
     assert said in error["Message"] or (body is None and "cannot be read" in error["Message"])
 
 
-def test_a_body_has_a_limit(server: RunningServer, root: Key) -> None:
+def test_oversized_body_is_rejected(server: RunningServer, root: Key) -> None:
     status, error = ask(server, root, "PUT", "add-user?accessKey=odd", b"x" * (BODY_MAX_BYTES + 1))
     assert (status, error["Code"]) == (400, "MaxMessageLengthExceeded")
 
 
-def test_a_missing_parameter_and_another_method_are_refused(server: RunningServer, root: Key) -> None:
+def test_missing_parameter_and_wrong_method_are_rejected(server: RunningServer, root: Key) -> None:
     assert ask(server, root, "GET", "user-info")[1]["Message"] == "The parameter accessKey is missing."
     assert ask(server, root, "POST", "user-info?accessKey=x")[0] == 405
 
 
-def test_who_may_disable_may_not_enable(server: RunningServer, root: Key) -> None:
+def test_permission_to_disable_users_does_not_allow_enabling_them(server: RunningServer, root: Key) -> None:
     """If a route can perform either of two actions, the caller needs permission for the one that is requested."""
     secret = new_secret()
     policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": ["admin:DisableUser"]}]}

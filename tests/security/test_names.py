@@ -22,18 +22,18 @@ from tests.support.signing import Draft, sign
 BUCKET_NAME = re.compile(r"[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
 
 
-def test_no_two_keys_are_taken_for_each_other(guarded: RunningServer, client: Any) -> None:
+def test_distinct_keys_never_collide(guarded: RunningServer, client: Any) -> None:
     """S-05."""
     check_keys_are_opaque(guarded, client)
 
 
 @pytest.mark.full
-def test_no_path_is_made_of_a_key(guarded: RunningServer, client: Any, tmp_path: Path) -> None:
+def test_keys_never_become_part_of_a_file_path(guarded: RunningServer, client: Any, tmp_path: Path) -> None:
     """S-05: The test uses strace, and also compares the files that exist before and after."""
     check_no_path_is_made_of_a_key(guarded, client, tmp_path)
 
 
-def test_what_is_no_utf8_names_nothing(scene: Scene, client: Any) -> None:
+def test_invalid_utf8_in_the_request_target_is_rejected(scene: Scene, client: Any) -> None:
     """S-05: Invalid UTF-8 in a key, a bucket name or the query gets 400. The server does not guess what was meant."""
     before = inventory(client, scene.bucket)
     targets = [target for name in NO_NAMES for target in (f"/{scene.bucket}/{name}", f"/{name}/there", f"/{name}")]
@@ -45,7 +45,7 @@ def test_what_is_no_utf8_names_nothing(scene: Scene, client: Any) -> None:
     assert inventory(client, scene.bucket) == before
 
 
-def test_bytes_that_no_target_may_hold_are_refused(scene: Scene, client: Any) -> None:
+def test_illegal_unescaped_bytes_in_the_request_target_are_rejected(scene: Scene, client: Any) -> None:
     """S-05: The test sends unescaped control characters, spaces, a fragment and bytes above 127."""
     before = inventory(client, scene.bucket)
     for raw in ("a b", "a\tb", "a\x01b", "a#b", "a\x7fb", "a\xe9b", "a\xc3\xa9b"):
@@ -55,7 +55,7 @@ def test_bytes_that_no_target_may_hold_are_refused(scene: Scene, client: Any) ->
     assert inventory(client, scene.bucket) == before
 
 
-def test_odd_names_are_no_buckets(scene: Scene, client: Any) -> None:
+def test_buckets_with_invalid_names_can_be_neither_created_nor_found(scene: Scene, client: Any) -> None:
     """S-05: Such buckets can be neither created nor found. Text after an escaped slash never becomes a key."""
     before = inventory(client, scene.bucket)
     names = [key for key in KEYS if key.strip("/") and not BUCKET_NAME.fullmatch(key)]

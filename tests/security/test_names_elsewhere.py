@@ -60,7 +60,7 @@ def test_a_copy_source_names_exactly_one_key(
     check_copy_sources(client, scene, stored, spelling)
 
 
-def test_a_copy_source_that_names_nothing_copies_nothing(client: Any, scene: Scene) -> None:
+def test_invalid_or_missing_copy_source_copies_nothing(client: Any, scene: Scene) -> None:
     before = inventory(client, scene.bucket)
     broken = [f"/{scene.bucket}/{name}" for name in NO_NAMES]
     absent = [
@@ -80,7 +80,7 @@ def test_a_copy_source_that_names_nothing_copies_nothing(client: Any, scene: Sce
     assert inventory(client, scene.bucket) == before
 
 
-def test_a_document_deletes_exactly_the_key_it_holds(
+def test_delete_objects_deletes_exactly_the_listed_key(
     guarded: RunningServer, client: Any, scene: Scene, stored: str
 ) -> None:
     """S-06: Each key is deleted by a separate request. A key that XML cannot represent deletes nothing."""
@@ -106,7 +106,7 @@ def test_a_prefix_is_compared_byte_by_byte(client: Any, stored: str, prefixes: S
         assert listed(client, stored, StartAfter=prefix) == later, repr(prefix)
 
 
-def test_odd_upload_ids_part_numbers_and_version_ids_name_nothing(client: Any, scene: Scene) -> None:
+def test_invalid_upload_ids_part_numbers_and_version_ids_are_rejected(client: Any, scene: Scene) -> None:
     """S-06."""
     before = inventory(client, scene.bucket)
     place = f"/{scene.bucket}/there"
@@ -141,14 +141,14 @@ def test_odd_upload_ids_part_numbers_and_version_ids_name_nothing(client: Any, s
     ["?list-type=2&continuation-token=", "?marker=", "?versions&key-marker=", "?uploads&key-marker=",
      "?uploads&upload-id-marker=", "?list-type=2&delimiter=", "?list-type=2&encoding-type=", "?list-type=2&max-keys="],
 )  # fmt: skip
-def test_odd_parameters_are_an_answer_or_a_refusal(scene: Scene, parameter: str) -> None:
+def test_unusual_listing_parameters_return_200_or_400(scene: Scene, parameter: str) -> None:
     """S-06: The response is always bounded and well-formed, and is never a server error."""
     drafts = [Draft("GET", f"/{scene.bucket}{parameter}{quote(name, safe='')}") for name in KEYS]
     for name, answer in zip(KEYS, _ask(scene, drafts), strict=True):
         assert answer.status in (200, 400), f"{name!r}: {answer.status} {answer.code}"
 
 
-def test_a_forms_key_is_a_name_like_any_other(client: Any, scene: Scene) -> None:
+def test_form_upload_key_is_never_treated_as_a_path(client: Any, scene: Scene) -> None:
     """S-06: The key is stored unchanged or rejected. It is never treated as a path."""
     before = inventory(client, scene.bucket)
     for key, code in (("../x", ""), ("${filename}", ""), ("", "InvalidArgument"), ("k" * 1_025, "KeyTooLongError")):

@@ -31,7 +31,7 @@ def filled(server: RunningServer) -> RunningServer:
         pytest.param({"metrics": "false", "health_check": "false"}, {*DOCS}, marks=pytest.mark.full),
     ],
 )
-def test_strangers_see_what_the_configuration_opens(
+def test_anonymous_callers_see_only_the_paths_configured_as_public(
     start_server: StartServer, options: dict[str, str], expected: set[str]
 ) -> None:
     """S-19."""
@@ -40,7 +40,7 @@ def test_strangers_see_what_the_configuration_opens(
     check_only_these_answer(sweep(server.port), expected, secrets_of(server))
 
 
-def test_by_default_strangers_see_metrics_too(start_server: StartServer) -> None:
+def test_metrics_are_public_by_default(start_server: StartServer) -> None:
     """S-19: Metrics include bucket names, which is why they can be protected by a token or moved to a separate port."""
     server = filled(start_server())
     secrets = [secret for secret in secrets_of(server) if secret != "hidden-bucket"]
@@ -48,7 +48,7 @@ def test_by_default_strangers_see_metrics_too(start_server: StartServer) -> None
 
 
 @pytest.mark.full
-def test_metrics_on_a_port_of_their_own_are_not_on_that_of_s3(start_server: StartServer) -> None:
+def test_separate_metrics_port_removes_metrics_from_the_s3_port(start_server: StartServer) -> None:
     """S-19."""
     port = free_port()
     server = filled(start_server("--observability.metrics_bind", f"127.0.0.1:{port}"))
@@ -59,7 +59,7 @@ def test_metrics_on_a_port_of_their_own_are_not_on_that_of_s3(start_server: Star
 
 
 @pytest.mark.full
-def test_a_server_without_authentication_is_found(start_server: StartServer) -> None:
+def test_open_path_check_detects_disabled_authentication(start_server: StartServer) -> None:
     """S-19: This control shows that the check fails if authentication is disabled."""
     server = filled(start_server("--auth.enabled", "false", "--observability.metrics", "false"))
     with pytest.raises(AssertionError, match="^strangers see other paths"):

@@ -11,7 +11,5 @@ from tests.security.origins import check_origins
 from tests.support.servers import RunningServer
 
 
-def test_no_origin_is_allowed_without_a_rule_and_none_with_credentials_by_a_rule_for_all(
-    server: RunningServer, s3: Any
-) -> None:
+def test_cors_requires_a_rule_and_a_wildcard_rule_never_allows_credentials(server: RunningServer, s3: Any) -> None:
     check_origins(server, s3)

@@ -154,7 +154,7 @@ OVERSIZED = (long_documents, long_lists, chunk_sizes, decoded_lengths, declared_
         *(pytest.param(each, marks=pytest.mark.full) if each is long_documents else each for each in OVERSIZED),
     ],
 )
-def test_what_passes_a_bound_is_refused_and_nothing_is_done(
+def test_request_that_exceeds_a_limit_is_rejected_and_has_no_effect(
     guarded: RunningServer, client: Any, scene: Scene, make: Make
 ) -> None:
     """S-04: The response is 400 or 413, and the request has no effect."""

@@ -70,14 +70,14 @@ def check_spellings(scene: Scene, stored: str, by: Sign) -> None:
 
 
 @pytest.mark.parametrize("by", [sign, pytest.param(presign, marks=pytest.mark.full)])
-def test_a_signature_is_good_for_the_other_spellings_of_its_key_and_for_no_other_key(
+def test_signature_is_valid_for_every_encoding_of_its_key_and_for_no_other_key(
     scene: Scene, stored: str, by: Sign
 ) -> None:
     """S-07: Each spelling is sent with the signature of every spelling."""
     check_spellings(scene, stored, by)
 
 
-def test_a_subresource_is_one_however_it_is_spelled(scene: Scene, client: Any) -> None:
+def test_subresource_is_recognised_in_every_encoding(scene: Scene, client: Any) -> None:
     """S-07: A request that is signed for a sub-resource never runs the operation on the object itself."""
     client.put_object(Bucket=scene.bucket, Key="kept", Body=b"kept", Tagging="a=b")
     before = inventory(client, scene.bucket)
@@ -98,7 +98,7 @@ def test_a_subresource_is_one_however_it_is_spelled(scene: Scene, client: Any) -
     assert inventory(client, scene.bucket) == before
 
 
-def test_what_only_looks_like_a_subresource_changes_nothing(scene: Scene, client: Any) -> None:
+def test_write_with_a_subresource_lookalike_is_rejected(scene: Scene, client: Any) -> None:
     """S-07: The variants use a different case, a semicolon, double escaping, or repetition with a different value."""
     before = inventory(client, scene.bucket)
     queries = (
@@ -122,7 +122,7 @@ def test_what_only_looks_like_a_subresource_changes_nothing(scene: Scene, client
     assert inventory(client, scene.bucket) == before
 
 
-def test_a_plus_is_itself_in_a_path_and_a_blank_in_a_query(scene: Scene, client: Any) -> None:
+def test_plus_is_literal_in_a_path_and_a_space_in_a_query(scene: Scene, client: Any) -> None:
     """S-07."""
     for key in ("p+q", "p q"):
         client.put_object(Bucket=scene.bucket, Key=key, Body=body_of(key))
@@ -138,7 +138,7 @@ def test_a_plus_is_itself_in_a_path_and_a_blank_in_a_query(scene: Scene, client:
     assert [answer.body for answer in answers] == [body_of(key) for key in paths.values()]
 
 
-def test_of_an_absolute_target_only_path_and_query_count(scene: Scene) -> None:
+def test_authority_of_an_absolute_request_target_is_ignored(scene: Scene) -> None:
     """S-07: The authority in an absolute request target is ignored."""
     for authority in (
         "localhost",
@@ -192,7 +192,7 @@ def test_the_bucket_of_a_virtual_host_comes_from_the_signed_host_alone(start_ser
         assert answer.code == "SignatureDoesNotMatch", (host, target)
 
 
-def test_no_spelling_reaches_into_another_bucket(scene: Scene, client: Any) -> None:
+def test_no_path_encoding_gives_access_to_another_users_bucket(scene: Scene, client: Any) -> None:
     """S-07: alice has her own bucket, and can neither read nor copy anything from root's bucket."""
     alice = Scene(scene.port, user_keys("alice"), fresh_bucket(client).replace("names", "alice"), "", "")
     (created,) = _ask(alice, [Draft("PUT", f"/{alice.bucket}")])

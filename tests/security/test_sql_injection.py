@@ -14,7 +14,7 @@ from tests.security.sql_sources import composed_at_run_time, sources
 
 
 @pytest.mark.parametrize("engine", ["sqlite", pytest.param("memory", marks=pytest.mark.full)])
-def test_no_text_of_a_client_is_taken_for_sql(start_server: StartServer, engine: str) -> None:
+def test_client_input_is_never_executed_as_sql(start_server: StartServer, engine: str) -> None:
     """S-27."""
     server = start_server("--metadata.engine", engine, workers=1)
     client = server.client()
@@ -22,7 +22,7 @@ def test_no_text_of_a_client_is_taken_for_sql(start_server: StartServer, engine:
 
 
 @pytest.mark.full
-def test_statements_are_put_together_when_modules_are_loaded() -> None:
+def test_sql_statements_are_built_only_at_import_time() -> None:
     """S-27: Statements are built before any request arrives. Values from a request are bound as parameters."""
     assert composed_at_run_time(sources()) == []
 
@@ -36,7 +36,7 @@ def test_statements_are_put_together_when_modules_are_loaded() -> None:
         '"INSERT INTO tags (key) VALUES ({})".format(key)',
     ],
 )
-def test_a_statement_with_a_key_in_it_is_found(text: str) -> None:
+def test_source_check_detects_sql_built_at_run_time(text: str) -> None:
     """S-27."""
     late = f"def find(connection, key):\n    return connection.execute({text})\n"
     assert composed_at_run_time({"find.py": late}) == ["find.py: find"]

@@ -43,7 +43,7 @@ def test_installations_check_the_hashes() -> None:
         assert all("--require-hashes" in command for command in commands), name
 
 
-def test_the_image_names_a_user_to_whom_root_gives_way() -> None:
+def test_image_is_configured_to_run_as_a_non_root_user() -> None:
     """S-30: tests/image/test_privileges.py checks the running processes."""
     final = (ROOT / "Dockerfile").read_text().rpartition("\nFROM ")[2]
     users = re.findall(r"^ENV BLEEPSTORE_RUN_AS=(\S+)", final, re.MULTILINE)
@@ -71,7 +71,7 @@ def test_no_locked_package_has_a_known_vulnerability() -> None:
     assert _advisories(source) == {}
 
 
-def test_a_known_vulnerability_is_found() -> None:
+def test_advisory_check_detects_a_known_vulnerability() -> None:
     """S-30: The test uses a server that reports an advisory for one of the packages."""
     with HTTPServer(("127.0.0.1", 0), _OneAdvisory) as server:
         Thread(target=server.handle_request, daemon=True).start()

@@ -78,7 +78,7 @@ CONDITIONAL: dict[str, Callable[[str, State], Draft]] = {
 
 
 @pytest.mark.parametrize("way", CONDITIONAL)
-def test_a_conditional_write_tells_nothing_of_an_object_that_the_caller_cannot_read(shop: Shop, way: str) -> None:
+def test_conditional_write_reveals_nothing_about_an_unreadable_object(shop: Shop, way: str) -> None:
     """S-11: s3:GetObject is also required. Source: "How to perform conditional deletes", AWS S3 user guide."""
     for key in ("k", "open"):
         shop.alice.put_object(Bucket=shop.bucket, Key=key, Body=b"what bob cannot read")
@@ -92,7 +92,7 @@ def test_a_conditional_write_tells_nothing_of_an_object_that_the_caller_cannot_r
     assert [answer.code for answer in shop.ask(*drafts)] == ["PreconditionFailed", ""]
 
 
-def test_whether_there_is_an_object_every_writer_may_ask(shop: Shop) -> None:
+def test_wildcard_preconditions_do_not_require_read_permission(shop: Shop) -> None:
     """S-11: The condition "*" does not require s3:GetObject, so that every writer can avoid accidental overwrites."""
     shop.allow(statement(shop.bucket, "PutObject", "DeleteObject", who=canonical_id(BOB)))
     create = Draft("PUT", f"/{shop.bucket}/k", [("If-None-Match", "*")], b"new")
@@ -100,7 +100,7 @@ def test_whether_there_is_an_object_every_writer_may_ask(shop: Shop) -> None:
     assert [answer.status for answer in shop.ask(create, create, delete)] == [200, 412, 204]
 
 
-def test_a_prefix_that_may_be_listed_tells_nothing_of_other_keys(shop: Shop) -> None:
+def test_permission_to_list_a_prefix_reveals_nothing_about_other_keys(shop: Shop) -> None:
     """S-11: A read has no `prefix` parameter, so it cannot satisfy a policy's condition on the prefix of a listing."""
     shop.alice.put_object(Bucket=shop.bucket, Key="secret/there", Body=b"x")
     lists_home = {"StringLike": {"s3:prefix": "home/*"}}
@@ -119,7 +119,7 @@ def test_a_prefix_that_may_be_listed_tells_nothing_of_other_keys(shop: Shop) -> 
 
 
 @pytest.mark.parametrize("query", ["", "?annotation", "?attributes", "?tagging", "?acl", "?retention", "?legal-hold"])
-def test_who_may_read_but_not_list_does_not_learn_which_keys_are_absent(shop: Shop, query: str) -> None:
+def test_missing_key_returns_access_denied_without_list_permission(shop: Shop, query: str) -> None:
     """S-11."""
     shop.allow(statement(shop.bucket, "GetObject*", who=canonical_id(BOB)))
     assert shop.ask(Draft("GET", f"/{shop.bucket}/absent{query}"))[0].code == "AccessDenied"

@@ -64,7 +64,7 @@ def check_unsigned_headers(scene: Scene, by: Sign) -> None:
 
 
 @pytest.mark.parametrize("by", [sign, presign])
-def test_a_header_that_nobody_signed_denies_the_request(scene: Scene, client: Any, by: Sign) -> None:
+def test_request_with_an_unsigned_amz_header_is_denied(scene: Scene, client: Any, by: Sign) -> None:
     """S-02: An unsigned x-amz-copy-source on a presigned PUT could otherwise read any of the signer's objects."""
     before = inventory(client, scene.bucket)
     check_unsigned_headers(scene, by)
@@ -72,7 +72,7 @@ def test_a_header_that_nobody_signed_denies_the_request(scene: Scene, client: An
 
 
 @pytest.mark.parametrize("by", [sign, presign])
-def test_the_same_headers_are_heard_when_signed(scene: Scene, by: Sign) -> None:
+def test_signed_amz_headers_pass_authentication(scene: Scene, by: Sign) -> None:
     """S-02: This control shows that the missing signature causes the denial. The headers' effects are not checked."""
     drafts = [_draft(scene, "PUT", "/{bucket}/new", header) for header in HEADERS]
     answers = exchange(scene.port, [(each.method, by(each, scene.keys).wire()) for each in drafts])
@@ -85,7 +85,7 @@ def test_the_same_headers_are_heard_when_signed(scene: Scene, by: Sign) -> None:
 @pytest.mark.parametrize(
     "header", [("x-amzn-trace-id", "Root=1"), ("x-forwarded-for", "10.0.0.1"), ("Range", "bytes=0-1")]
 )
-def test_what_proxies_and_clients_add_needs_no_signature(scene: Scene, by: Sign, header: tuple[str, str]) -> None:
+def test_trace_forwarding_and_range_headers_need_no_signature(scene: Scene, by: Sign, header: tuple[str, str]) -> None:
     draft = _draft(scene, "GET", "/{bucket}/there", header)
     (answer,) = exchange(scene.port, [("GET", by(draft, scene.keys, unsigned=[header[0]]).wire())])
     assert answer.status in (200, 206)

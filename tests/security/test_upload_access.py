@@ -63,7 +63,7 @@ def test_anonymous_callers_cannot_begin_an_upload(uploads: Uploads) -> None:
     assert "Uploads" not in alice.list_multipart_uploads(Bucket=uploads.bucket)
 
 
-def test_whoever_began_an_upload_lists_and_aborts_it(uploads: Uploads) -> None:
+def test_initiator_can_list_parts_and_abort_the_upload(uploads: Uploads) -> None:
     """S-09: s3:PutObject is enough."""
     bob = uploads.world.client(BOB)
     named = uploads.begin(BOB)
@@ -72,7 +72,7 @@ def test_whoever_began_an_upload_lists_and_aborts_it(uploads: Uploads) -> None:
     assert "Uploads" not in uploads.world.client(ALICE).list_multipart_uploads(Bucket=uploads.bucket)
 
 
-def test_whoever_began_an_upload_obeys_a_policy_that_denies(uploads: Uploads) -> None:
+def test_explicit_deny_applies_to_the_upload_initiator(uploads: Uploads) -> None:
     """S-09."""
     bob, named = uploads.world.client(BOB), uploads.begin(BOB)
     uploads.allow(statement(uploads.bucket, "AbortMultipartUpload", "ListMultipartUploadParts", effect="Deny"))
@@ -80,7 +80,7 @@ def test_whoever_began_an_upload_obeys_a_policy_that_denies(uploads: Uploads) ->
     assert refusal(bob.abort_multipart_upload, **named) == DENIED
 
 
-def test_others_list_and_abort_an_upload_by_policy_only(uploads: Uploads) -> None:
+def test_other_users_need_a_policy_to_list_parts_or_abort_an_upload(uploads: Uploads) -> None:
     """S-09: Permission to write to the same key is not enough."""
     named = uploads.begin(ALICE)
     for caller in (BOB, ROOT):
@@ -94,7 +94,7 @@ def test_others_list_and_abort_an_upload_by_policy_only(uploads: Uploads) -> Non
     assert "Uploads" not in uploads.world.client(ALICE).list_multipart_uploads(Bucket=uploads.bucket)
 
 
-def test_strangers_do_not_learn_which_uploads_exist(uploads: Uploads) -> None:
+def test_denial_is_the_same_whether_the_upload_exists_or_not(uploads: Uploads) -> None:
     """S-11."""
     root, named = uploads.world.client(ROOT), uploads.begin(BOB)
     for upload_id in (named["UploadId"], named["UploadId"][::-1]):

@@ -71,7 +71,7 @@ def scene(request, account):
     return Scene(account, user, user.name, request.param == "bucket policy")
 
 
-def test_every_route_that_writes_has_a_way():
+def test_every_write_and_tagging_route_is_covered_by_these_tests():
     assert {rule.operation for rule in RULES if rule.action == "s3:PutObject"} == set().union(*WAYS.values())
     tagging = {
         rule.operation
@@ -109,7 +109,7 @@ def assert_all(outcomes, expected):
 
 
 @pytest.mark.parametrize("name", CONDITIONS)
-def test_a_condition_on_the_object_holds(scene, name):
+def test_policy_condition_applies_to_every_write_method(scene, name):
     condition, bad, good = CONDITIONS[name]
     refused, accepted = scene.prepare("bad", bad, claims=good), scene.prepare("good", good, claims=good)
     scene.deny("s3:PutObject", "/ruled/*", condition)
@@ -126,7 +126,7 @@ def test_a_condition_on_the_object_holds(scene, name):
         ("s3:PutObjectLegalHold", {"x-amz-object-lock-legal-hold": "ON"}),
     ],
 )
-def test_a_property_needs_its_own_permission(scene, action, bad):
+def test_setting_acl_tags_or_object_lock_on_write_needs_its_own_permission(scene, action, bad):
     """An append keeps the object's existing properties, so it needs no extra permission."""
     refused, accepted = scene.prepare("bad", bad, {}), scene.prepare("good", {}, {})
     accepted["append with the property"] = refused.pop("append")
@@ -142,20 +142,20 @@ def test_an_empty_header_needs_no_permission(scene):
 
 
 @pytest.mark.parametrize("name", ["x-amz-grant-read", "x-amz-storage-class", f"{SSE}-aws-kms-key-id"])
-def test_an_empty_header_does_not_meet_a_demand_for_it(scene, name):
+def test_empty_header_does_not_satisfy_a_policy_that_requires_the_header(scene, name):
     refused = scene.prepare("empty", {name: ""}, {name: ""}, without=(ways.append, ways.rename))
     scene.deny("s3:PutObject", "/ruled/*", {"Null": {f"s3:{name}": "true"}})
     assert_all(scene.outcomes(refused), REFUSED)
 
 
-def test_every_way_may_say_private_where_acls_are_off(scene):
+def test_every_write_method_accepts_the_private_acl_when_acls_are_disabled(scene):
     controls = {"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]}
     scene.server.client().put_bucket_ownership_controls(Bucket=scene.bucket, OwnershipControls=controls)
     assert_all(scene.outcomes(scene.prepare("private", {"x-amz-acl": "private"}, {})), WRITTEN)
 
 
 @pytest.mark.parametrize("ignores", [False, True])
-def test_no_way_passes_a_block_of_public_acls(scene, ignores):
+def test_no_write_method_bypasses_block_public_acls(scene, ignores):
     refused = scene.prepare("bad", {"x-amz-acl": "public-read"}, {})
     scene.server.client().put_public_access_block(
         Bucket=scene.bucket, PublicAccessBlockConfiguration={"BlockPublicAcls": True, "IgnorePublicAcls": ignores}
@@ -163,7 +163,7 @@ def test_no_way_passes_a_block_of_public_acls(scene, ignores):
     assert_all(scene.outcomes(refused), REFUSED)
 
 
-def test_no_way_passes_an_enforced_if_none_match(scene):
+def test_no_write_method_bypasses_a_policy_that_requires_if_none_match(scene):
     """If-None-Match with an ETag must not satisfy the policy, because it can still replace any other object.
 
     Three ways are partly excluded. An archive cannot have an ETag in that header, a form cannot have the header at all,
@@ -184,7 +184,7 @@ def test_no_way_passes_an_enforced_if_none_match(scene):
     assert_all(scene.outcomes(accepted), WRITTEN)
 
 
-def test_only_a_real_source_meets_a_condition_on_the_source(scene):
+def test_only_a_real_copy_or_rename_satisfies_a_copy_source_condition(scene):
     claimed = {"x-amz-copy-source": f"{scene.bucket}/sources/claimed"}
     place = Place(scene.server, scene.bucket, "ruled/claimed")
     real = scene.prepare("real", {}, {}, without=WAYS.keys() - {ways.copy, ways.rename})
@@ -194,7 +194,7 @@ def test_only_a_real_source_meets_a_condition_on_the_source(scene):
 
 
 @pytest.mark.parametrize("action", ["s3:GetObjectTagging", "s3:GetObjectAnnotation"])
-def test_a_copy_or_a_rename_shows_nothing_that_the_source_hides(scene, action):
+def test_copy_and_rename_need_permission_to_read_source_tags_and_annotations(scene, action):
     prepared = scene.prepare("k", {"x-amz-tagging": "a=b"}, {}, without=WAYS.keys() - {ways.copy, ways.rename})
     for place, _ in prepared.values():
         target = f"/{scene.bucket}/{place.source}?annotation&annotationName=n"
@@ -203,7 +203,7 @@ def test_a_copy_or_a_rename_shows_nothing_that_the_source_hides(scene, action):
     assert_all(scene.outcomes(prepared), REFUSED)
 
 
-def test_a_rename_is_judged_by_its_object_without_headers(scene):
+def test_rename_is_authorised_by_the_stored_encryption_of_the_object(scene):
     """SDKs cannot send the encryption headers with a rename.
 
     The bucket's default encryption also meets the condition.
@@ -217,7 +217,7 @@ def test_a_rename_is_judged_by_its_object_without_headers(scene):
         scene.user.s3.rename_object(Bucket=scene.bucket, Key="ruled/new", RenameSource="old", ClientToken="t")
 
 
-def test_parts_of_another_user_s_upload_are_judged_by_that_upload(scene):
+def test_part_of_another_users_upload_is_authorised_by_the_uploads_encryption(scene):
     place = Place(scene.server, scene.bucket, "ruled/k")
     scene.deny("s3:PutObject", "/ruled/*", CONDITIONS["encryption"][0])
     for has, status in (({}, 403), ({SSE: "AES256"}, 200)):
@@ -228,7 +228,7 @@ def test_parts_of_another_user_s_upload_are_judged_by_that_upload(scene):
         )
 
 
-def test_the_tags_of_an_object_that_exists_obey_the_same_condition(scene):
+def test_tag_condition_applies_to_put_object_tagging(scene):
     named = {"Bucket": scene.bucket, "Key": "ruled/k"}
     scene.user.s3.put_object(**named, Body=b"x")
     scene.deny("s3:Put*", "/ruled/*", CONDITIONS["tag"][0])
@@ -274,7 +274,7 @@ BUCKET_TAGGERS = {
 
 @pytest.mark.parametrize("denied", ["the action of S3 Control", "s3:PutBucketTagging"])
 @pytest.mark.parametrize("action", ["s3:TagResource", "s3:UntagResource"])
-def test_a_protected_tag_of_a_bucket_stays(scene, action, denied):
+def test_no_tagging_operation_can_change_a_protected_bucket_tag(scene, action, denied):
     s3 = scene.server.client()
     scene.deny(
         denied if denied.startswith("s3:") else action, "", {"ForAnyValue:StringEquals": {"aws:TagKeys": "team"}}
@@ -290,7 +290,7 @@ def test_a_protected_tag_of_a_bucket_stays(scene, action, denied):
                     assert s3.get_bucket_tagging(Bucket=scene.bucket)["TagSet"] == tags
 
 
-def test_the_tags_of_a_new_bucket_meet_conditions(account):
+def test_request_tag_condition_applies_to_create_bucket(account):
     user = account.user()
     user.allow(account, "s3:CreateBucket", "s3:TagResource", Condition={"StringEquals": {"aws:RequestTag/team": "web"}})
     for tags, status in (({}, 403), ({"team": "finance"}, 403), ({"team": "web"}, 200)):
@@ -319,7 +319,7 @@ def logger(account):
     return user
 
 
-def test_logs_go_only_where_the_caller_may_write(account, logger):
+def test_access_log_target_requires_write_permission(account, logger):
     names = logger.name, f"{logger.name}-logs"
     assert send_logs(account, logger.keys, *names) == 403
     logger.allow(account, "s3:PutObject", resource=f"arn:aws:s3:::{names[1]}/logs/*")
@@ -331,7 +331,7 @@ def test_logs_go_only_where_the_caller_may_write(account, logger):
 
 
 @pytest.mark.parametrize("by", ["policy", "ACL"])
-def test_logs_go_where_the_bucket_invites_them_unless_the_caller_is_denied(account, logger, by):
+def test_log_delivery_grant_allows_a_log_target_unless_the_caller_is_denied(account, logger, by):
     """Source: "Permissions for log delivery", AWS S3 user guide."""
     s3, names = account.server.client(), (logger.name, f"{logger.name}-logs")
     if by == "ACL":
@@ -354,7 +354,7 @@ def test_logs_go_where_the_bucket_invites_them_unless_the_caller_is_denied(accou
     assert send_logs(account, logger.keys, *names) == 403
 
 
-def test_logs_do_not_pass_a_block_of_public_acls(account, logger):
+def test_log_target_grants_do_not_bypass_block_public_acls(account, logger):
     names = logger.name, f"{logger.name}-logs"
     account.server.client().put_public_access_block(
         Bucket=names[1], PublicAccessBlockConfiguration={"BlockPublicAcls": True}

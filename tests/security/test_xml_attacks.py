@@ -21,7 +21,7 @@ from tests.support.inventory import inventory
 TYPICAL = ("CreateBucket", "PutObjectTagging", "DeleteObjects", "CompleteMultipartUpload")
 
 
-def test_every_operation_with_a_body_is_known_to_read_a_document_or_not() -> None:
+def test_every_operation_with_a_body_is_classified_as_xml_or_not() -> None:
     with_body = {rule.operation for rule in RULES if rule.method in ("PUT", "POST")}
     refused = {rule.operation for rule in unconfigured.bp.rules}
     assert with_body - refused - READ_NO_DOCUMENT == set(ROOTS)
@@ -30,7 +30,7 @@ def test_every_operation_with_a_body_is_known_to_read_a_document_or_not() -> Non
 @pytest.mark.parametrize(
     "operation", [each if each in TYPICAL else pytest.param(each, marks=pytest.mark.full) for each in ROOTS]
 )
-def test_a_hostile_document_is_refused_and_changes_nothing(
+def test_malicious_xml_is_rejected_and_changes_nothing(
     client: Any, scene: Scene, tmp_path: Path, operation: str
 ) -> None:
     """S-03: The response is 400, and the server opens no file and no network address."""

@@ -27,18 +27,18 @@ AUTO = {"BLEEPSTORE_SERVER_ADMIN_BIND": "auto"}
         ({"server.admin_bind": ":9005"}, ":9005"),
     ],
 )
-def test_the_address_follows_from_the_port_of_s3(settings: dict[str, str], address: str) -> None:
+def test_auto_admin_address_is_derived_from_the_s3_port(settings: dict[str, str], address: str) -> None:
     assert load_config({"auth.secret_key": "a-secret-of-ours", **settings}, AUTO).admin_address == address
 
 
-def test_it_answers_administrators(start_server: StartServer) -> None:
+def test_auto_admin_port_serves_the_admin_api_but_not_s3(start_server: StartServer) -> None:
     server = start_server(*IN_MEMORY, environ=AUTO)
     assert status(server.port + 2, "/admin/status") == 401
     assert status(server.port + 2, "/photos") == 404
 
 
 @pytest.mark.full
-def test_a_port_that_another_program_has_is_left_to_it(start_server: StartServer) -> None:
+def test_server_starts_without_the_admin_api_if_the_auto_port_is_in_use(start_server: StartServer) -> None:
     with socket.socket() as other:
         port = free_port()
         other.bind(("127.0.0.1", port + 2))
@@ -50,7 +50,7 @@ def test_a_port_that_another_program_has_is_left_to_it(start_server: StartServer
 
 
 @pytest.mark.full
-def test_a_port_that_was_chosen_has_to_be_free(start_server: StartServer) -> None:
+def test_startup_fails_if_an_explicit_admin_port_is_in_use(start_server: StartServer) -> None:
     with socket.socket() as other:
         other.bind(("127.0.0.1", 0))
         other.listen()

@@ -50,7 +50,7 @@ def path(audited: RunningServer) -> Path:
     return found
 
 
-def test_every_request_is_there_once_with_who_did_what(audited: RunningServer, path: Path) -> None:
+def test_every_request_is_logged_once_with_its_caller_and_operation(audited: RunningServer, path: Path) -> None:
     s3 = audited.client()
     s3.create_bucket(Bucket="audited")
     for number in range(50):
@@ -74,7 +74,7 @@ def test_every_request_is_there_once_with_who_did_what(audited: RunningServer, p
         assert never not in text
 
 
-def test_changes_of_identities_are_there_with_who_made_them_and_those_that_were_refused(
+def test_successful_and_rejected_identity_changes_are_logged_with_their_caller(
     audited: RunningServer, path: Path
 ) -> None:
     root = iam(audited, audited.access_key, audited.secret_key)
@@ -113,7 +113,7 @@ def iam(server: RunningServer, access_key: str, secret_key: str) -> Any:
     )  # fmt: skip
 
 
-def test_a_file_that_is_moved_away_is_followed_by_a_new_one(audited: RunningServer, path: Path) -> None:
+def test_audit_log_is_reopened_after_rotation(audited: RunningServer, path: Path) -> None:
     old = path.with_name("audit.log.1")
     s3 = audited.client()
     s3.create_bucket(Bucket="rotated")
@@ -126,7 +126,7 @@ def test_a_file_that_is_moved_away_is_followed_by_a_new_one(audited: RunningServ
     assert len(lines(old)) == 1
 
 
-def test_the_log_says_who_is_behind_a_proxy_and_believes_no_other(audited: RunningServer, path: Path) -> None:
+def test_logged_client_address_is_the_one_added_by_the_trusted_proxy(audited: RunningServer, path: Path) -> None:
     s3 = audited.client()
     s3.create_bucket(Bucket="proxied")
     s3.put_object(Bucket="proxied", Key="k", Body=b"x")
@@ -143,7 +143,7 @@ def test_the_log_says_who_is_behind_a_proxy_and_believes_no_other(audited: Runni
     assert eventually(lambda: "remote_address=203.0.113.9" in audited.log())
 
 
-def test_a_file_that_cannot_be_written_stops_no_request(tmp_path: Path) -> None:
+def test_unwritable_audit_log_counts_lost_lines_and_recovers(tmp_path: Path) -> None:
     now_s = 100.0
     audit = AuditFile(str(tmp_path / "missing" / "audit.log"), monotonic=lambda: now_s)
     # Use a separate handler, so that it does not matter how earlier tests configured the parent loggers.

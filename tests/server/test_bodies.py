@@ -24,7 +24,7 @@ SILENT_BODIES = ["Content-Length: 100", "Transfer-Encoding: chunked"]
 
 
 @pytest.mark.parametrize("size", [0, 1, 65_535, 65_536, 65_537, 1 << 20, 5_000_001])
-def test_a_sized_body_arrives_whole(app_server: AppServer, size: int) -> None:
+def test_body_with_content_length_arrives_intact(app_server: AppServer, size: int) -> None:
     body = random.Random(size).randbytes(size)
     answer = app_server.get("/x", f"Content-Length: {size}", method="PUT", body=body).json
     assert answer["sha256"] == hashlib.sha256(body).hexdigest()
@@ -45,7 +45,7 @@ def test_a_chunked_body_arrives_whole(app_server: AppServer, chunk: int) -> None
     assert len(answer["pieces"]) < 1 + len(body) // 1_000, "small chunks are joined"
 
 
-def test_chunk_extensions_and_trailers_are_passed_over(app_server: AppServer) -> None:
+def test_chunk_extensions_and_trailers_are_ignored(app_server: AppServer) -> None:
     framed = b'3;a=b;c="d e"\r\nabc\r\n00A \t;x\r\n0123456789\r\n0;last\r\nX-Trailer: y\r\nZ:\r\n\r\n'
     with app_server.wire() as wire:
         wire.send(get("/x", "Transfer-Encoding: Chunked", method="PUT", body=framed) + get("/behind"))
@@ -61,7 +61,7 @@ def test_a_put_without_length_or_coding_has_no_body(app_server: AppServer) -> No
         assert wire.answer().json["target"] == "/behind"
 
 
-def test_large_bodies_come_in_large_pieces(app_server: AppServer) -> None:
+def test_large_bodies_are_read_in_large_chunks(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         begin(wire, "/x", 200_000 + (32 << 20))
         with app_server.paused():
@@ -77,7 +77,7 @@ def test_an_application_may_read_wsgi_input(app_server: AppServer) -> None:
 # -- Expect ------------------------------------------------------------------------------------------------------
 
 
-def test_100_continue_comes_at_the_first_read_and_once(app_server: AppServer) -> None:
+def test_100_continue_is_sent_once_on_the_first_read(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         wire.send(get("/x", "Expect: 100-Continue", "Content-Length: 5", method="PUT"))
         assert wire.sock.recv(len(CONTINUE), socket.MSG_WAITALL) == CONTINUE
@@ -87,7 +87,7 @@ def test_100_continue_comes_at_the_first_read_and_once(app_server: AppServer) ->
         assert wire.answer().status == 200
 
 
-def test_an_early_answer_comes_without_100_continue_and_closes(app_server: AppServer) -> None:
+def test_early_response_skips_100_continue_and_closes_the_connection(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         wire.send(get("/deny", "Expect: 100-continue", "Content-Length: 5000000000", method="PUT"))
         answer = wire.answer()
@@ -109,7 +109,7 @@ def test_other_expectations_are_ignored(app_server: AppServer, value: str) -> No
         assert wire.answer().status == 200
 
 
-def test_expectation_of_http_1_0_is_ignored(app_server: AppServer) -> None:
+def test_expect_header_is_ignored_for_http_1_0(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         wire.send(
             get("/x", "Expect: 100-continue", "Content-Length: 5", method="PUT").replace(b"HTTP/1.1", b"HTTP/1.0")
@@ -119,7 +119,7 @@ def test_expectation_of_http_1_0_is_ignored(app_server: AppServer) -> None:
         assert wire.answer().status == 200
 
 
-def test_an_empty_body_is_continued_too(app_server: AppServer) -> None:
+def test_100_continue_is_sent_for_an_empty_body(app_server: AppServer) -> None:
     """If botocore gets a final response instead of 100 Continue, it reuses that status for the next responses."""
     with app_server.wire() as wire:
         for _ in range(2):
@@ -128,7 +128,7 @@ def test_an_empty_body_is_continued_too(app_server: AppServer) -> None:
             assert wire.answer().status == 200
 
 
-def test_an_empty_body_that_is_refused_closes(app_server: AppServer) -> None:
+def test_rejecting_an_empty_body_with_expect_closes_the_connection(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         wire.send(get("/deny", "Expect: 100-continue", "Content-Length: 0", method="PUT"))
         answer = wire.answer()
@@ -160,7 +160,7 @@ def test_a_large_unread_body_is_not_drained(app_server: AppServer) -> None:
         assert sent < 32 << 20
 
 
-def test_a_client_that_writes_all_before_reading_still_gets_the_answer(app_server: AppServer) -> None:
+def test_client_that_sends_the_whole_body_first_still_gets_the_early_response(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         wire.send(get("/deny", "Content-Length: 200000", method="PUT"))
         for _ in range(10):
@@ -187,7 +187,7 @@ def framings(body: bytes) -> dict[str, bytes]:
 
 
 @pytest.mark.parametrize("framing", ["sized", "chunked"])
-def test_a_body_cut_anywhere_is_incomplete(app_server: AppServer, framing: str) -> None:
+def test_body_truncated_at_any_byte_returns_incomplete_body(app_server: AppServer, framing: str) -> None:
     """R-09: a cut at any byte is reported without a timeout. A short body never passes as complete (I10)."""
     cut_anywhere(app_server, framing)
 
@@ -202,7 +202,7 @@ def cut_anywhere(server: AppServer, framing: str, timed: Timed = UNTIMED) -> Non
             assert (answer.status, answer.code) == (400, "IncompleteBody")
 
 
-def test_aborting_clients_leave_nothing_behind(app_server: AppServer) -> None:
+def test_aborted_transfers_leak_no_file_descriptors(app_server: AppServer) -> None:
     """R-08: 200 uploads and downloads are reset at random bytes, and no file descriptor stays open."""
     before, errors = app_server.get("/x").json["fds"], app_server.log().count("Traceback")
     dice = random.Random(8)
@@ -222,7 +222,7 @@ def test_aborting_clients_leave_nothing_behind(app_server: AppServer) -> None:
 
 
 @pytest.mark.parametrize("framing", SILENT_BODIES)
-def test_a_silent_body_times_out(shared_app: StartApp, framing: str) -> None:
+def test_stalled_body_times_out(shared_app: StartApp, framing: str) -> None:
     server = shared_app(limits=SHORT_STALL)
     with takes_at_least(SHORT_S):
         fall_silent(server, get("/x", framing, method="PUT") + b"5\r\nhe")
@@ -237,14 +237,14 @@ def fall_silent(server: AppServer, sent: bytes) -> None:
         assert wire.is_closed()
 
 
-def test_200_unfinished_bodies_keep_nobody_waiting(app_server: AppServer, opened: contextlib.ExitStack) -> None:
+def test_200_unfinished_bodies_do_not_block_other_clients(app_server: AppServer, opened: contextlib.ExitStack) -> None:
     """R-19."""
     for _ in range(200):
         begin(opened.enter_context(app_server.wire()), "/x", 1_000_000).send(b"x")
     assert app_server.get("/healthy").status == 200
 
 
-def test_200_dripping_bodies_are_cut_while_others_are_served(shared_app: StartApp) -> None:
+def test_200_bodies_below_the_minimum_rate_time_out_while_others_are_served(shared_app: StartApp) -> None:
     """R-19, with a short window instead of 30 seconds. No client stalls, but all are below the minimum rate."""
     server = shared_app(limits={"body_window_ms": SHORT_MS})
     with takes_at_least(SHORT_S):
@@ -287,7 +287,7 @@ def drip_head(server: AppServer) -> None:
         assert (answer.status, answer.code) == (400, "RequestTimeout")
 
 
-def test_a_new_connection_that_stays_silent_is_closed_without_a_word(shared_app: StartApp) -> None:
+def test_silent_new_connection_is_closed_without_a_response(shared_app: StartApp) -> None:
     """The timeout for a connection's first request does not apply to later ones."""
     server = shared_app(limits={"head_timeout_ms": SHORT_MS})
     with connect_with(server, get("/x")) as kept:
@@ -298,7 +298,7 @@ def test_a_new_connection_that_stays_silent_is_closed_without_a_word(shared_app:
         assert kept.answer().status == 200
 
 
-def test_an_idle_connection_is_closed_without_a_word(start_app: StartApp) -> None:
+def test_idle_connection_is_closed_without_a_response(start_app: StartApp) -> None:
     server = start_app(limits={"idle_timeout_ms": SHORT_MS})
     with server.wire() as kept, takes_at_least(SHORT_S):
         kept.send(get("/x"))

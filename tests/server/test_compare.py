@@ -37,7 +37,7 @@ def compared(peer: RunningServer, tmp_path: Path, *flags: str) -> Any:
     return json.loads((tmp_path / "out" / "all.json").read_text())
 
 
-def test_our_own_client_measures_each_case_at_both_servers_without_errors(
+def test_built_in_client_measures_each_case_on_both_servers_without_errors(
     start_server: StartServer, tmp_path: Path
 ) -> None:
     names = ["GET-1KiB-4", "HEAD-1KiB-4-header", "PUT-8MiB-1", "UPLOAD-64MiB-1"]
@@ -59,7 +59,7 @@ def test_our_own_client_measures_each_case_at_both_servers_without_errors(
     assert len(list((tmp_path / "out").glob("*.png"))) == 4
 
 
-def test_wrk_measures_what_it_can(start_server: StartServer, tmp_path: Path) -> None:
+def test_wrk_measures_supported_cases_without_errors(start_server: StartServer, tmp_path: Path) -> None:
     components.require("wrk")
     names = "PUT-1MiB-4-header,DELETE-1KiB-4,LIST-flat-4,COPY-8MiB-1"
     found = compared(start_server(), tmp_path, "--no-plots", "--cases", names)
@@ -72,7 +72,7 @@ def test_wrk_measures_what_it_can(start_server: StartServer, tmp_path: Path) -> 
         assert each["client_cpu_us"] > 0, cell
 
 
-def test_a_peer_that_refuses_is_named_and_nothing_is_left(start_server: StartServer, tmp_path: Path) -> None:
+def test_rejection_by_a_peer_is_reported_and_leaves_no_data(start_server: StartServer, tmp_path: Path) -> None:
     asked = command(start_server(), tmp_path, "--cases", "GET-1KiB-1", secret_key="wrong-secret-key-0123456789")
     done = subprocess.run(asked, cwd=ROOT, capture_output=True, text=True)
     assert done.returncode == 2, done.stdout + done.stderr

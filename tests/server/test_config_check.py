@@ -124,7 +124,7 @@ MISTAKES = {
 
 
 @pytest.mark.parametrize("reason", MISTAKES)
-def test_it_finds_what_the_start_refuses(data: Path, reason: str) -> None:
+def test_check_and_serve_report_the_same_errors(data: Path, reason: str) -> None:
     flags = MISTAKES[reason](data)
     for command in (("config", "check"), ("serve",)):
         done = bleepstore(data, *command, *flags)
@@ -134,19 +134,19 @@ def test_it_finds_what_the_start_refuses(data: Path, reason: str) -> None:
         assert "is valid" not in done.stdout
 
 
-def test_offline_it_looks_at_the_settings_alone(data: Path) -> None:
+def test_offline_check_validates_only_the_settings(data: Path) -> None:
     no_database(data)
     assert bleepstore(data, "config", "check", "--offline", "--server.host", "192.0.2.1").returncode == 0
     assert bleepstore(data, "config", "check", "--offline", *wrong_certificate(data)).returncode == 2
 
 
-def test_it_creates_no_store(tmp_path: Path) -> None:
+def test_check_creates_no_files(tmp_path: Path) -> None:
     done = bleepstore(tmp_path / "data", "config", "check")
     assert (done.returncode, done.stderr) == (0, "")
     assert list(tmp_path.iterdir()) == []
 
 
-def test_it_records_no_master_key(data: Path) -> None:
+def test_check_records_no_master_key(data: Path) -> None:
     """A key that was only used in a check must not prevent the correct key from being used under the same name."""
     for key in (bytes([1] * 32), bytes([2] * 32)):
         keys = f"{KEYS['BLEEPSTORE_ENCRYPTION_KEYS']},new:{base64.b64encode(key).decode()}"
@@ -155,7 +155,7 @@ def test_it_records_no_master_key(data: Path) -> None:
 
 
 @pytest.mark.parametrize("engine", ["sqlite", "local"])
-def test_it_passes_beside_the_running_server(start_server: StartServer, engine: str) -> None:
+def test_check_passes_while_the_server_is_running(start_server: StartServer, engine: str) -> None:
     server = start_server("--metadata.engine", engine, workers=1)
     server.client().create_bucket(Bucket="before")
     done = bleepstore(
@@ -166,7 +166,7 @@ def test_it_passes_beside_the_running_server(start_server: StartServer, engine: 
     server.client().create_bucket(Bucket="after")
 
 
-def test_a_database_that_is_away_is_a_warning(tmp_path: Path) -> None:
+def test_unavailable_database_is_only_a_warning(tmp_path: Path) -> None:
     """It is not an error, because the server would wait for the database."""
     flags = ["--metadata.engine", "raft", "--metadata.raft.urls", f"http://127.0.0.1:{free_port()}"]
     done = bleepstore(tmp_path / "data", "config", "check", *flags)
@@ -181,7 +181,7 @@ def refusal(data: Path, engine: str, url: str) -> str:
     return done.stderr
 
 
-def test_it_checks_a_postgresql_that_has_no_tables_yet(data: Path, tmp_path: Path) -> None:
+def test_check_validates_an_empty_postgresql_database_without_creating_tables(data: Path, tmp_path: Path) -> None:
     new = tmp_path / "new"
     with Postgres.running(tmp_path) as database:
         assert refusal(new, "postgres", database.url) == ""
@@ -194,14 +194,14 @@ def test_it_checks_a_postgresql_that_has_no_tables_yet(data: Path, tmp_path: Pat
         assert "fsync is off" in refusal(new, "postgres", database.url)
 
 
-def test_it_writes_nothing_to_redis_and_finds_a_wrong_password(tmp_path: Path) -> None:
+def test_check_writes_nothing_to_redis_and_detects_a_wrong_password(tmp_path: Path) -> None:
     with Redis.running(tmp_path) as database:
         assert refusal(tmp_path / "new", "redis", database.url) == ""
         assert b"bleepstore:" not in database.dump()
         assert "invalid username-password" in refusal(tmp_path / "new", "redis", database.url.replace("//", "//a:b@"))
 
 
-def test_data_of_an_earlier_release_pass_unconverted(tmp_path: Path) -> None:
+def test_database_from_an_earlier_release_passes_without_being_migrated(tmp_path: Path) -> None:
     (tmp_path / "data").mkdir()
     database = apsw.Connection(str(tmp_path / "data" / "metadata.db"))
     database.execute("PRAGMA user_version = 7")
@@ -211,7 +211,7 @@ def test_data_of_an_earlier_release_pass_unconverted(tmp_path: Path) -> None:
     assert database.execute("PRAGMA user_version").get == 7
 
 
-def test_it_shows_the_warnings_of_a_start(tmp_path: Path) -> None:
+def test_check_shows_startup_warnings(tmp_path: Path) -> None:
     done = bleepstore(tmp_path / "data", "config", "check", "--auth.secret_key", "${S3_SECRET}")
     assert done.returncode == 0
     assert "warning: config.secret_not_expanded" in done.stderr

@@ -41,7 +41,7 @@ def test_a_client_on_this_machine_is_not_paced(listener: socket.socket) -> None:
 
 
 @pytest.mark.full
-def test_a_client_elsewhere_keeps_what_the_system_chose(listener: socket.socket) -> None:
+def test_remote_client_keeps_the_default_congestion_control(listener: socket.socket) -> None:
     with socket.create_connection(listener.getsockname()[:2]):
         accepted, _ = listener.accept()
         with accepted:
@@ -49,7 +49,7 @@ def test_a_client_elsewhere_keeps_what_the_system_chose(listener: socket.socket)
             assert control(accepted) == "bbr"
 
 
-def test_what_is_no_tcp_is_left_alone() -> None:
+def test_non_tcp_socket_is_ignored() -> None:
     one, other = socket.socketpair()
     with one, other:
         assert not is_paced(one)

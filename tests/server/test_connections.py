@@ -42,7 +42,7 @@ def pid_of(wire: Wire) -> int:
 # -- Balancing ---------------------------------------------------------------------------------------------------
 
 
-def test_a_worker_is_ahead_while_another_holds_fewer() -> None:
+def test_worker_is_ahead_while_another_has_fewer_connections() -> None:
     shares = ConnectionBalancer()
     first, second = shares.take([]), shares.take([0])
     assert (first, second) == (0, 1)
@@ -54,7 +54,7 @@ def test_a_worker_is_ahead_while_another_holds_fewer() -> None:
     assert not shares.is_ahead(first)
 
 
-def test_among_many_connections_a_few_more_are_no_lead() -> None:
+def test_balancer_tolerates_a_small_imbalance_among_many_connections() -> None:
     shares = ConnectionBalancer()
     first, second = shares.take([]), shares.take([0])
     shares.note(second, 80)
@@ -63,7 +63,7 @@ def test_among_many_connections_a_few_more_are_no_lead() -> None:
         assert shares.is_ahead(first) is leads
 
 
-def test_a_worker_that_has_gone_is_nobody_to_wait_for() -> None:
+def test_balancer_ignores_a_worker_that_has_exited() -> None:
     shares = ConnectionBalancer()
     for slot in range(3):
         assert shares.take(range(slot)) == slot
@@ -74,7 +74,7 @@ def test_a_worker_that_has_gone_is_nobody_to_wait_for() -> None:
     assert shares.is_ahead(1)
 
 
-def test_there_are_so_many_slots() -> None:
+def test_balancer_raises_when_all_slots_are_taken() -> None:
     with pytest.raises(ValueError, match="empty"):
         ConnectionBalancer().take(range(SLOTS_MAX))
 
@@ -113,7 +113,7 @@ def replace_the_fullest(server: AppServer, held: Counter[int]) -> Counter[int]:
     return Counter({pid: count for pid, count in held.items() if pid != dead})
 
 
-def test_a_worker_that_stands_still_is_not_waited_for(shared_app: StartApp) -> None:
+def test_paused_worker_does_not_block_new_connections(shared_app: StartApp) -> None:
     """The paused worker has fewer connections than the other, but accepts none."""
     connect_beside_a_paused_worker(shared_app(workers=2))
 
@@ -127,7 +127,7 @@ def connect_beside_a_paused_worker(server: AppServer) -> None:
 # -- Eviction ----------------------------------------------------------------------------------------------------
 
 
-def test_a_full_worker_gives_up_those_that_are_idle_for_longest(start_app: StartApp, opened: ExitStack) -> None:
+def test_full_worker_evicts_the_longest_idle_connections(start_app: StartApp, opened: ExitStack) -> None:
     server = start_app(limits={"connections_max": 40, "evictable_after_ms": SHORT_MS})
     wires = wires_to(server, 39, opened)  # with the fortieth, the worker may start evicting
     for wire in wires:
@@ -140,7 +140,7 @@ def test_a_full_worker_gives_up_those_that_are_idle_for_longest(start_app: Start
         pid_of(wire)
 
 
-def test_a_full_worker_keeps_those_that_were_served_just_now(start_app: StartApp, opened: ExitStack) -> None:
+def test_full_worker_keeps_recently_active_connections(start_app: StartApp, opened: ExitStack) -> None:
     *wires, late = wires_to(start_app(limits={"connections_max": 4}), 5, opened)
     late.send(get("/x"))
     for _ in range(10):
@@ -152,7 +152,7 @@ def test_a_full_worker_keeps_those_that_were_served_just_now(start_app: StartApp
 
 
 @pytest.mark.parametrize("requests_served", [0, 1])
-def test_a_request_that_has_just_come_is_served_and_not_given_up(opened: ExitStack, requests_served: int) -> None:
+def test_timed_out_connection_is_served_if_a_request_has_just_arrived(opened: ExitStack, requests_served: int) -> None:
     """Two connections have timed out, but one of them has a new request that the event loop has not seen yet."""
     service = Service(application, WireLimits())
     opened.enter_context(closing(service._idle_watch))
@@ -194,14 +194,14 @@ def in_the_hub(*functions: Callable[[], object]) -> None:
     assert done.wait(PATIENCE_S)
 
 
-def test_a_runner_serves_again(runners: GreenletPool) -> None:
+def test_pooled_greenlet_is_reused(runners: GreenletPool) -> None:
     seen: list[Any] = []
     in_the_hub(*[partial(runners.run, lambda: seen.append(gevent.getcurrent()))] * 3)
     assert len(seen) == 3
     assert len(set(map(id, seen))) == 1
 
 
-def test_one_that_waits_leaves_the_callback_and_comes_back(runners: GreenletPool) -> None:
+def test_waiting_greenlet_yields_to_the_callback_and_resumes_later(runners: GreenletPool) -> None:
     order: list[str] = []
     free, woken = gevent.event.Event(), gevent.event.Event()
 
@@ -217,7 +217,7 @@ def test_one_that_waits_leaves_the_callback_and_comes_back(runners: GreenletPool
     assert order == ["begun", "returned", "woken"]
 
 
-def test_a_failure_is_the_loops_to_report_and_the_runner_serves_on(
+def test_exception_is_reported_to_the_hub_and_the_pool_keeps_working(
     runners: GreenletPool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     faults: list[Any] = []
@@ -228,7 +228,7 @@ def test_a_failure_is_the_loops_to_report_and_the_runner_serves_on(
     assert seen == [1]
 
 
-def test_a_runner_on_the_shelf_keeps_nothing(runners: GreenletPool) -> None:
+def test_idle_greenlet_keeps_no_reference_to_its_last_request(runners: GreenletPool) -> None:
     class Request:
         def serve(self) -> None:
             """Return without waiting."""
@@ -244,7 +244,7 @@ def test_a_runner_on_the_shelf_keeps_nothing(runners: GreenletPool) -> None:
     assert [each() for each in gone] == [None, None]
 
 
-def test_no_more_runners_are_kept_than_the_bound(runners: GreenletPool) -> None:
+def test_pool_limits_the_number_of_idle_greenlets(runners: GreenletPool) -> None:
     free = gevent.event.Event()
     in_the_hub(*[partial(runners.run, free.wait)] * (IDLE_GREENLETS_MAX + 10))
     free.set()
@@ -254,7 +254,7 @@ def test_no_more_runners_are_kept_than_the_bound(runners: GreenletPool) -> None:
 
 @pytest.mark.parametrize("seconds", [0, 0.001])
 @pytest.mark.parametrize("fails", ["", "&fails"])
-def test_no_request_finds_what_another_has_left(app_server: AppServer, seconds: float, fails: str) -> None:
+def test_context_does_not_leak_between_requests(app_server: AppServer, seconds: float, fails: str) -> None:
     """No context leaks on the same or another connection, whether the earlier request waited, succeeded or failed."""
     for number in range(20):
         app_server.get(f"/own?note=first-{number}&seconds={seconds}{fails}")

@@ -97,7 +97,7 @@ def read(server: FromFolder) -> bytes:
 
 
 @pytest.mark.full
-def test_a_server_has_the_same_data_from_every_folder(start: Start, conf: Path, away: Path) -> None:
+def test_data_location_does_not_depend_on_the_working_directory(start: Start, conf: Path, away: Path) -> None:
     """The configuration file sets only the location of the objects."""
     text = "storage: {local: {root_dir: objects}}"
     first = start(away, text)
@@ -112,7 +112,7 @@ def test_a_server_has_the_same_data_from_every_folder(start: Start, conf: Path, 
 
 
 @pytest.mark.full
-def test_a_start_says_once_where_it_listens_and_where_data_are(start: Start, conf: Path, away: Path) -> None:
+def test_startup_logs_the_address_and_data_locations_once(start: Start, conf: Path, away: Path) -> None:
     server = start(
         away,
         "storage: {backends: {cold: {backend: local, local: {root_dir: cold}},"
@@ -133,7 +133,7 @@ def test_a_start_says_once_where_it_listens_and_where_data_are(start: Start, con
 
 
 @pytest.mark.full
-def test_data_in_the_folder_where_it_is_started_are_still_served(
+def test_legacy_data_in_the_working_directory_is_served_with_a_warning(
     start: Start, conf: Path, away: Path, tmp_path: Path
 ) -> None:
     """Earlier releases kept data in the working directory. The warning gives the settings that fix its location."""
@@ -153,7 +153,7 @@ def test_data_in_the_folder_where_it_is_started_are_still_served(
     assert not (conf / "data").exists()
 
 
-def test_a_bucket_is_moved_where_the_server_looks(start: Start, conf: Path, away: Path) -> None:
+def test_move_bucket_resolves_relative_paths_like_the_server(start: Start, conf: Path, away: Path) -> None:
     """The only copies of the blobs must not end up under the command's working directory."""
     server = start(conf, "storage: {garbage_grace_s: 1, backends: {cold: {backend: local, local: {root_dir: ./cold}}}}")
     put(server)
@@ -178,7 +178,7 @@ class Gunicorn(FromFolder):
 
 
 @pytest.mark.full
-def test_gunicorn_finds_data_in_the_folder_that_it_changes_to(start: Start, conf: Path, tmp_path: Path) -> None:
+def test_gunicorn_finds_data_in_its_chdir_directory(start: Start, conf: Path, tmp_path: Path) -> None:
     """Gunicorn reads its configuration before it changes directory, and loads the application afterwards."""
     (tmp_path / "old" / "data" / "objects" / "blobs").mkdir(parents=True)
     (tmp_path / "old" / "data" / "metadata.db").touch()
@@ -211,7 +211,7 @@ def take_away(path: Path) -> None:
 
 
 @pytest.mark.full
-def test_a_folder_that_may_not_be_written_is_named_with_what_to_do(conf: Path, tmp_path: Path) -> None:
+def test_unwritable_data_directory_is_reported_with_advice(conf: Path, tmp_path: Path) -> None:
     """This models a configuration file in /etc and a server that does not run as root."""
     (conf / "bleepstore.yaml").write_text("")
     take_away(conf)
@@ -223,7 +223,7 @@ def test_a_folder_that_may_not_be_written_is_named_with_what_to_do(conf: Path, t
 
 
 @pytest.mark.full
-def test_a_store_that_sudo_has_made_is_named_with_what_to_do(tmp_path: Path) -> None:
+def test_store_owned_by_another_user_is_reported_with_advice(tmp_path: Path) -> None:
     """This models running `sudo bleepstore serve` once, and then running it without sudo."""
     store = tmp_path / "store"
     store.mkdir()

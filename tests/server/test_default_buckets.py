@@ -17,7 +17,7 @@ def names(s3: Any) -> list[str]:
     return [each["Name"] for each in s3.list_buckets()["Buckets"]]
 
 
-def test_they_are_there_and_stay_as_they_are(start_server: StartServer) -> None:
+def test_default_buckets_are_created_and_a_restart_leaves_them_unchanged(start_server: StartServer) -> None:
     server = start_server(*FLAGS, workers=2)
     s3 = server.client()
     assert names(s3) == ["logs", "photos"]
@@ -33,7 +33,7 @@ def test_they_are_there_and_stay_as_they_are(start_server: StartServer) -> None:
 
 
 @pytest.mark.full
-def test_one_that_was_deleted_is_made_again_at_the_next_start(start_server: StartServer) -> None:
+def test_deleted_default_bucket_is_recreated_on_restart(start_server: StartServer) -> None:
     server = start_server(*FLAGS)
     s3 = server.client()
     s3.delete_bucket(Bucket="photos")
@@ -44,14 +44,14 @@ def test_one_that_was_deleted_is_made_again_at_the_next_start(start_server: Star
 
 @pytest.mark.parametrize("region", ["", "eu-west-3"])
 @pytest.mark.full
-def test_in_any_region(start_server: StartServer, region: str) -> None:
+def test_server_with_default_buckets_starts_and_restarts_in_any_region(start_server: StartServer, region: str) -> None:
     server = start_server(*FLAGS, "--server.region", region)
     server.restart()
     assert server.log().count("cannot start") == 0
 
 
 @pytest.mark.full
-def test_where_nothing_outlives_the_process(start_server: StartServer) -> None:
+def test_default_buckets_are_recreated_in_an_in_memory_store(start_server: StartServer) -> None:
     server = start_server(*FLAGS, "--metadata.engine", "memory", "--storage.backend", "memory")
     assert names(server.client()) == ["logs", "photos"]
     server.restart()
@@ -59,7 +59,7 @@ def test_where_nothing_outlives_the_process(start_server: StartServer) -> None:
 
 
 @pytest.mark.full
-def test_one_without_its_versioning_gets_it(start_server: StartServer) -> None:
+def test_versioning_is_enabled_on_an_existing_default_bucket(start_server: StartServer) -> None:
     """This happens after a kill between creating the bucket and enabling versioning, or when the setting changes."""
     server = start_server("--server.default_buckets", "photos")
     server.kill9()
@@ -72,7 +72,7 @@ def test_one_without_its_versioning_gets_it(start_server: StartServer) -> None:
     ("access", "reads", "writes"), [("download", 200, 403), ("upload", 403, 200), ("public", 200, 200)]
 )
 @pytest.mark.full
-def test_access_for_everybody_comes_with_the_bucket(
+def test_anonymous_access_is_granted_only_when_the_bucket_is_created(
     start_server: StartServer, access: str, reads: int, writes: int
 ) -> None:
     server = start_server("--server.default_buckets", f"site:{access}")

@@ -27,7 +27,9 @@ def iam_of(server: RunningServer) -> Any:
 
 @pytest.mark.parametrize("kind", [Postgres, Rqlite])
 @pytest.mark.full
-def test_a_store_changes_its_engine(start_server: StartServer, tmp_path: Path, kind: type[Database]) -> None:
+def test_export_and_import_migrate_a_store_to_another_engine(
+    start_server: StartServer, tmp_path: Path, kind: type[Database]
+) -> None:
     """Objects, versions and users survive the change, and no orphans are left."""
     old = start_server(data_dir=tmp_path / "old")
     s3 = old.client()
@@ -82,7 +84,7 @@ def exported(source: RunningServer) -> bytes:
     return file.read_bytes()
 
 
-def test_a_file_that_an_editor_has_saved_is_taken(exported: bytes, tmp_path: Path) -> None:
+def test_import_accepts_a_utf8_bom_and_crlf_line_endings(exported: bytes, tmp_path: Path) -> None:
     (tmp_path / "edited").write_bytes(b"\xef\xbb\xbf" + exported.replace(b"\n", b"\r\n") + b"\r\n")
     other = RunningServer(tmp_path / "other")
     assert "1 buckets, 1 versions" in run(other, "import", str(tmp_path / "edited"))
@@ -110,7 +112,7 @@ def test_a_file_that_an_editor_has_saved_is_taken(exported: bytes, tmp_path: Pat
         ),
     ],
 )
-def test_a_damaged_file_is_refused_with_the_reason(exported: bytes, tmp_path: Path, change: Any, why: str) -> None:
+def test_damaged_file_is_rejected_with_the_reason(exported: bytes, tmp_path: Path, change: Any, why: str) -> None:
     (tmp_path / "damaged").write_bytes(change(exported))
     with pytest.raises(AssertionError) as refused:
         run(RunningServer(tmp_path / "other"), "import", str(tmp_path / "damaged"))
@@ -118,7 +120,7 @@ def test_a_damaged_file_is_refused_with_the_reason(exported: bytes, tmp_path: Pa
 
 
 @pytest.mark.full
-def test_nothing_of_a_file_with_a_wrong_line_is_loaded(exported: bytes, tmp_path: Path) -> None:
+def test_file_with_an_invalid_line_imports_nothing(exported: bytes, tmp_path: Path) -> None:
     other, path = RunningServer(tmp_path / "other"), tmp_path / "changed"
     path.write_bytes(exported.replace(b'"kind":"settings"', b'"kind":"setting"').replace(b'"photos"', b'"videos"'))
     with pytest.raises(AssertionError, match="unknown kind setting"):
@@ -130,7 +132,7 @@ def test_nothing_of_a_file_with_a_wrong_line_is_loaded(exported: bytes, tmp_path
 
 
 @pytest.mark.full
-def test_an_import_says_that_it_leaves_out_users(start_server: StartServer, tmp_path: Path) -> None:
+def test_import_reports_skipped_users(start_server: StartServer, tmp_path: Path) -> None:
     source, target = start_server(), start_server()
     iam_of(source).create_user(UserName="ann")
     iam_of(target).create_user(UserName="bob")
@@ -142,9 +144,7 @@ def test_an_import_says_that_it_leaves_out_users(start_server: StartServer, tmp_
 
 
 @pytest.mark.full
-def test_a_start_with_another_engine_says_how_to_take_the_buckets_along(
-    start_server: StartServer, tmp_path: Path
-) -> None:
+def test_starting_with_another_engine_logs_migration_advice(start_server: StartServer, tmp_path: Path) -> None:
     old = start_server()
     old.client().create_bucket(Bucket="photos")
     old.kill9()
@@ -158,7 +158,9 @@ def test_a_start_with_another_engine_says_how_to_take_the_buckets_along(
     assert new.log().count(advice) == 1
 
 
-def test_an_import_is_refused_while_a_server_runs(exported: bytes, start_server: StartServer, tmp_path: Path) -> None:
+def test_import_is_rejected_while_a_server_is_running(
+    exported: bytes, start_server: StartServer, tmp_path: Path
+) -> None:
     (tmp_path / "file").write_bytes(exported)
     with pytest.raises(AssertionError, match="Stop the server first"):
         run(start_server(data_dir=tmp_path / "running"), "import", str(tmp_path / "file"))

@@ -29,7 +29,7 @@ def test_an_export_replaces_other_files_but_not_those_of_the_store(start_server:
         assert '"photos"' in path.read_text()
 
 
-def test_an_export_goes_into_a_pipe_that_has_a_name(start_server: StartServer) -> None:
+def test_export_can_write_to_a_pipe_given_by_path(start_server: StartServer) -> None:
     """Shells pass such a path for `>(gzip)`. The test is known to fail if only `-` is treated as a stream."""
     lines = run(start_server(), "export", "/dev/fd/1").splitlines()
     assert json.loads(lines[-1]) == {"kind": "end", "lines": len(lines) - 1}

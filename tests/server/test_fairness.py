@@ -26,7 +26,7 @@ LANES = 4
 TURNS = 100
 
 
-def test_a_client_whose_next_request_is_always_there_already_does_not_keep_others_waiting(
+def test_client_that_is_never_idle_does_not_block_others(
     app_server: AppServer, tmp_path: Path, opened: ExitStack
 ) -> None:
     """The client is always one request ahead, so it is never idle.
@@ -49,7 +49,7 @@ def test_a_client_whose_next_request_is_always_there_already_does_not_keep_other
     assert hasty.answer().status == 200
 
 
-def test_one_request_of_a_connection_is_served_in_each_turn(app_server: AppServer) -> None:
+def test_one_request_per_connection_is_served_in_each_loop_iteration(app_server: AppServer) -> None:
     """This holds however many requests are waiting. The worker reads more only after it has served those it has."""
     request = get("/turn", "X: " + "a" * 8_000)
     with app_server.wire() as wire:
@@ -60,7 +60,7 @@ def test_one_request_of_a_connection_is_served_in_each_turn(app_server: AppServe
     assert all(later > earlier for earlier, later in pairwise(turns))
 
 
-def test_clients_that_are_ahead_get_a_turn_each(app_server: AppServer, opened: ExitStack) -> None:
+def test_pipelining_clients_are_served_in_lockstep(app_server: AppServer, opened: ExitStack) -> None:
     """The clients are served in lockstep, so none falls even one request behind."""
     lanes = [opened.enter_context(app_server.wire()) for _ in range(LANES)]
     app_server.catch_up()
@@ -74,7 +74,9 @@ def test_clients_that_are_ahead_get_a_turn_each(app_server: AppServer, opened: E
 
 
 @pytest.mark.parametrize("short_way", ["true", pytest.param("false", marks=pytest.mark.full)])
-def test_clients_that_are_ahead_starve_nobody(start_server: StartServer, opened: ExitStack, short_way: str) -> None:
+def test_pipelining_clients_do_not_starve_a_single_request(
+    start_server: StartServer, opened: ExitStack, short_way: str
+) -> None:
     """A single request is served in the first loop iteration, although three other clients have each pipelined 100."""
     server = start_server("--server.log_format", "json", environ={"BLEEPSTORE_SERVER_SHORT_WAY": short_way})
     many, single = requests_for(server, "many", "single")
@@ -119,7 +121,7 @@ def hub() -> Iterator[Any]:
     gevent.sleep(0.001)  # the test itself may be running inside a tick, which has yet to finish
 
 
-def test_what_asks_again_gets_the_next_turn(hub: Any) -> None:
+def test_rescheduled_callback_runs_in_the_next_loop_iteration(hub: Any) -> None:
     turns, seen = NextTick(hub), []
 
     def again() -> None:
@@ -133,7 +135,7 @@ def test_what_asks_again_gets_the_next_turn(hub: Any) -> None:
     assert all(later == earlier + 1 for earlier, later in pairwise(seen))
 
 
-def test_one_that_fails_takes_nobodys_turn(hub: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failing_callback_does_not_stop_the_other_callbacks(hub: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     turns, seen, faults = NextTick(hub), [], []
     monkeypatch.setattr(hub, "handle_error", lambda *fault: faults.append(fault))
     turns.call_next(lambda: seen.append(1))
@@ -144,7 +146,7 @@ def test_one_that_fails_takes_nobodys_turn(hub: Any, monkeypatch: pytest.MonkeyP
     assert [fault[1] for fault in faults] == [ZeroDivisionError]
 
 
-def test_the_loop_sleeps_when_nobody_wants_a_turn(hub: Any) -> None:
+def test_loop_sleeps_when_no_callback_is_scheduled(hub: Any) -> None:
     turns = NextTick(hub)
     turns.wait_for_next()
     before = hub.loop.iteration

@@ -70,12 +70,12 @@ def check(found: list[str]) -> None:
 
 
 @pytest.mark.parametrize("group", GROUPS)
-def test_both_ways_answer_the_same(ways: Ways, group: str) -> None:
+def test_fast_and_wsgi_paths_return_the_same_responses(ways: Ways, group: str) -> None:
     check(ways.differences(cases_of(group)))
 
 
 @pytest.mark.parametrize("group", ["reads", "writes", "callers"])
-def test_both_ways_answer_the_same_on_a_connection_that_takes_turns(ways: Ways, group: str) -> None:
+def test_fast_and_wsgi_paths_agree_on_pipelined_requests(ways: Ways, group: str) -> None:
     """Requests for both paths are pipelined, so the server has received more of them than it has served."""
     wires = [case.steps[0] for case in cases_of(group) if not case.ends]
     streams = [b"".join(wires[at : at + PIPELINED]) for at in range(0, len(wires), PIPELINED)]
@@ -88,7 +88,7 @@ def test_both_ways_answer_the_same_on_a_connection_that_takes_turns(ways: Ways, 
 
 @pytest.mark.parametrize("group", ["reads", "writes", "callers"])
 @pytest.mark.full
-def test_both_ways_answer_the_same_over_tls(secure_ways: Ways, group: str) -> None:
+def test_fast_and_wsgi_paths_agree_over_tls(secure_ways: Ways, group: str) -> None:
     wires = [case.steps[0] for case in cases_of(group) if not case.ends]
     listing = b"GET /public?list-type=2 HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
     streams = [b"".join(wires[at : at + PIPELINED]) + listing for at in range(0, len(wires), PIPELINED)]
@@ -104,7 +104,7 @@ def test_both_ways_answer_the_same_over_tls(secure_ways: Ways, group: str) -> No
     ],
 )
 @pytest.mark.full
-def test_both_ways_answer_the_same_with_other_settings(tmp_path: Path, flags: tuple[str, ...]) -> None:
+def test_fast_and_wsgi_paths_agree_with_non_default_settings(tmp_path: Path, flags: tuple[str, ...]) -> None:
     with both_ways(tmp_path, seed, *FLAGS, *flags) as both:
         cases = [case for group in (*GROUPS.values(), stalls) for case in group() if len(case.steps) == 1]
         found = [f"{case.name}: {difference}" for case in cases if (difference := both.streams_differ(case.steps[0]))]
@@ -114,13 +114,13 @@ def test_both_ways_answer_the_same_with_other_settings(tmp_path: Path, flags: tu
 @pytest.mark.parametrize(
     "group", [each if each == "callers" else pytest.param(each, marks=pytest.mark.full) for each in GROUPS]
 )
-def test_both_ways_answer_what_comes_again_the_same(ways: Ways, group: str) -> None:
+def test_fast_and_wsgi_paths_agree_on_repeated_requests(ways: Ways, group: str) -> None:
     """Repeated request heads are cached, but only on the fast path."""
     check_repeated(ways, [case for case in cases_of(group) if len(case.steps) == 1 and not case.ends])
 
 
 @pytest.mark.full
-def test_both_ways_give_up_on_a_body_that_stops(tmp_path: Path) -> None:
+def test_fast_and_wsgi_paths_both_time_out_a_stalled_body(tmp_path: Path) -> None:
     with both_ways(tmp_path, seed, STALL_TIMEOUT, "1") as both:
         check(both.differences(list(stalls())))
         check_repeated(both, list(stalls()))
@@ -134,13 +134,13 @@ def check_repeated(ways: Ways, cases: list[Case]) -> None:
     check(found + ways.differences_in_log() + ways.differences_in_metrics())
 
 
-def test_both_ways_refuse_the_same_heads(ways: Ways) -> None:
+def test_fast_and_wsgi_paths_reject_the_same_request_heads(ways: Ways) -> None:
     """S-21: neither path serves the request that follows a rejected head."""
     check(ways.differences([Case(name, status, (sent + SMUGGLED,)) for name, (sent, status, _) in REFUSED.items()]))
     assert "smuggled" not in ways.short.log() + ways.long.log()
 
 
-def test_both_ways_find_the_same_end_of_a_request(ways: Ways) -> None:
+def test_fast_and_wsgi_paths_agree_on_where_a_request_ends(ways: Ways) -> None:
     """S-21: neither path serves a request that is hidden inside a body or after a malformed one."""
     found = [f"{name}: {difference}" for name, sent in ambiguous() if (difference := ways.streams_differ(sent))]
     check(found + ways.differences_in_log() + ways.differences_in_metrics())
@@ -155,7 +155,7 @@ def test_both_ways_find_the_same_end_of_a_request(ways: Ways) -> None:
         pytest.param(50_000, marks=[pytest.mark.nightly, pytest.mark.timeout(3_600)]),
     ],
 )
-def test_both_ways_answer_the_same_to_anything(ways: Ways, scenes: Scenes, count: int) -> None:
+def test_fast_and_wsgi_paths_agree_on_fuzzed_requests(ways: Ways, scenes: Scenes, count: int) -> None:
     """S-24: both paths agree on requests that were mutated before and after signing, each sent several times."""
     found = []
     for attempt in Fuzzer(scenes.scene(), FUZZ_SEED).attempts(count):

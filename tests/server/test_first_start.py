@@ -27,7 +27,7 @@ def get(server: RunningServer, target: str, headers: dict[str, str]) -> tuple[in
 
 
 @pytest.mark.parametrize("option", ["--port", pytest.param("--observability.metrics_bind", marks=pytest.mark.full)])
-def test_a_port_in_use_is_named_with_the_setting_that_changes_it(start_server: StartServer, option: str) -> None:
+def test_port_in_use_is_reported_with_the_setting_to_change(start_server: StartServer, option: str) -> None:
     port, said = start_on_a_port_in_use(start_server, option)
     assert f"cannot start: port {port} is already in use by another program" in said
     assert option.strip("-") in said
@@ -45,12 +45,12 @@ def start_on_a_port_in_use(start_server: StartServer, option: str) -> tuple[int,
 
 
 @pytest.mark.full
-def test_an_address_of_another_machine_is_refused(start_server: StartServer) -> None:
+def test_startup_fails_on_a_non_local_address(start_server: StartServer) -> None:
     with pytest.raises(ServerDied, match=r"203\.0\.113\.1 is not an address of this machine"):
         start_server("--host", "203.0.113.1")
 
 
-def test_a_browser_at_the_servers_address_gets_to_the_start_page(server: RunningServer) -> None:
+def test_browser_request_for_the_root_is_redirected_to_the_start_page(server: RunningServer) -> None:
     assert get(server, "/", BROWSER)[:2] == (302, "/docs")
     status, _, page = get(server, "/docs", BROWSER)
     assert (status, b"<html" in page) == (200, True)
@@ -65,11 +65,13 @@ def test_a_browser_at_the_servers_address_gets_to_the_start_page(server: Running
         ("/bucket", BROWSER),
     ],
 )
-def test_everybody_else_is_answered_by_s3(server: RunningServer, target: str, headers: dict[str, str]) -> None:
+def test_only_browser_requests_for_the_bare_root_are_redirected(
+    server: RunningServer, target: str, headers: dict[str, str]
+) -> None:
     status, _, body = get(server, target, headers)
     assert (status, b"<Error>" in body) == (404 if target == "/bucket" else 403, True)
 
 
-def test_a_bucket_name_is_refused_with_the_rule_that_it_breaks(server: RunningServer) -> None:
+def test_invalid_bucket_name_error_states_the_broken_rule(server: RunningServer) -> None:
     with pytest.raises(ClientError, match="lower-case letters, digits, hyphens and dots only"):
         server.client().create_bucket(Bucket="My_Bucket")

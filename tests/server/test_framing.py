@@ -144,7 +144,7 @@ BROKEN_CHUNKS = {
 
 
 @pytest.mark.parametrize("name", REFUSED)
-def test_an_ambiguous_or_oversized_head_is_refused_and_ends_the_connection(app_server: AppServer, name: str) -> None:
+def test_ambiguous_or_oversized_head_is_rejected_and_closes_the_connection(app_server: AppServer, name: str) -> None:
     """S-21, S-29: the rejection does not wait for more input, and anything that follows is never served."""
     assert_refused(app_server, name)
 
@@ -160,7 +160,7 @@ def assert_refused(server: AppServer, name: str) -> None:
 
 
 @pytest.mark.parametrize("name", BROKEN_CHUNKS)
-def test_broken_chunks_are_refused_and_end_the_connection(app_server: AppServer, name: str) -> None:
+def test_malformed_chunks_are_rejected_and_close_the_connection(app_server: AppServer, name: str) -> None:
     """S-21: nothing after a malformed body is read as a request."""
     with app_server.wire() as wire:
         wire.send(put(CHUNKED, body=BROKEN_CHUNKS[name]) + SMUGGLED)
@@ -185,13 +185,13 @@ def check_refusal(answer: Answer) -> None:
     assert answer.header("x-amz-id-2") == document.findtext("HostId")
 
 
-def test_a_refusal_names_the_path_but_not_the_signed_query(app_server: AppServer) -> None:
+def test_error_includes_the_path_but_not_the_signed_query(app_server: AppServer) -> None:
     answer = app_server.ask(head(b"GET /b/k%20<&?X-Amz-Signature=00 HTTP/1.1", b"Host: a", b"Host: b"))
     assert b"<Resource>/b/k%20&lt;&amp;</Resource>" in answer.body
     assert b"Signature" not in answer.body
 
 
-def test_a_refused_head_request_gets_no_body(app_server: AppServer) -> None:
+def test_rejected_head_request_gets_no_body(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         wire.send(head(b"HEAD /b/k HTTP/1.1"))
         answer = wire.answer("HEAD")
@@ -199,7 +199,7 @@ def test_a_refused_head_request_gets_no_body(app_server: AppServer) -> None:
         assert wire.is_closed()
 
 
-def test_garbage_arriving_byte_by_byte_is_refused_before_its_line_ends(app_server: AppServer) -> None:
+def test_garbage_arriving_byte_by_byte_is_rejected_before_the_line_ends(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         for byte in (b"\r", b"\n", b"\x80"):
             wire.send(byte)
@@ -207,7 +207,7 @@ def test_garbage_arriving_byte_by_byte_is_refused_before_its_line_ends(app_serve
         assert wire.answer().code == "BadRequest"
 
 
-def test_one_empty_line_before_a_request_is_forgiven(app_server: AppServer) -> None:
+def test_only_one_empty_line_before_a_request_is_tolerated(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         for _ in range(2):
             wire.send(b"\r\n" + get("/x"))
@@ -216,7 +216,7 @@ def test_one_empty_line_before_a_request_is_forgiven(app_server: AppServer) -> N
         assert wire.answer().status == 400
 
 
-def test_headers_reach_the_application_exactly(app_server: AppServer) -> None:
+def test_headers_reach_the_application_unchanged(app_server: AppServer) -> None:
     """Underscores, repeats, case, order, bytes above 127 and inner spaces survive.
 
     The WSGI environ cannot be forged.
@@ -280,7 +280,7 @@ def test_200_headers_and_long_values_fit(app_server: AppServer) -> None:
     assert app_server.get("/x", "X: " + "a" * 8_187).status == 200
 
 
-def test_pipelined_requests_are_answered_in_order(app_server: AppServer) -> None:
+def test_pipelined_requests_are_served_in_order(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         bodies = [b"a" * size for size in (0, 1, 70_000, 3)]
         wire.send(b"".join(get(f"/n{n}", method="PUT", body=body) for n, body in enumerate(bodies)) + get("/last"))
@@ -299,7 +299,7 @@ def test_pipelined_requests_are_answered_in_order(app_server: AppServer) -> None
         ("1.0", "Connection: Keep-Alive", True),
     ],
 )
-def test_the_connection_is_kept_as_the_client_wishes(
+def test_keep_alive_follows_the_http_version_and_connection_header(
     app_server: AppServer, version: str, header: str, keeps: bool
 ) -> None:
     with app_server.wire() as wire:
@@ -314,7 +314,7 @@ def test_the_connection_is_kept_as_the_client_wishes(
         assert wire.answer().json["target"] == "/again"
 
 
-def test_a_request_split_anywhere_is_the_same_request(app_server: AppServer) -> None:
+def test_request_split_at_any_byte_is_parsed_identically(app_server: AppServer) -> None:
     request = b"\r\n" + put(CHUNKED, body=b"3;x=y\r\nabc\r\n2\r\nde\r\n0\r\nX: y\r\n\r\n")
     with Wire(app_server.port) as wire:
         for cut in range(1, len(request)):

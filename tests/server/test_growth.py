@@ -15,7 +15,7 @@ from tests import ROOT
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1_800)]
 
 
-def test_each_axis_is_climbed_and_every_question_is_answered(tmp_path: Path) -> None:
+def test_growth_benchmark_measures_every_operation_on_every_axis(tmp_path: Path) -> None:
     flags = ["--quick", "--own-client", "--rounds", "1", "--duration", "0.2", "--workers", "1"]
     places = ["--data-dir", str(tmp_path / "work"), "--output", str(tmp_path / "out" / "all.json")]
     command = [sys.executable, "-m", "loadtests.growth", *flags, *places]

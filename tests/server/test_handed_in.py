@@ -29,7 +29,7 @@ def own(tmp_path: Path) -> Iterator[Configured]:
     server.kill9()
 
 
-def test_a_store_made_with_the_literal_text_keeps_its_users_and_the_text_signs_no_more(own: Configured) -> None:
+def test_expanding_a_formerly_literal_secret_keeps_users_and_invalidates_the_literal(own: Configured) -> None:
     own.file.write_text("auth:\n  secret_key: $${S3_SECRET}")
     own.start()
     assert "config.secret_not_expanded" in own.log()
@@ -47,7 +47,9 @@ def test_a_store_made_with_the_literal_text_keeps_its_users_and_the_text_signs_n
     assert answer_to(boto_client(own.endpoint, ACCESS_KEY, "${S3_SECRET}")) == "SignatureDoesNotMatch"
 
 
-def test_a_reload_reads_the_list_of_users_again_and_keeps_what_a_pipe_gave(own: Configured, tmp_path: Path) -> None:
+def test_reload_rereads_the_users_file_and_keeps_configuration_read_from_a_pipe(
+    own: Configured, tmp_path: Path
+) -> None:
     os.mkfifo(own.file)
     text = f"auth:\n  secret_key: ${{S3_SECRET}}\n  users_file: {tmp_path}/users"
     threading.Thread(target=own.file.write_text, args=[text], daemon=True).start()

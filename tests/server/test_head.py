@@ -28,7 +28,7 @@ def outcome(block: bytes) -> RequestHead | None:
 
 
 @given(st.binary(max_size=300))
-def test_garbage_is_refused_or_read_but_nothing_else_happens(block: bytes) -> None:
+def test_arbitrary_bytes_are_parsed_or_raise_an_s3_error(block: bytes) -> None:
     outcome(block)
     method_and_path(block)
     if block:
@@ -37,7 +37,7 @@ def test_garbage_is_refused_or_read_but_nothing_else_happens(block: bytes) -> No
 
 
 @given(st.lists(st.tuples(st.integers(0, len(HEAD)), PIECES | st.binary(max_size=3)), max_size=4))
-def test_a_mutated_head_never_has_two_readings(mutations: list[tuple[int, bytes]]) -> None:
+def test_mutated_head_is_rejected_or_unambiguous(mutations: list[tuple[int, bytes]]) -> None:
     block = HEAD
     for place, piece in mutations:
         block = block[:place] + piece + block[place + len(piece) :]
@@ -55,11 +55,11 @@ def test_a_mutated_head_never_has_two_readings(mutations: list[tuple[int, bytes]
 
 
 @given(st.integers(1, len(HEAD) - 1))
-def test_no_part_of_a_good_head_is_refused(cut: int) -> None:
+def test_no_prefix_of_a_valid_head_is_rejected(cut: int) -> None:
     check_arriving(HEAD[:cut], LIMITS)
 
 
-def test_a_good_head_is_read() -> None:
+def test_valid_head_is_parsed() -> None:
     head = parse_head(HEAD, LIMITS)
     assert (head.method, head.target, head.minor_version) == ("PUT", "/bucket/key?versionId=1", 1)
     assert (head.content_length, head.is_chunked) == (5, False)
@@ -81,6 +81,6 @@ HOSTILE_SECTIONS = [
 
 
 @pytest.mark.parametrize("section", HOSTILE_SECTIONS, ids=range(len(HOSTILE_SECTIONS)))
-def test_a_hostile_section_is_refused(section: bytes) -> None:
+def test_pathological_header_section_is_rejected(section: bytes) -> None:
     """S-23."""
     assert outcome(b"GET / HTTP/1.1\r\n" + section) is None

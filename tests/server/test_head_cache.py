@@ -57,7 +57,7 @@ def _without_what_changes(answer: Answer) -> list[tuple[str, str]]:
 
 @pytest.mark.parametrize("signer", [sign, presign])
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
-def test_each_answer_is_of_the_object_as_it_is_then(again: RunningServer, signer: Any, method: str) -> None:
+def test_repeated_request_returns_the_current_object(again: RunningServer, signer: Any, method: str) -> None:
     client = again.client()
     request = signer(Draft(method, f"/{BUCKET}/changing"), keys(again)).wire()
     for body in (b"first", b"second one", b"third"):
@@ -72,7 +72,7 @@ def test_each_answer_is_of_the_object_as_it_is_then(again: RunningServer, signer
     assert [answer.status for answer in ask(again, request, method)] == [404] * TIMES
 
 
-def test_each_answer_has_the_tags_as_they_are_then(again: RunningServer) -> None:
+def test_repeated_request_returns_the_current_tags(again: RunningServer) -> None:
     client = again.client()
     client.put_object(Bucket=BUCKET, Key="tagged", Body=b"body")
     owners = sign(Draft("GET", f"/{BUCKET}/tagged?tagging"), keys(again)).wire()
@@ -87,7 +87,7 @@ def test_each_answer_has_the_tags_as_they_are_then(again: RunningServer) -> None
         assert [answer.status for answer in ask(again, strangers)] == [403] * TIMES
 
 
-def test_a_url_expires_however_often_it_was_right(start_server: StartServer, tmp_path: Path) -> None:
+def test_cached_presigned_url_still_expires(start_server: StartServer, tmp_path: Path) -> None:
     clock = Clock(tmp_path)
     server = start_server("--server.default_buckets", BUCKET, **clock.fields)
     server.client().put_object(Bucket=BUCKET, Key="soon", Body=b"body")
@@ -99,14 +99,14 @@ def test_a_url_expires_however_often_it_was_right(start_server: StartServer, tmp
     assert b"Request has expired" in answers[-1].body
 
 
-def test_a_wrong_signature_stays_wrong(again: RunningServer) -> None:
+def test_repeated_wrong_signature_is_always_rejected(again: RunningServer) -> None:
     again.client().put_object(Bucket=BUCKET, Key="mine", Body=b"body")
     request = presign(Draft("GET", f"/{BUCKET}/mine"), Keys(again.access_key, "guessed")).wire()
     answers = ask(again, request)
     assert [(answer.status, answer.code) for answer in answers] == [(403, "SignatureDoesNotMatch")] * TIMES
 
 
-def test_what_is_public_no_longer_is_refused_to_strangers(again: RunningServer) -> None:
+def test_cached_anonymous_read_is_denied_once_the_object_is_private(again: RunningServer) -> None:
     client = again.client()
     client.put_object(Bucket=BUCKET, Key="public", Body=b"body", ACL="public-read")
     request = anonymous(Draft("GET", f"/{BUCKET}/public")).wire()
@@ -115,7 +115,7 @@ def test_what_is_public_no_longer_is_refused_to_strangers(again: RunningServer) 
     assert [answer.status for answer in ask(again, request)] == [403] * TIMES
 
 
-def test_what_its_owner_reads_again_and_again_is_not_shown_to_others(again: RunningServer) -> None:
+def test_response_cached_for_the_owner_is_not_served_to_anonymous_callers(again: RunningServer) -> None:
     again.client().put_object(Bucket=BUCKET, Key="private", Body=b"body")
     owners = presign(Draft("GET", f"/{BUCKET}/private"), keys(again)).wire()
     strangers = anonymous(Draft("GET", f"/{BUCKET}/private")).wire()
@@ -124,7 +124,7 @@ def test_what_its_owner_reads_again_and_again_is_not_shown_to_others(again: Runn
         assert [answer.status for answer in ask(again, strangers)] == [403] * TIMES
 
 
-def test_every_request_is_logged_alike_and_counted(again: RunningServer) -> None:
+def test_cached_and_uncached_requests_are_logged_and_counted_identically(again: RunningServer) -> None:
     again.client().put_object(Bucket=BUCKET, Key="logged", Body=b"body")
     before = _counted(again)
     ask(again, presign(Draft("GET", f"/{BUCKET}/logged"), keys(again)).wire())
@@ -162,7 +162,7 @@ def test_a_client_that_reads_late_gets_every_byte(again: RunningServer) -> None:
     assert [answer.status for answer in ask(again, request)] == [200] * TIMES
 
 
-def test_a_client_that_leaves_before_its_answer_harms_nobody(again: RunningServer) -> None:
+def test_disconnect_before_the_response_does_not_affect_other_clients(again: RunningServer) -> None:
     again.client().put_object(Bucket=BUCKET, Key="left", Body=b"body")
     request = presign(Draft("GET", f"/{BUCKET}/left"), keys(again)).wire()
     ask(again, request)
@@ -200,7 +200,7 @@ def blocks(count: int, name: str = "key") -> list[bytes]:
     return [f"GET /bucket/{name}-{number} HTTP/1.1".encode() for number in range(count)]
 
 
-def test_a_head_is_kept_when_it_comes_for_the_second_time() -> None:
+def test_head_is_cached_on_its_second_occurrence() -> None:
     heads = Heads()
     few = blocks(100)
     assert [heads.come(block) for block in few * 2] == [False] * 200
@@ -209,7 +209,7 @@ def test_a_head_is_kept_when_it_comes_for_the_second_time() -> None:
     assert heads.proved >= known
 
 
-def test_as_many_as_a_generation_holds_are_all_kept_and_never_more_than_two_generations() -> None:
+def test_cache_holds_a_full_generation_and_never_more_than_two() -> None:
     heads = Heads()
     many = blocks(GENERATION - 1)
     for block in many * 8:
@@ -224,7 +224,7 @@ def test_as_many_as_a_generation_holds_are_all_kept_and_never_more_than_two_gene
     assert 0 < sum(found is not None for found in known) <= 2 * GENERATION
 
 
-def test_heads_that_come_no_more_make_room() -> None:
+def test_unused_heads_are_evicted_for_new_ones() -> None:
     """The hit rate stays high for a client that signs its requests again every 15 minutes."""
     heads = Heads()
     for round_ in range(6):
@@ -235,7 +235,7 @@ def test_heads_that_come_no_more_make_room() -> None:
         assert sum(found) > 0.95 * len(found), round_
 
 
-def test_a_walk_over_more_heads_than_there_are_places_costs_little() -> None:
+def test_working_set_larger_than_the_cache_causes_few_insertions() -> None:
     heads, dice = Heads(), random.Random(0)
     many = blocks(20 * GENERATION)
     walk = [dice.choice(many) for _ in range(200_000)]
@@ -244,6 +244,6 @@ def test_a_walk_over_more_heads_than_there_are_places_costs_little() -> None:
     assert heads.proved < len(walk) / 5
 
 
-def test_a_long_head_is_not_kept() -> None:
+def test_oversized_head_is_not_cached() -> None:
     heads = Heads()
     assert not any(heads.come(b"x" * (BLOCK_MAX_BYTES + 1)) for _ in range(4))

@@ -100,7 +100,7 @@ TARGETS = (
 
 @pytest.mark.parametrize("first", TARGETS)
 @pytest.mark.parametrize("signs_id", [True, False])
-def test_reads_of_one_client_are_alike(short_way: FastPath, first: str, signs_id: bool) -> None:
+def test_reads_from_one_client_match_the_same_template(short_way: FastPath, first: str, signs_id: bool) -> None:
     # A template is only valid until midnight.
     signed = partial(read, keys=KEYS, signs_id=signs_id, moment_s=time.time())
     samples = learned(short_way, signed(first))
@@ -116,7 +116,7 @@ PIECES = st.sampled_from([b"\r\n", b"\n", b" ", b"\t", b":", b"\0", b"%2F", b"?"
     st.sampled_from(TARGETS),
     st.lists(st.tuples(st.integers(0, 700), st.booleans(), PIECES | st.binary(min_size=1, max_size=3)), max_size=3),
 )
-def test_a_mutated_head_is_read_as_the_whole_parser_reads_it_or_left_to_it(
+def test_template_agrees_with_the_full_parser_on_a_mutated_head_or_does_not_match(
     short_way: FastPath, target: str, mutations: list[tuple[int, bool, bytes]]
 ) -> None:
     samples = learned(short_way, read("/bucket/first", KEYS))
@@ -165,7 +165,7 @@ def spoiled(request: Signed, name: str, old: str, new: str) -> Signed:
     return request
 
 
-def test_what_is_wrong_is_refused_though_all_before_it_were_right(alike: RunningServer) -> None:
+def test_invalid_request_is_rejected_after_similar_valid_requests(alike: RunningServer) -> None:
     right, day_s = keys(alike), 86_400.0
     now = Draft("GET", "/")
     date, dated = now.timestamp[:8], read(f"/{BUCKET}/key1", right, moment_s=now.moment_s)

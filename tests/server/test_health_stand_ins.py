@@ -67,7 +67,7 @@ def test_a_check_passes_with_a_server(check: Check, server: RunningServer, line:
 
 @pytest.mark.full
 @EACH
-def test_a_check_fails_without_one(check: Check, line: str) -> None:
+def test_check_fails_without_a_server(check: Check, line: str) -> None:
     assert check(line, NOBODY) == 1
 
 
@@ -75,12 +75,14 @@ def test_a_check_fails_without_one(check: Check, line: str) -> None:
     "line",
     ["curl http://localhost:9000/photos/cat", "curl -X PUT http://localhost:9000/", "curl", "mc mb local/photos", "mc"],
 )
-def test_other_work_is_refused_and_not_pretended(check: Check, line: str) -> None:
+def test_commands_other_than_health_checks_exit_with_status_2(check: Check, line: str) -> None:
     assert check(line, NOBODY) == 2
 
 
 @pytest.mark.full
-def test_tls_is_found_without_the_servers_flags(check: Check, start_server: StartServer, tmp_path: Path) -> None:
+def test_https_check_passes_without_the_servers_tls_flags(
+    check: Check, start_server: StartServer, tmp_path: Path
+) -> None:
     pem = str(self_signed(tmp_path))
     server = start_server("--server.tls.cert_file", pem, "--server.tls.key_file", pem, scheme="https")
     assert check("curl -kf https://localhost:9000/minio/health/live", server.port) == 0

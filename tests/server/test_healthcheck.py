@@ -29,20 +29,20 @@ def at(server: RunningServer) -> dict[str, str]:
     return {"BLEEPSTORE_SERVER_PORT": str(server.port)}
 
 
-def test_a_server_that_serves_is_healthy(server: RunningServer) -> None:
+def test_running_server_is_healthy(server: RunningServer) -> None:
     assert healthcheck(**at(server)) == (0, "")
     assert healthcheck("--live", **at(server)) == (0, "")
     assert healthcheck("--port", str(server.port), "--host", "0.0.0.0") == (0, "")
 
 
-def test_nobody_there_is_unhealthy() -> None:
+def test_unreachable_server_is_unhealthy() -> None:
     code, said = healthcheck("--port", ADDRESS.rpartition(":")[2])
     assert code == 1
     assert said.startswith("unhealthy: no response")
 
 
 @pytest.mark.full
-def test_what_is_not_ready_is_unhealthy_and_alive(start_server: StartServer) -> None:
+def test_unready_server_fails_readiness_but_passes_liveness(start_server: StartServer) -> None:
     server = start_server("--storage.reserve_bytes", str(1 << 50))
     code, said = healthcheck(**at(server))
     assert code == 1
@@ -52,21 +52,21 @@ def test_what_is_not_ready_is_unhealthy_and_alive(start_server: StartServer) -> 
 
 
 @pytest.mark.full
-def test_where_probes_are_off_an_answer_is_enough(start_server: StartServer) -> None:
+def test_any_response_is_healthy_when_probes_are_disabled(start_server: StartServer) -> None:
     server = start_server("--observability.health_check", "false")
     assert healthcheck("--observability.health_check", "false", **at(server)) == (0, "")
     assert healthcheck(**at(server))[0] == 1
 
 
 @pytest.mark.full
-def test_it_speaks_tls_where_the_server_does(start_server: StartServer, tmp_path: Path) -> None:
+def test_healthcheck_uses_tls_when_configured(start_server: StartServer, tmp_path: Path) -> None:
     pem = str(self_signed(tmp_path))
     flags = ("--server.tls.cert_file", pem, "--server.tls.key_file", pem)
     server = start_server(*flags, scheme="https")
     assert healthcheck(*flags, **at(server)) == (0, "")
 
 
-def test_no_other_command_does_without_credentials(tmp_path: Path) -> None:
+def test_serve_fsck_and_sweep_still_require_credentials(tmp_path: Path) -> None:
     """The exemption that lets `healthcheck` run without credentials must not let an unprotected server start."""
     for command in ("serve", "fsck", "sweep"):
         done = subprocess.run(

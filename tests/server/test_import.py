@@ -38,7 +38,7 @@ def begin_an_import(metadata: MetadataStore) -> None:
         pytest.param("/dev/stdin", TEXT, id="named", marks=pytest.mark.full),
     ],
 )
-def test_an_export_can_come_through_a_pipe(tmp_path: Path, path: str, data: bytes) -> None:
+def test_import_can_read_from_a_pipe(tmp_path: Path, path: str, data: bytes) -> None:
     """The test is known to fail if the pipe is not copied to a file."""
     target = RunningServer(tmp_path / "data")
     done = subprocess.run(
@@ -49,7 +49,7 @@ def test_an_export_can_come_through_a_pipe(tmp_path: Path, path: str, data: byte
 
 
 @pytest.mark.parametrize("data", [TEXT, gzip.compress(TEXT)], ids=["plain", "gzip"])
-def test_a_file_that_is_cut_anywhere_is_refused(tmp_path: Path, data: bytes) -> None:
+def test_truncated_file_is_rejected(tmp_path: Path, data: bytes) -> None:
     path = tmp_path / "file"
     path.write_bytes(data)
     with open_checked(str(path)) as file:
@@ -78,7 +78,7 @@ def test_a_sweep_that_is_running_deletes_nothing_until_the_import_is_finished() 
 
 
 @pytest.mark.full
-def test_half_an_import_is_not_served_exported_or_backed_up(start_server: StartServer, tmp_path: Path) -> None:
+def test_unfinished_import_blocks_startup_export_and_backup(start_server: StartServer, tmp_path: Path) -> None:
     """The test is known to fail without the check at start-up."""
     server = start_server()
     server.kill9()
@@ -99,9 +99,7 @@ def test_half_an_import_is_not_served_exported_or_backed_up(start_server: StartS
 
 
 @pytest.mark.full
-def test_an_outdated_file_does_not_replace_objects_by_those_that_were_swept(
-    start_server: StartServer, tmp_path: Path
-) -> None:
+def test_import_with_replace_is_rejected_if_its_blobs_were_swept(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server("--storage.inline_max_bytes", "0")
     s3, where = server.client(), {"Bucket": "photos", "Key": "k"}
     s3.create_bucket(Bucket="photos")

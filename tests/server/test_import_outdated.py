@@ -17,7 +17,7 @@ from tests.support.servers import RunningServer
 
 
 @pytest.mark.full
-def test_a_bucket_whose_bytes_were_swept_is_refused_before_the_import_begins(
+def test_bucket_with_swept_blobs_is_rejected_before_the_import_begins(
     start_server: StartServer, tmp_path: Path
 ) -> None:
     """The test is known to fail if only `--replace` checks for the blobs.
@@ -48,7 +48,7 @@ def test_a_bucket_whose_bytes_were_swept_is_refused_before_the_import_begins(
 
 
 @pytest.mark.full
-def test_giving_up_names_the_bucket_that_may_be_incomplete(tmp_path: Path) -> None:
+def test_abandoning_an_import_warns_that_a_bucket_may_be_incomplete(tmp_path: Path) -> None:
     """The test is known to fail if `--abandon` does not read the import's system property."""
     server = RunningServer(tmp_path / "data")
     server.data_dir.mkdir(exist_ok=True)

@@ -61,7 +61,7 @@ class InstalledServer(RunningServer):
 
 
 @pytest.mark.full
-def test_every_command_works_in_a_folder_of_any_project(site: Path, crowded: Path, tmp_path: Path) -> None:
+def test_commands_work_in_a_directory_with_conflicting_module_names(site: Path, crowded: Path, tmp_path: Path) -> None:
     server = InstalledServer(tmp_path / "data", cwd=crowded, workers=2, site=site)
     try:
         s3 = server.start().client()
@@ -110,7 +110,7 @@ class Example(MemoryStorage):
 '''
 
 
-def test_a_backend_of_others_may_use_the_packages_former_name(site: Path, tmp_path: Path) -> None:
+def test_third_party_backend_can_import_the_former_package_name(site: Path, tmp_path: Path) -> None:
     packages = tmp_path / "packages"
     info = packages / "example_storage-1.0.dist-info"
     info.mkdir(parents=True)
@@ -129,7 +129,7 @@ def test_a_backend_of_others_may_use_the_packages_former_name(site: Path, tmp_pa
         server.kill9()
 
 
-def test_without_one_the_package_itself_does_not_take_the_former_name(site: Path, tmp_path: Path) -> None:
+def test_former_package_name_is_not_importable_without_a_plugin(site: Path, tmp_path: Path) -> None:
     code = "import importlib.util, bleepstore.cli; print(importlib.util.find_spec('app'))"
     # -S skips .pth files. After `make run`, the test environment has the one that provides `app`.
     environ = environ_of(site, Path(sysconfig.get_path("purelib")))

@@ -53,7 +53,7 @@ def test_a_chunked_body_arrives_whole(app_server: AppServer) -> None:
     assert answer["sha256"] == sha256(BODY)
 
 
-def test_requests_behind_a_large_body_are_answered(app_server: AppServer) -> None:
+def test_requests_after_a_large_body_are_served(app_server: AppServer) -> None:
     """Requests follow the body both pipelined and after a response. A single byte must wake the server again."""
     put = get("/take", method="PUT", body=BODY)
     with app_server.wire() as wire:
@@ -65,7 +65,7 @@ def test_requests_behind_a_large_body_are_answered(app_server: AppServer) -> Non
         assert wire.answer().json["target"] == "/z"
 
 
-def test_a_request_behind_a_body_that_was_not_read_to_its_end_is_answered(app_server: AppServer) -> None:
+def test_request_after_a_partly_read_body_is_served(app_server: AppServer) -> None:
     """The rest of the body has arrived and is discarded. Afterwards a single byte must wake the server again."""
     body = BODY[:100_000]
     with app_server.wire() as wire:
@@ -79,7 +79,7 @@ def test_a_request_behind_a_body_that_was_not_read_to_its_end_is_answered(app_se
         assert wire.answer().json["target"] == "/y"
 
 
-def test_pieces_with_pauses_between_them_arrive(app_server: AppServer) -> None:
+def test_body_sent_with_pauses_arrives_intact(app_server: AppServer) -> None:
     """Some chunks are too small to wake a thread, and the last bytes arrive on their own."""
     with app_server.wire() as wire:
         wire.send(get("/take", "Content-Length: 400100", method="PUT"))
@@ -90,7 +90,7 @@ def test_pieces_with_pauses_between_them_arrive(app_server: AppServer) -> None:
         assert wire.answer().json["sha256"] == sha256(sent)
 
 
-def test_100_continue_comes_before_the_body_is_waited_for(app_server: AppServer) -> None:
+def test_100_continue_is_sent_before_waiting_for_the_body(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         wire.send(get("/take", "Expect: 100-continue", f"Content-Length: {len(BODY)}", method="PUT"))
         assert wire.answer().status == 100
@@ -108,13 +108,13 @@ def test_a_body_that_stops_early_is_incomplete(app_server: AppServer, sent: int)
 
 
 @pytest.mark.parametrize("sent", SENT_BEFORE_SILENCE)
-def test_a_silent_body_times_out(shared_app: StartApp, sent: int) -> None:
+def test_stalled_body_times_out(shared_app: StartApp, sent: int) -> None:
     server = shared_app(limits=SHORT_STALL)
     with takes_at_least(SHORT_S):
         fall_silent(server, get("/take", f"Content-Length: {len(BODY)}", method="PUT") + BODY[:sent])
 
 
-def test_a_dripping_body_is_cut(shared_app: StartApp) -> None:
+def test_body_below_the_minimum_rate_times_out(shared_app: StartApp) -> None:
     """The client never stalls for long, but stays far below the minimum rate."""
     drip_bodies(shared_app(limits={"body_window_ms": SHORT_MS}), "/take", 1)
 
@@ -130,7 +130,9 @@ def body_in_process(framing: bytes) -> Iterator[tuple[BodyWire, socket.socket]]:
 
 
 @pytest.mark.parametrize("reader", ["hub", "thread"])
-def test_a_steady_body_outlives_every_window(monkeypatch: pytest.MonkeyPatch, reader: str) -> None:
+def test_body_times_out_only_when_its_rate_falls_below_the_minimum(
+    monkeypatch: pytest.MonkeyPatch, reader: str
+) -> None:
     """The server enforces a minimum rate, not a total time. On this fake clock, each wait takes a tenth of a window."""
     monkeypatch.setattr(receiver, "monotonic", itertools.count(0, WireLimits().body_window_ms / 10_000).__next__)
     with body_in_process(b"Content-Length: 1000000") as (wire, client):
@@ -164,7 +166,7 @@ def upload_beside_paused_clients(server: AppServer, timed: Timed = UNTIMED) -> N
         assert {wire.answer().json["sha256"] for wire in paused} == {sha256(BODY)}
 
 
-def test_a_fast_body_leaves_turns_to_others(app_server: AppServer) -> None:
+def test_fast_upload_does_not_block_other_requests(app_server: AppServer) -> None:
     """The hub keeps serving requests while a thread receives a body at full speed."""
     ask_during_a_fast_body(app_server)
 
@@ -179,12 +181,12 @@ def ask_during_a_fast_body(server: AppServer, timed: Timed = UNTIMED) -> None:
         assert sum(wire.answer().json["pieces"]) == 64 * MIB
 
 
-def test_what_a_slow_client_sent_does_not_stay_in_the_kernel(app_server: AppServer) -> None:
+def test_data_from_a_slow_client_is_drained_from_the_socket_buffer(app_server: AppServer) -> None:
     assert_left_in_the_kernel(app_server, sent=100_000, left=0)
 
 
 @pytest.mark.full
-def test_what_a_fast_client_sent_gathers_in_the_kernel(start_app: StartApp) -> None:
+def test_data_from_a_fast_client_accumulates_in_the_socket_buffer(start_app: StartApp) -> None:
     assert_left_in_the_kernel(start_app(constants={"http.receiver.FAST_S": NEVER_S}), sent=100_000, left=100_000)
 
 
@@ -217,7 +219,7 @@ class Memory(bytearray):
 
 
 @pytest.mark.parametrize("length", [b"Content-Length: 10", b"Transfer-Encoding: chunked"])
-def test_the_memory_of_a_body_that_failed_is_free_at_once(length: bytes) -> None:
+def test_buffer_of_a_failed_body_is_freed_without_the_cycle_collector(length: bytes) -> None:
     """Each buffer is a megabyte, so memory adds up quickly if only the cycle collector can free it."""
     with body_in_process(length) as (wire, theirs):
         theirs.sendall(b"bad\r\n")
@@ -241,7 +243,7 @@ def fail(wire: BodyWire, memory: Memory) -> None:
         pass
 
 
-def test_clients_that_reset_leave_nothing_behind(app_server: AppServer) -> None:
+def test_connection_resets_leak_no_file_descriptors(app_server: AppServer) -> None:
     before, errors = app_server.get("/x").json["fds"], app_server.log().count("Traceback")
     for number in range(40):
         wire = app_server.wire()

@@ -63,32 +63,32 @@ def status(server: RunningServer, path: str, method: str = "GET", port: int | No
         connection.close()
 
 
-def test_it_listens_everywhere_and_takes_any_region(like_minio: LikeMinio) -> None:
+def test_server_listens_on_all_interfaces_and_accepts_any_region(like_minio: LikeMinio) -> None:
     for region in ("us-east-1", "eu-west-3", "mars"):
         like_minio.client(region=region).list_buckets()
     assert "0.0.0.0" in like_minio.log()
 
 
-def test_pages_of_any_origin_may_use_it_without_cookies(like_minio: LikeMinio) -> None:
+def test_cors_allows_any_origin_without_credentials(like_minio: LikeMinio) -> None:
     asked = ("Origin: http://localhost:3000", "Access-Control-Request-Method: PUT")
     answer = ask(like_minio.port, get("/photos/k", *asked, method="OPTIONS"))
     assert (answer.status, answer.header("access-control-allow-origin")) == (200, "*")
     assert answer.header("access-control-allow-credentials") is None
 
 
-def test_an_ignored_variable_is_named_once_and_its_value_never(like_minio: LikeMinio) -> None:
+def test_ignored_variable_is_logged_once_without_its_value(like_minio: LikeMinio) -> None:
     log = like_minio.log()
     assert log.count("MINIO_IDENTITY_LDAP_LOOKUP_BIND_PASSWORD") == 1
     assert "not-for-the-log" not in log
 
 
 @pytest.mark.parametrize("path", ["live", "ready", "cluster", "cluster/read"])
-def test_minios_health_paths(like_minio: LikeMinio, path: str) -> None:
+def test_minio_health_paths_return_200(like_minio: LikeMinio, path: str) -> None:
     assert status(like_minio, f"/minio/health/{path}") == 200
     assert status(like_minio, f"/minio/health/{path}", "HEAD") == 200
 
 
-def test_the_consoles_port_shows_the_api_and_nothing_of_s3(like_minio: LikeMinio) -> None:
+def test_console_port_serves_the_api_docs_but_not_s3(like_minio: LikeMinio) -> None:
     shown = {"/": 302, "/docs": 200, "/openapi.json": 200, "/.bleepstore/docs/docs.js": 200, "/minio/health/live": 200}
     for path, code in shown.items():
         assert status(like_minio, path, port=like_minio.console_port) == code
@@ -104,13 +104,13 @@ def test_the_consoles_port_shows_the_api_and_nothing_of_s3(like_minio: LikeMinio
 
 
 @pytest.mark.full
-def test_folders_made_before_the_start_are_buckets(like_minio: LikeMinio) -> None:
+def test_directories_created_before_startup_become_buckets(like_minio: LikeMinio) -> None:
     (like_minio.data_dir / "made-by-hand").mkdir()
     like_minio.restart()
     like_minio.client().put_object(Bucket="made-by-hand", Key="k", Body=b"")
 
 
-def test_the_admin_api_is_answered(like_minio: LikeMinio) -> None:
+def test_minio_admin_api_is_served(like_minio: LikeMinio) -> None:
     """The request is signed with an empty region, as `mc admin` does. This server accepts any region."""
     url = f"{like_minio.endpoint}/minio/admin/v3/info"
     request = AWSRequest("GET", url, headers={"x-amz-content-sha256": hashlib.sha256(b"").hexdigest()})
@@ -119,7 +119,7 @@ def test_the_admin_api_is_answered(like_minio: LikeMinio) -> None:
     assert (answer.status_code, json.loads(answer.content)["mode"]) == (200, "online")
 
 
-def test_a_bucket_may_be_called_minio_all_the_same(like_minio: LikeMinio) -> None:
+def test_bucket_may_be_named_minio(like_minio: LikeMinio) -> None:
     s3 = boto_client(like_minio.endpoint, like_minio.access_key, like_minio.secret_key)
     s3.create_bucket(Bucket="minio")
     s3.put_object(Bucket="minio", Key="health/live", Body=b"an object")
@@ -127,7 +127,7 @@ def test_a_bucket_may_be_called_minio_all_the_same(like_minio: LikeMinio) -> Non
     assert status(like_minio, "/minio/health/else") == 403
 
 
-def test_minios_own_credentials_are_refused_like_ours(tmp_path: Path) -> None:
+def test_server_refuses_to_start_without_a_root_password(tmp_path: Path) -> None:
     """Without MINIO_ROOT_PASSWORD, MinIO would use the well-known default "minioadmin"."""
     done = subprocess.run(
         [sys.executable, "-m", "bleepstore", "server", str(tmp_path)],

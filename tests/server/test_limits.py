@@ -104,7 +104,7 @@ def metric(server: RunningServer, name: str) -> float:
     return next(float(line.rpartition(" ")[2]) for line in lines if line.startswith(f"bleepstore_{name} "))
 
 
-def test_an_address_has_its_limit_for_all_workers_together(limited: RunningServer, ask: Ask, clock: Clock) -> None:
+def test_address_limit_is_shared_by_all_workers(limited: RunningServer, ask: Ask, clock: Clock) -> None:
     """The limit allows a burst of one second's worth of requests, and then the configured rate."""
     refusals, request = 'limited_requests_total{limit="address"}', read(ANN, "203.0.113.1")
     before = metric(limited, refusals)
@@ -117,13 +117,13 @@ def test_an_address_has_its_limit_for_all_workers_together(limited: RunningServe
     assert statuses(ask([request] * ADDRESS_PER_S)) == [200] * 10 + [503] * 10
 
 
-def test_a_network_of_ipv6_is_one_address(ask: Ask) -> None:
+def test_ipv6_network_counts_as_one_address(ask: Ask) -> None:
     answers = ask([read(None, f"2001:db8::{number:x}") for number in range(1, 61)])
     assert statuses(answers) == [403] * ADDRESS_PER_S + [503] * 40
     assert statuses(ask([read(None, "2001:db8:0:1::1")])) == [403]
 
 
-def test_a_user_has_his_limit_wherever_he_comes_from(ask: Ask) -> None:
+def test_user_limit_applies_across_addresses(ask: Ask) -> None:
     addresses = [f"203.0.113.{number}" for number in range(1, 51)]
     assert statuses(ask([read(ANN, each) for each in addresses])) == [200] * USER_PER_S + [503] * 20
     assert statuses(ask([read(BOB, addresses[0])] * 5)) == [200] * 5
@@ -131,7 +131,7 @@ def test_a_user_has_his_limit_wherever_he_comes_from(ask: Ask) -> None:
     assert statuses(ask([read(None, each) for each in addresses])) == [403] * 50
 
 
-def test_answers_from_memory_count_once_like_others(limited: RunningServer, ask: Ask, clock: Clock) -> None:
+def test_cached_responses_count_once_towards_the_limits(limited: RunningServer, ask: Ask, clock: Clock) -> None:
     s3 = boto_client(limited.endpoint, ANN.access_key, ANN.secret_key)
     s3.create_bucket(Bucket="hot")
     s3.put_object(Bucket="hot", Key="k", Body=b"x" * 1_024)
@@ -142,7 +142,7 @@ def test_answers_from_memory_count_once_like_others(limited: RunningServer, ask:
     assert statuses(ask([first] * 16 + [second] * 16)) == [200] * USER_PER_S + [503] * 2
 
 
-def test_a_refused_upload_leaves_the_connection_usable(ask: Ask) -> None:
+def test_throttled_upload_leaves_the_connection_usable(ask: Ask) -> None:
     answers = ask([read(ANN, "203.0.113.8", "/none/k", "PUT", b"x" * 1_024)] * 40)
     assert statuses(answers) == [404] * ADDRESS_PER_S + [503] * 20
 
@@ -153,7 +153,7 @@ def test_health_and_metrics_are_not_limited(ask: Ask) -> None:
         assert statuses(ask([read(None, "203.0.113.3", path)] * 10)) == [200] * 10, path
 
 
-def test_other_apis_are_limited_in_their_own_words(limited: RunningServer, ask: Ask) -> None:
+def test_sts_requests_are_throttled_in_the_sts_error_format(limited: RunningServer, ask: Ask) -> None:
     keys, body = Keys(limited.access_key, limited.secret_key), b"Action=GetCallerIdentity&Version=2011-06-15"
     form = ("Content-Type", "application/x-www-form-urlencoded")
     drafts = [Draft("POST", "/", [form, ("X-Forwarded-For", f"203.0.113.{n}")], body, service="sts") for n in range(31)]
@@ -165,7 +165,7 @@ def test_other_apis_are_limited_in_their_own_words(limited: RunningServer, ask: 
 
 
 @pytest.mark.full
-def test_boto3_gets_all_its_work_done(limited: RunningServer, clock: Clock) -> None:
+def test_boto3_completes_throttled_requests_by_retrying(limited: RunningServer, clock: Clock) -> None:
     """The client retries as AWS recommends. Each rejection advances the clock a second, so seven cover all requests."""
     patient = boto_client(
         limited.endpoint, ANN.access_key, ANN.secret_key, retries={"mode": "standard", "total_max_attempts": 10}
@@ -187,7 +187,7 @@ def test_boto3_gets_all_its_work_done(limited: RunningServer, clock: Clock) -> N
     assert refusals
 
 
-def test_without_limits_nobody_is_refused(server: RunningServer) -> None:
+def test_no_request_is_throttled_without_limits(server: RunningServer) -> None:
     request = read(Keys(server.access_key, server.secret_key), "203.0.113.4", "/?max-buckets=1")
     assert statuses(exchange(server.port, [("GET", request)] * 500)) == [200] * 500
 
@@ -199,7 +199,9 @@ def burst(server: RunningServer) -> set[int]:
 
 
 @pytest.mark.parametrize("limit", ["address", pytest.param("user", marks=pytest.mark.full)])
-def test_a_limit_follows_the_real_clock_and_a_reload(start_server: StartServer, tmp_path: Path, limit: str) -> None:
+def test_limit_refills_in_real_time_and_is_lifted_by_a_reload(
+    start_server: StartServer, tmp_path: Path, limit: str
+) -> None:
     settings = tmp_path / "settings.yaml"
     settings.write_text(f"server: {{limits: {{{limit}_requests_per_s: 1}}}}\n")
     server = start_server("--config", str(settings), workers=2)

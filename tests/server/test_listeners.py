@@ -98,7 +98,9 @@ def test_the_metrics_port_has_metrics_and_health_and_nothing_else(shared_server:
     assert client.list_objects_v2(Bucket="photos")["KeyCount"] == 1
 
 
-def test_the_s3_port_has_no_metrics_then_but_its_buckets(start_server: StartServer, port: int) -> None:
+def test_s3_port_serves_buckets_but_no_metrics_when_metrics_have_their_own_port(
+    start_server: StartServer, port: int
+) -> None:
     server = start(start_server, port)
     for path in METRICS:
         code, headers, body = ask(server.port, path)
@@ -114,7 +116,9 @@ def test_the_s3_port_has_no_metrics_then_but_its_buckets(start_server: StartServ
     assert status(server.port, "/metrics", "PUT") == 403
 
 
-def test_a_connection_remembers_nothing_of_the_other_port(shared_server: StartServer, shared_port: int) -> None:
+def test_request_cached_on_the_s3_port_is_not_served_on_the_metrics_port(
+    shared_server: StartServer, shared_port: int
+) -> None:
     """The fast path serves a cached request head without routing it again.
 
     That must never happen on the metrics port.
@@ -147,7 +151,7 @@ def received(sock: socket.socket) -> bytes:
 
 
 @pytest.mark.full
-def test_both_ports_end_with_the_server_and_come_back_with_new_workers(start_server: StartServer, port: int) -> None:
+def test_both_ports_survive_worker_replacement_and_close_on_shutdown(start_server: StartServer, port: int) -> None:
     replace_workers_and_stop(start_server, port)
 
 
@@ -174,7 +178,7 @@ def replace_workers_and_stop(start_server: StartServer, port: int, timed: Timed 
 
 
 @pytest.mark.full
-def test_full_of_s3_clients_a_worker_still_answers_the_metrics_port(
+def test_worker_at_its_connection_limit_still_serves_the_metrics_port(
     start_server: StartServer, port: int, opened: ExitStack
 ) -> None:
     limits = ("--server.limits.worker_connections", "4", "--server.limits.header_timeout_s", str(NEVER_S))
@@ -203,7 +207,7 @@ def test_with_tls_both_ports_speak_tls(start_server: StartServer, port: int, tmp
     connection.close()
 
 
-def test_a_port_that_is_taken_ends_the_start(start_server: StartServer, port: int) -> None:
+def test_startup_fails_if_the_metrics_port_equals_the_s3_port(start_server: StartServer, port: int) -> None:
     with pytest.raises(ServerDied, match="port .* is already used by S3"):
         start_server(*IN_MEMORY, "--observability.metrics_bind", f":{port}", port=port)
 
@@ -239,7 +243,9 @@ def test_metrics_need_the_token_and_health_does_not(shared_server: StartServer, 
     assert TOKEN not in server.log()
 
 
-def test_a_refused_scrape_is_no_s3_request(shared_server: StartServer, guarded_port: int) -> None:
+def test_rejected_scrape_is_not_counted_or_logged_as_an_s3_request(
+    shared_server: StartServer, guarded_port: int
+) -> None:
     server, port = start(shared_server, guarded_port, "--observability.metrics_token", TOKEN), guarded_port
     for _ in range(3):
         assert status(port, "/metrics", headers=bearer("wrong")) == 401
@@ -280,7 +286,7 @@ class Configured(PlainGunicorn):
 
 
 @pytest.mark.full
-def test_a_reload_that_would_move_some_ports_keeps_all(tmp_path: Path) -> None:
+def test_reload_that_changes_only_the_metrics_port_keeps_all_listeners(tmp_path: Path) -> None:
     """Otherwise Gunicorn would bind the S3 port again while its own workers still hold it, fail, and exit."""
     server, ports = Configured(tmp_path / "data", workers=2), [free_port(), free_port()]
     text = 'observability: {metrics_bind: "127.0.0.1:%d"}'

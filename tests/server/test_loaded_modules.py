@@ -30,7 +30,7 @@ IMPORT_LINE = re.compile(r"^import time:\s+\d+ \|\s+\d+ \|\s+(\S+)$", re.MULTILI
 SAYS_WHAT_IT_LOADS = {"PYTHONPROFILEIMPORTTIME": "1"}
 
 
-def test_an_embedded_server_loads_nothing_that_it_does_not_use(start_server: StartServer) -> None:
+def test_default_server_imports_no_unneeded_modules(start_server: StartServer) -> None:
     server = start_server(environ=SAYS_WHAT_IT_LOADS)
     use(server)
     loaded = {name for module in modules(server.log()) for name in with_parents(module)}
@@ -39,7 +39,7 @@ def test_an_embedded_server_loads_nothing_that_it_does_not_use(start_server: Sta
 
 
 @pytest.mark.full
-def test_a_lone_worker_leaves_flask_until_a_request_needs_it(start_server: StartServer) -> None:
+def test_single_worker_imports_flask_on_first_use(start_server: StartServer) -> None:
     """The probes that `start_server` waits for do not need Flask."""
     server = start_server(environ=SAYS_WHAT_IT_LOADS)
     assert "flask" not in modules(server.log())
@@ -48,7 +48,7 @@ def test_a_lone_worker_leaves_flask_until_a_request_needs_it(start_server: Start
 
 
 @pytest.mark.full
-def test_workers_that_share_the_masters_memory_load_nothing_themselves(start_server: StartServer) -> None:
+def test_modules_are_imported_before_the_fork_with_several_workers(start_server: StartServer) -> None:
     server = start_server(environ=SAYS_WHAT_IT_LOADS, workers=2)
     use(server)
     before, _, after = server.log().partition(FORKED)
@@ -57,7 +57,7 @@ def test_workers_that_share_the_masters_memory_load_nothing_themselves(start_ser
 
 
 @pytest.mark.full
-def test_requests_that_need_flask_at_the_same_time_are_all_answered(start_server: StartServer) -> None:
+def test_concurrent_requests_are_served_while_flask_is_first_imported(start_server: StartServer) -> None:
     """The first requests that need Flask arrive together, while fast path requests continue."""
     server = start_server()
     together = threading.Barrier(2 * CLIENTS)

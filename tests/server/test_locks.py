@@ -36,7 +36,7 @@ def ticking() -> Iterator[float]:
     return itertools.count(0.0, 2.0)
 
 
-def test_workers_of_one_server_share(claimed: Path) -> None:
+def test_workers_of_one_server_share_the_lock(claimed: Path) -> None:
     first, second = DataLock(claimed), DataLock(claimed)
     first.share("a1")
     second.share("a1")
@@ -45,18 +45,18 @@ def test_workers_of_one_server_share(claimed: Path) -> None:
     second.release()
 
 
-def test_another_servers_worker_is_refused(claimed: Path) -> None:
+def test_worker_of_another_server_is_denied_the_lock(claimed: Path) -> None:
     with pytest.raises(DataLocked, match="belongs to another server.*process 4242"):
         DataLock(claimed).share("b2")
 
 
-def test_a_tool_may_share_with_whoever_serves(claimed: Path) -> None:
+def test_tool_can_share_the_lock_with_any_server(claimed: Path) -> None:
     lock = DataLock(claimed)
     lock.share(None)
     lock.release()
 
 
-def test_recovery_is_refused_while_a_worker_lives_and_names_it(claimed: Path) -> None:
+def test_recovery_fails_and_names_the_worker_that_holds_the_lock(claimed: Path) -> None:
     worker = DataLock(claimed)
     worker.share("a1")
     clock = ticking()
@@ -67,7 +67,7 @@ def test_recovery_is_refused_while_a_worker_lives_and_names_it(claimed: Path) ->
     worker.release()
 
 
-def test_recovery_waits_for_the_last_of_a_dead_master(claimed: Path) -> None:
+def test_recovery_waits_for_an_orphaned_worker_to_release_the_lock(claimed: Path) -> None:
     orphan = DataLock(claimed)
     orphan.share("a1")
 
@@ -106,7 +106,7 @@ def test_a_lock_ends_with_its_process_and_is_not_inherited(claimed: Path) -> Non
             os.killpg(holder.pid, signal.SIGKILL)
 
 
-def test_the_kernels_table_is_read(tmp_path: Path) -> None:
+def test_lock_holders_are_parsed_from_the_kernel_lock_table(tmp_path: Path) -> None:
     table = tmp_path / "locks"
     table.write_text(
         "1: POSIX  ADVISORY  WRITE 11 fe:01:77 0 EOF\n"
@@ -134,7 +134,7 @@ def lock_of(server: RunningServer) -> Path:
     return server.data_dir / ".lock"
 
 
-def test_a_second_server_on_the_same_data_is_refused_by_name(start_server: StartServer) -> None:
+def test_second_server_on_the_same_data_fails_and_reports_the_lock_holder(start_server: StartServer) -> None:
     start_twice(start_server)
 
 
@@ -165,7 +165,7 @@ def kill_the_master_alone(server: RunningServer) -> None:
 
 
 @pytest.mark.full
-def test_a_killed_worker_takes_the_lock_again(start_server: StartServer) -> None:
+def test_replacement_of_a_killed_worker_serves_requests(start_server: StartServer) -> None:
     server = start_server(*LOCAL)
     (worker,) = server.worker_pids()
     os.kill(worker, signal.SIGKILL)

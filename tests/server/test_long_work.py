@@ -60,14 +60,16 @@ def zeros(mib: int) -> bytes:
     return bz2.compress(entry(tarfile.REGTYPE)) + bz2.compress(bytes(8 << 20)) * (mib // 8)
 
 
-def test_only_a_short_archive_is_unpacked_for_a_client_that_has_left(own: RunningServer, s3: Any, bucket: str) -> None:
+def test_client_disconnect_aborts_unpacking_a_large_archive_but_not_a_small_one(
+    own: RunningServer, s3: Any, bucket: str
+) -> None:
     """The test fails if the server never checks for a disconnect, and also if it checks from the first byte on."""
     assert b"closed the connection" in answer_after_leaving(own, Draft("PUT", f"/{bucket}/t", UNPACK, zeros(32)))
     assert s3.list_objects_v2(Bucket=bucket)["KeyCount"] == 0
     assert b" 200 " in answer_after_leaving(own, Draft("PUT", f"/{bucket}/t", UNPACK, tar([("1", b"")])))
 
 
-def test_downloads_end_when_their_client_has_left(own: RunningServer, s3: Any, bucket: str) -> None:
+def test_archive_downloads_stop_when_the_client_disconnects(own: RunningServer, s3: Any, bucket: str) -> None:
     """The test fails without `_while_connected`.
 
     The GET also fails if the body reader has no reference to its connection.
@@ -84,7 +86,7 @@ def test_downloads_end_when_their_client_has_left(own: RunningServer, s3: Any, b
 
 
 @pytest.mark.full
-def test_a_user_with_many_policies_reads_an_object_that_is_in_memory(own: RunningServer, s3: Any, bucket: str) -> None:
+def test_user_with_many_policies_can_read_a_cached_object(own: RunningServer, s3: Any, bucket: str) -> None:
     """A cached read starts in an event loop callback. The test fails if `Yielder` tries to wait there."""
     keys = {"aws_access_key_id": own.access_key, "aws_secret_access_key": own.secret_key}
     iam, user = boto3.client("iam", "us-east-1", endpoint_url=own.endpoint, **keys), fresh_name()

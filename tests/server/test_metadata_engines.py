@@ -68,7 +68,7 @@ def replace_worker_without_metadata(server: RunningServer) -> int:
 
 
 @pytest.mark.full
-def test_a_server_waits_for_its_database_and_outlives_it(start_server: StartServer, database: Database) -> None:
+def test_server_waits_for_its_database_and_survives_an_outage(start_server: StartServer, database: Database) -> None:
     database.kill9()
     server = start_server(environ=database.environ, workers=2, wait=False)
     assert eventually(lambda: f"waiting for the metadata: {DATABASES[type(database)]}" in server.log())
@@ -93,7 +93,7 @@ def test_a_server_waits_for_its_database_and_outlives_it(start_server: StartServ
 
 
 @pytest.mark.full
-def test_a_server_that_is_stopped_while_it_waits_leaves_no_process_waiting(start_server: StartServer) -> None:
+def test_stopping_the_server_ends_the_wait_for_the_database(start_server: StartServer) -> None:
     """A leftover process would lock the next server out of the data directory."""
     away = {"BLEEPSTORE_METADATA_ENGINE": "raft", "BLEEPSTORE_METADATA_RAFT_URLS": f"http://127.0.0.1:{free_port()}"}
     server = start_server(environ=away, workers=1, wait=False)
@@ -103,7 +103,7 @@ def test_a_server_that_is_stopped_while_it_waits_leaves_no_process_waiting(start
 
 
 @pytest.mark.full
-def test_a_worker_starts_while_the_database_is_away(start_server: StartServer, database: Database) -> None:
+def test_worker_starts_while_the_database_is_unavailable(start_server: StartServer, database: Database) -> None:
     """Gunicorn would stop the whole server if the worker failed to boot.
 
     The object is too large to be stored inline, so it needs the backend.
@@ -125,7 +125,7 @@ def test_a_worker_starts_while_the_database_is_away(start_server: StartServer, d
 
 
 @pytest.mark.full
-def test_a_worker_starts_while_a_service_throttles(start_server: StartServer, tmp_path: Path) -> None:
+def test_worker_starts_while_dynamodb_throttles_requests(start_server: StartServer, tmp_path: Path) -> None:
     variable = "BLEEPSTORE_METADATA_DYNAMODB_ENDPOINT_URL"
     with engines.running("dynamodb", tmp_path) as variables, FaultProxy(variables[variable]) as proxy:
         server = start_server(environ={**variables, variable: proxy.url})
@@ -185,7 +185,7 @@ def test_two_servers_share_metadata(start_server: StartServer, database: Databas
     indirect=["database"],
 )
 @pytest.mark.full
-def test_a_backup_is_refused_and_says_what_to_use(
+def test_backup_of_an_unsupported_engine_fails_with_advice(
     start_server: StartServer, database: Database, tmp_path: Path, engine: str, advice: str
 ) -> None:
     server = start_server(environ={**database.environ, "BLEEPSTORE_METADATA_ENGINE": engine})
@@ -195,7 +195,7 @@ def test_a_backup_is_refused_and_says_what_to_use(
         run(server, "backup", str(tmp_path / "backup"))
 
 
-def test_commands_are_refused_while_a_server_uses_the_files(start_server: StartServer) -> None:
+def test_fsck_is_rejected_while_a_server_uses_the_local_engine(start_server: StartServer) -> None:
     server = start_server(environ={"BLEEPSTORE_METADATA_ENGINE": "local"})
     with pytest.raises(AssertionError, match=r"another process uses the metadata in .*Stop the server first"):
         run(server, "fsck")

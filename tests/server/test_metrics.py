@@ -63,7 +63,7 @@ def _wait_for_count(server: RunningServer, operation: str, count: int) -> None:
     wait_until(lambda: _labelled(scrape(server), "s3_operations_total", **labels) >= count, f"{count} of {operation}")
 
 
-def test_a_day_of_a_bucket_is_in_the_counts(start_server: StartServer) -> None:
+def test_typical_workload_is_reflected_in_the_metrics(start_server: StartServer) -> None:
     launched_s = time.time()
     server = start_server(workers=2)
     client = server.client()
@@ -97,7 +97,7 @@ def test_a_day_of_a_bucket_is_in_the_counts(start_server: StartServer) -> None:
 
 
 @pytest.mark.full
-def test_a_request_that_waits_is_in_flight(server: RunningServer) -> None:
+def test_unfinished_request_is_counted_as_in_flight(server: RunningServer) -> None:
     server.client().create_bucket(Bucket="counted")
     asked = ask(server, "PUT", "/counted/slow", b"abcd").data
     wire = Wire(server.port)
@@ -110,7 +110,7 @@ def test_a_request_that_waits_is_in_flight(server: RunningServer) -> None:
 
 
 @pytest.mark.full
-def test_refusals_are_counted_by_reason(start_server: StartServer) -> None:
+def test_rejections_are_counted_by_reason(start_server: StartServer) -> None:
     server = start_server("--server.limits.header_timeout_s", "1")
     bad = connect_with(server, b"GET / HTTP/1.1\r\nBad header\r\n\r\n")
     with bad, connect_with(server, b"GET / HT") as silent:
@@ -123,7 +123,7 @@ def test_refusals_are_counted_by_reason(start_server: StartServer) -> None:
 
 
 @pytest.mark.full
-def test_a_full_server_says_so(start_server: StartServer) -> None:
+def test_reaching_the_connection_limit_is_counted(start_server: StartServer) -> None:
     server = start_server("--server.limits.worker_connections", "2", "--server.limits.header_timeout_s", str(NEVER_S))
     begin, end = b"GET /metrics HTTP/1.1\r\n", b"Host: localhost\r\n\r\n"
     with Wire(server.port) as scraper, Wire(server.port) as other:
@@ -141,7 +141,7 @@ def test_a_full_server_says_so(start_server: StartServer) -> None:
 
 
 @pytest.mark.full
-def test_strangers_make_no_labels(server: RunningServer) -> None:
+def test_anonymous_requests_cannot_create_arbitrary_labels(server: RunningServer) -> None:
     """Anonymous clients send arbitrary methods, paths and bucket names."""
     wire = Wire(server.port)
     for number in range(150):
@@ -167,7 +167,7 @@ def test_strangers_make_no_labels(server: RunningServer) -> None:
 
 
 @pytest.mark.full
-def test_buckets_beyond_the_limit_are_others(start_server: StartServer) -> None:
+def test_buckets_beyond_the_label_limit_share_the_other_label(start_server: StartServer) -> None:
     server = start_server("--observability.bucket_labels_max", "3", workers=2)
     client = server.client()
     for number in range(8):
@@ -184,7 +184,7 @@ def test_buckets_beyond_the_limit_are_others(start_server: StartServer) -> None:
 
 
 @pytest.mark.full
-def test_a_dead_workers_gauges_are_gone_and_its_counts_are_not(server: RunningServer) -> None:
+def test_dead_workers_gauges_are_dropped_and_its_counters_are_kept(server: RunningServer) -> None:
     client = server.client()
     client.create_bucket(Bucket="counted")
     wait_for_workers(server)
@@ -203,7 +203,7 @@ def test_a_dead_workers_gauges_are_gone_and_its_counts_are_not(server: RunningSe
 
 
 @pytest.mark.full
-def test_a_worker_that_stands_still_is_late(server: RunningServer) -> None:
+def test_hub_lag_grows_for_a_paused_worker(server: RunningServer) -> None:
     """A stopped worker cannot report anything, but its lag must still grow, while the other worker's does not."""
     lags_with_one_halted(server)
 
@@ -221,7 +221,7 @@ def lags_with_one_halted(server: RunningServer) -> list[float]:
 
 
 @pytest.mark.full
-def test_counts_never_go_back_across_reloads_and_deaths(server: RunningServer) -> None:
+def test_counters_never_decrease_across_reloads_and_worker_kills(server: RunningServer) -> None:
     client = server.client(retries={"max_attempts": 4})
     client.create_bucket(Bucket="counted")
     before = _counters(scrape(server))
@@ -254,7 +254,7 @@ def _counters(text: str) -> dict[str, float]:
     return {name: float(value) for name, value in found if not name.startswith(gauges)}
 
 
-def test_every_family_is_there_from_the_start(unused: RunningServer) -> None:
+def test_every_metric_family_is_exposed_from_startup(unused: RunningServer) -> None:
     text = scrape(unused)
     for family in FAMILIES:
         kind, name = family.kind, PREFIX + family.name
@@ -271,7 +271,7 @@ def test_every_family_is_well_formed(unused: RunningServer) -> None:
     assert ours == []
 
 
-def test_openmetrics_is_given_to_those_who_ask_for_it(unused: RunningServer) -> None:
+def test_openmetrics_format_is_returned_on_request(unused: RunningServer) -> None:
     asked = urllib.request.Request(
         f"{unused.endpoint}/metrics", headers={"Accept": "application/openmetrics-text; version=1.0.0"}
     )

@@ -95,7 +95,7 @@ def test_the_bucket_page_has_usage_and_requests(used: RunningServer) -> None:
     assert value(samples, "bucket_requests_4xx_errors_total", bucket="photos", api="getobject") == 1
 
 
-def test_every_family_is_typed_by_its_own_name_and_names_the_server(used: RunningServer) -> None:
+def test_every_family_has_one_type_line_and_a_server_label(used: RunningServer) -> None:
     for name in ("cluster", "node", "bucket"):
         text = ask(used.port, f"/minio/v2/metrics/{name}")[2].decode()
         typed = re.findall(r"^# TYPE (\S+)", text, re.MULTILINE)
@@ -107,7 +107,7 @@ def test_every_family_is_typed_by_its_own_name_and_names_the_server(used: Runnin
 
 
 @pytest.mark.full
-def test_the_token_is_ours_and_without_one_any_is_let_in(start_server: StartServer) -> None:
+def test_bearer_token_is_checked_only_if_a_metrics_token_is_configured(start_server: StartServer) -> None:
     path = "/minio/v2/metrics/cluster"
     free = start_server(*IN_MEMORY)
     assert status(free.port, path) == status(free.port, path, headers=bearer("eyJhbGciOi.of.mc")) == 200
@@ -118,6 +118,6 @@ def test_the_token_is_ours_and_without_one_any_is_let_in(start_server: StartServ
 
 
 @pytest.mark.full
-def test_switched_off_nothing_is_there(start_server: StartServer) -> None:
+def test_minio_metrics_return_404_when_metrics_are_disabled(start_server: StartServer) -> None:
     server = start_server(*IN_MEMORY, "--observability.metrics", "false")
     assert status(server.port, "/minio/v2/metrics/node") == 404

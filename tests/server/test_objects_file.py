@@ -12,7 +12,7 @@ from tests.support.servers import RunningServer
 BODY = os.urandom(100_000)
 
 
-def test_the_file_alone_has_every_object_after_a_stop(tmp_path: Path) -> None:
+def test_database_file_alone_has_every_object_after_a_clean_shutdown(tmp_path: Path) -> None:
     server = RunningServer(tmp_path / "data", args=("--storage.backend", "sqlite"))
     try:
         client = server.start().client()

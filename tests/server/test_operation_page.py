@@ -72,7 +72,9 @@ def test_objects_pass_through_the_proxy(client: Callable[..., Any]) -> None:
     assert s3.list_objects_v2(Bucket="photos")["KeyCount"] == 3
 
 
-def test_the_proxys_word_for_tls_counts(client: Callable[..., Any], server: RunningServer) -> None:
+def test_tls_terminated_at_the_proxy_counts_as_secure_transport(
+    client: Callable[..., Any], server: RunningServer
+) -> None:
     policy = {
         "Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/*",
         "Condition": {"Bool": {"aws:SecureTransport": "false"}},

@@ -41,7 +41,7 @@ def _has_hub(pid: int) -> bool:
     return len([target for target in targets(pid) if "eventpoll" in target]) == 1
 
 
-def test_a_worker_is_set_up_as_designed(app_server: AppServer) -> None:
+def test_worker_sets_the_switch_interval_freezes_gc_and_is_not_monkey_patched(app_server: AppServer) -> None:
     inside = app_server.get("/process").json
     assert inside["switch_interval_s"] == 0.0005
     assert inside["frozen"] > 1_000
@@ -51,7 +51,7 @@ def test_a_worker_is_set_up_as_designed(app_server: AppServer) -> None:
 # -- Stopping ----------------------------------------------------------------------------------------------------
 
 
-def test_sigterm_finishes_what_is_in_flight_and_nothing_else(start_app: StartApp, tmp_path: Path) -> None:
+def test_sigterm_finishes_in_flight_requests_and_closes_idle_connections(start_app: StartApp, tmp_path: Path) -> None:
     """R-32: slow responses, long downloads and half-sent uploads complete. Idle connections close immediately."""
     stop_in_flight(start_app(workers=2), tmp_path / "released")
 
@@ -87,7 +87,7 @@ def stop_in_flight(server: AppServer, file: Path, until_closed: Timed = UNTIMED,
             assert server.wait() == 0, "the end comes with the last answer, not with the deadline"
 
 
-def test_what_waits_in_the_backlog_is_still_served(start_app: StartApp, opened: ExitStack) -> None:
+def test_connections_in_the_backlog_are_served_during_shutdown(start_app: StartApp, opened: ExitStack) -> None:
     """Closing a listener resets the connections in its backlog, even if their clients have already sent requests."""
     server = start_app()
     (pid,) = server.worker_pids()
@@ -107,7 +107,7 @@ def _is_pending(pid: int, signal_number: int) -> bool:
     return bool(int(mask, 16) >> (signal_number - 1) & 1)
 
 
-def test_a_request_that_takes_too_long_does_not_hold_the_stop(start_app: StartApp) -> None:
+def test_shutdown_aborts_a_request_that_exceeds_the_timeout(start_app: StartApp) -> None:
     """The worker gives up after half of the one-second timeout.
 
     The test first signals only the worker, so that the master cannot be the one that ends it.
@@ -130,7 +130,7 @@ def interrupt(server: AppServer, pid: int, *, signal_number: int, view: str = "/
             wire.answer()
 
 
-def test_a_new_connection_may_still_bring_its_first_request(start_app: StartApp) -> None:
+def test_first_request_of_a_new_connection_is_served_during_shutdown(start_app: StartApp) -> None:
     server = start_app()
     with server.wire() as late:
         server.catch_up()
@@ -141,14 +141,14 @@ def test_a_new_connection_may_still_bring_its_first_request(start_app: StartApp)
     assert server.wait() == 0
 
 
-def test_a_new_connection_that_stays_silent_does_not_hold_the_stop(start_app: StartApp) -> None:
+def test_silent_new_connection_does_not_block_shutdown(start_app: StartApp) -> None:
     server = start_app(limits={"fresh_grace_ms": SHORT_MS})
     with server.wire() as never:
         assert server.terminate() == 0
         assert never.is_closed()
 
 
-def test_sigint_ends_at_once(start_app: StartApp) -> None:
+def test_sigint_stops_the_server_immediately(start_app: StartApp) -> None:
     server = start_app()
     interrupt(server, server.pid, signal_number=signal.SIGINT)
     assert server.wait() == 0
@@ -179,7 +179,7 @@ def kill_workers(server: AppServer, timed: Timed = UNTIMED) -> None:
         assert is_alive(survivor)
 
 
-def test_workers_end_with_their_master_at_once(start_app: StartApp) -> None:
+def test_workers_exit_immediately_when_the_master_dies(start_app: StartApp) -> None:
     """No orphaned worker keeps the port from the next server.
 
     Workers notice without waiting for their next heartbeat.
@@ -198,7 +198,7 @@ def kill_the_master(server: AppServer) -> None:
 
 
 @pytest.mark.full
-def test_a_worker_that_stands_still_is_replaced(start_app: StartApp) -> None:
+def test_hung_worker_is_replaced(start_app: StartApp) -> None:
     stand_still(start_app(settings={"timeout": 2}))
 
 
@@ -211,7 +211,7 @@ def stand_still(server: AppServer) -> None:
     assert eventually(partial(_has_workers, server, 1, pid))
 
 
-def test_a_worker_that_is_aborted_says_where_it_stood(start_app: StartApp) -> None:
+def test_aborted_worker_logs_its_stack_trace(start_app: StartApp) -> None:
     """The master sends SIGABRT when a worker's heartbeat has stopped."""
     server = start_app()
     interrupt(server, *server.worker_pids(), signal_number=signal.SIGABRT, view="/stuck")
@@ -231,7 +231,7 @@ def _has_workers(server: AppServer, count: int, gone: int) -> bool:
 # -- Signals ---------------------------------------------------------------------------------------------------
 
 
-def test_sigusr2_is_refused(app_server: AppServer) -> None:
+def test_sigusr2_is_logged_and_ignored(app_server: AppServer) -> None:
     pids = app_server.worker_pids()
     os.kill(app_server.pid, signal.SIGUSR2)
     assert eventually(lambda: "SIGUSR2" in app_server.log())
@@ -253,7 +253,7 @@ def test_sighup_replaces_the_workers_without_a_failed_request(start_app: StartAp
 
 
 @pytest.mark.parametrize("signal_number", [signal.SIGHUP, signal.SIGTTIN])
-def test_a_second_process_is_refused_where_the_engines_allow_one(shared_app: StartApp, signal_number: int) -> None:
+def test_signals_cannot_add_a_worker_with_a_single_process_engine(shared_app: StartApp, signal_number: int) -> None:
     server = shared_app(shared=False, workers=4)
     pids, refusals = server.worker_pids(), server.log().count("signal.refused")
     assert len(pids) == 1
@@ -275,7 +275,7 @@ def test_max_requests_is_honoured_without_a_failed_request(start_app: StartApp) 
 # -- Descriptors -----------------------------------------------------------------------------------------------
 
 
-def test_idle_connections_beyond_the_descriptors_are_survived(start_app: StartApp) -> None:
+def test_worker_survives_more_idle_connections_than_file_descriptors(start_app: StartApp) -> None:
     """R-17: with 256 file descriptors and 500 silent connections, a new client is still served."""
     flood(start_app(descriptors=256, limits={"evictable_after_ms": 0}))
 
@@ -292,7 +292,7 @@ def flood(server: AppServer, timed: Timed = UNTIMED) -> None:
     assert server.get("/x").json["pid"] == pid
 
 
-def test_busy_connections_are_never_given_up_for_new_ones(start_app: StartApp, opened: ExitStack) -> None:
+def test_busy_connections_are_never_evicted_for_new_ones(start_app: StartApp, opened: ExitStack) -> None:
     server = start_app(limits={"connections_max": 4, "evictable_after_ms": 0})
     with server.paused():  # so that no connection is idle before its request
         wires = [opened.enter_context(server.wire()) for _ in range(6)]

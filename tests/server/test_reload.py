@@ -105,7 +105,7 @@ def start(tmp_path: Path) -> Iterator[Start]:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_users_come_and_go_without_a_restart(start: Start, kind: type[Configured]) -> None:
+def test_reload_adds_and_removes_users(start: Start, kind: type[Configured]) -> None:
     server = start("ann", "bob", kind=kind, workers=2)
     server.client().create_bucket(Bucket="kept")
     assert [server.answer(user) for user in ("ann", "bob", "eve")] == ["", "", "InvalidAccessKeyId"]
@@ -124,7 +124,7 @@ class WithEnvFile(Configured):
 
 
 @pytest.mark.full
-def test_minios_file_of_variables_may_appear_but_not_vanish(start: Start) -> None:
+def test_reload_accepts_a_new_minio_env_file_but_rejects_its_removal(start: Start) -> None:
     server = start("ann", kind=WithEnvFile)
     server.reload()
     file = server.file.with_name("env")
@@ -135,7 +135,7 @@ def test_minios_file_of_variables_may_appear_but_not_vanish(start: Start) -> Non
 
 
 @pytest.mark.full
-def test_an_upload_that_has_begun_ends_well(start: Start) -> None:
+def test_upload_in_progress_completes_across_a_reload(start: Start) -> None:
     server = start("ann")
     client = server.client_of("ann")
     client.create_bucket(Bucket="slow")
@@ -169,7 +169,7 @@ def test_an_open_connection_does_not_keep_a_removed_key_alive(start: Start) -> N
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.full
-def test_a_file_that_cannot_be_used_changes_nothing(start: Start, kind: type[Configured]) -> None:
+def test_reload_with_an_invalid_file_keeps_the_old_configuration(start: Start, kind: type[Configured]) -> None:
     server, user = start("ann", kind=kind), "ann"
     for text, reason, successor in (
         ("auth: {users: [{name: ann", "is not valid YAML", "bob"),
@@ -186,7 +186,7 @@ def test_a_file_that_cannot_be_used_changes_nothing(start: Start, kind: type[Con
 
 
 @pytest.mark.full
-def test_a_broken_certificate_changes_nothing(start: Start, tmp_path: Path) -> None:
+def test_reload_with_a_broken_certificate_keeps_the_old_configuration(start: Start, tmp_path: Path) -> None:
     both = self_signed(tmp_path)
     server = start("ann")
     server.configure("bob", more=f"server: {{tls: {{cert_file: {both}, key_file: {server.file}}}}}")
@@ -195,7 +195,7 @@ def test_a_broken_certificate_changes_nothing(start: Start, tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_reload_moves_no_data(start: Start, kind: type[Configured], tmp_path: Path) -> None:
+def test_reload_does_not_change_the_data_location(start: Start, kind: type[Configured], tmp_path: Path) -> None:
     """A new data location must be locked and recovered first, which only happens at start-up."""
     server = start("ann", kind=kind)
     server.client().create_bucket(Bucket="kept")

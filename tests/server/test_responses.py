@@ -67,7 +67,7 @@ def test_a_body_of_unknown_length_is_chunked_or_ends_the_connection(app_server: 
         assert (answer.header("connection"), answer.body) == ("close", b"x" * 15)
 
 
-def test_many_small_pieces_arrive_as_declared(app_server: AppServer) -> None:
+def test_body_of_many_small_chunks_arrives_intact(app_server: AppServer) -> None:
     assert app_server.get("/pieces?count=20000&size=7").body == b"x" * 140_000
 
 
@@ -78,7 +78,7 @@ def test_a_body_that_is_too_short_closes_the_connection(app_server: AppServer) -
             wire.answer()
 
 
-def test_a_body_that_is_too_long_is_cut_and_closes_the_connection(app_server: AppServer) -> None:
+def test_body_that_is_too_long_is_truncated_and_closes_the_connection(app_server: AppServer) -> None:
     with app_server.wire() as wire:
         wire.send(get("/pieces?count=5&size=10&declared=30") + get("/x"))
         assert wire.answer().body == b"x" * 30
@@ -86,7 +86,7 @@ def test_a_body_that_is_too_long_is_cut_and_closes_the_connection(app_server: Ap
 
 
 @pytest.mark.parametrize("declared", ["1000000", ""])
-def test_a_body_that_fails_on_the_way_never_looks_finished(app_server: AppServer, declared: str) -> None:
+def test_body_that_fails_mid_stream_never_looks_complete(app_server: AppServer, declared: str) -> None:
     with app_server.wire() as wire:
         wire.send(get(f"/pieces?count=10&size=100000&fail=5&declared={declared}"))
         with pytest.raises(Truncated):
@@ -96,7 +96,7 @@ def test_a_body_that_fails_on_the_way_never_looks_finished(app_server: AppServer
 @pytest.mark.parametrize("path", ["/boom", "/pieces?count=3&size=1&fail=0", "/bare?status=200+OK&x=a%0D%0Ab%3A+c",
                                   "/bare?status=200+OK&x=a%00", "/bare?status=200+OK&x=%E2%82%AC",
                                   "/bare?status=200+OK&content-length=ten"])  # fmt: skip
-def test_a_fault_of_the_application_is_an_internal_error(app_server: AppServer, path: str) -> None:
+def test_application_fault_returns_internal_error(app_server: AppServer, path: str) -> None:
     """S-18: a header value can never inject a line of its own."""
     if "x=%E2" not in path:  # the others are Latin-1, as PEP 3333 requires
         path = path.replace("%0D%0A", "%0d%0a")
@@ -184,7 +184,7 @@ def large_answer(target: str, directory: Path) -> bytes:
 
 
 @pytest.mark.parametrize("target", LARGE_ANSWERS)
-def test_a_reader_that_stops_keeps_nobody_waiting(app_server: AppServer, tmp_path: Path, target: str) -> None:
+def test_stalled_reader_does_not_block_other_clients(app_server: AppServer, tmp_path: Path, target: str) -> None:
     """R-19."""
     with app_server.wire() as wire:
         wire.send(large_answer(target, tmp_path))
@@ -194,7 +194,7 @@ def test_a_reader_that_stops_keeps_nobody_waiting(app_server: AppServer, tmp_pat
 
 
 @pytest.mark.parametrize("target", LARGE_ANSWERS)
-def test_a_reader_that_stops_is_cut(shared_app: StartApp, tmp_path: Path, target: str) -> None:
+def test_stalled_reader_is_disconnected(shared_app: StartApp, tmp_path: Path, target: str) -> None:
     """R-19: the server aborts a response that makes no progress for the stall timeout."""
     server = shared_app(limits={"send_stall_ms": SHORT_MS})
     with takes_at_least(SHORT_S):
@@ -216,7 +216,7 @@ def stop_reading(server: AppServer, request: bytes) -> None:
 
 
 @pytest.mark.parametrize("size", [0, 1, 8_192, 8_193, 65_536, 300_001])
-def test_answers_that_are_here_as_a_whole_arrive_whole(app_server: AppServer, size: int) -> None:
+def test_buffered_responses_arrive_intact_when_the_socket_fills_up(app_server: AppServer, size: int) -> None:
     """This includes a socket that fills up mid-response: the client requests more than fits before reading anything."""
     count = min(150, 1 + 12_000_000 // (size + 200))
     expected = b"".join(b"%08d" % number for number in range(size // 8 + 1))[:size]
@@ -229,7 +229,7 @@ def test_answers_that_are_here_as_a_whole_arrive_whole(app_server: AppServer, si
             assert wire.answer().body == expected
 
 
-def test_a_slow_reader_that_goes_on_gets_everything(app_server: AppServer, tmp_path: Path) -> None:
+def test_slow_but_steady_reader_gets_the_whole_response(app_server: AppServer, tmp_path: Path) -> None:
     read_slowly(app_server, tmp_path, pause_s=0.001)
 
 

@@ -122,7 +122,7 @@ def test_only_the_largest_buckets_have_labels_and_the_rest_are_summed(start_serv
 
 
 @pytest.mark.full
-def test_what_the_files_and_the_disk_have_is_told(start_server: StartServer) -> None:
+def test_database_file_sizes_and_disk_usage_are_reported(start_server: StartServer) -> None:
     server = start_server()
     server.client().create_bucket(Bucket="photos")
     for metric, name in (("sqlite_db_bytes", "metadata.db"), ("sqlite_wal_bytes", "metadata.db-wal")):
@@ -139,14 +139,14 @@ def test_what_the_files_and_the_disk_have_is_told(start_server: StartServer) -> 
 
 
 @pytest.mark.full
-def test_an_engine_without_files_has_none_of_their_metrics(start_server: StartServer) -> None:
+def test_memory_engine_reports_no_sqlite_file_metrics(start_server: StartServer) -> None:
     names = {name for name, _ in scraped(start_server(*IN_MEMORY))}
     assert not names & {"sqlite_db_bytes", "sqlite_wal_bytes"}
     assert "buckets_total" in names
 
 
 @pytest.mark.full
-def test_the_processes_are_the_workers_that_live(start_server: StartServer) -> None:
+def test_process_metrics_describe_the_live_workers(start_server: StartServer) -> None:
     launched_s = time.time()
     server = start_server(workers=2)
     assert eventually(lambda: single(scraped(server), "workers") == 2 and any(map(cpu_s, server.worker_pids())))
@@ -179,7 +179,7 @@ def _peak_bytes(pid: int) -> int:
 
 
 @pytest.mark.full
-def test_many_scrapes_at_once_are_answered_and_requests_go_on(start_server: StartServer) -> None:
+def test_concurrent_scrapes_succeed_and_do_not_block_requests(start_server: StartServer) -> None:
     server = start_server()
     server.client().create_bucket(Bucket="photos")
     answers: list[dict[Sample, float]] = []
@@ -195,7 +195,7 @@ def test_many_scrapes_at_once_are_answered_and_requests_go_on(start_server: Star
 
 
 @pytest.mark.full
-def test_a_reading_that_fails_takes_nothing_else_with_it(start_server: StartServer) -> None:
+def test_failure_to_read_one_metric_does_not_affect_the_others(start_server: StartServer) -> None:
     server = start_server()
     server.client().create_bucket(Bucket="photos")
     (server.data_dir / "objects").rename(server.data_dir / "gone")
@@ -206,7 +206,7 @@ def test_a_reading_that_fails_takes_nothing_else_with_it(start_server: StartServ
 
 
 @pytest.mark.full
-def test_usage_is_what_can_be_listed_after_a_storm_with_deaths(start_server: StartServer) -> None:
+def test_usage_matches_the_listing_after_concurrent_writes_and_worker_kills(start_server: StartServer) -> None:
     """Two workers write to the same buckets, and are killed one after another while they commit."""
     server = start_server(workers=2)
     s3 = server.client()

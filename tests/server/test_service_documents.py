@@ -14,7 +14,7 @@ def read(server: RunningServer, path: str) -> str:
         return str(answer.read().decode())
 
 
-def test_the_parts_have_the_name_that_most_tools_look_for(server: RunningServer) -> None:
+def test_health_lists_its_components_under_both_checks_and_components(server: RunningServer) -> None:
     document = json.loads(read(server, "/health"))
     assert document["checks"].keys() == {"metadata", "storage"}
     assert document["checks"] == document["components"]

@@ -45,7 +45,7 @@ def operations(server: RunningServer, operation: str) -> float:
 @pytest.mark.parametrize(
     "path", ["/health", "/healthz", "/readyz", "/metrics", "/_health", "/_ready", "/_metrics", "/openapi.json", "/docs"]
 )
-def test_service_paths_answer_without_a_signature(server: RunningServer, path: str) -> None:
+def test_service_paths_need_no_signature(server: RunningServer, path: str) -> None:
     status, _, body = fetch(server, path)
     assert status == 200
     assert body
@@ -55,13 +55,13 @@ def test_service_paths_answer_without_a_signature(server: RunningServer, path: s
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD", "PUT", "POST", "DELETE"])
-def test_nothing_else_is_below_the_services_prefix(server: RunningServer, method: str) -> None:
+def test_unknown_paths_under_the_service_prefix_return_404(server: RunningServer, method: str) -> None:
     for path in ("/.bleepstore/", "/.bleepstore/x", "/.bleepstore/x/y?acl"):
         assert fetch(server, path, method)[0] == 404
     assert "Traceback" not in server.log()
 
 
-def test_buckets_may_bear_the_names_of_service_paths(server: RunningServer) -> None:
+def test_buckets_may_be_named_like_service_paths(server: RunningServer) -> None:
     """Signed requests go to S3 whatever their path. So do all other methods and all longer paths."""
     client = server.client()
     for name in ("health", "metrics", "docs"):
@@ -76,7 +76,7 @@ def test_buckets_may_bear_the_names_of_service_paths(server: RunningServer) -> N
 
 
 @pytest.mark.full
-def test_a_killed_worker_loses_no_count(start_server: StartServer) -> None:
+def test_counters_survive_a_killed_worker(start_server: StartServer) -> None:
     server = start_server(*IN_MEMORY)
     for _ in range(7):
         server.client().list_buckets()
@@ -95,13 +95,13 @@ def replace_worker(server: RunningServer) -> None:
 
 
 @pytest.mark.full
-def test_what_is_switched_off_is_not_answered(start_server: StartServer) -> None:
+def test_disabled_health_and_metrics_paths_return_404(start_server: StartServer) -> None:
     server = start_server(*IN_MEMORY, "--observability.metrics", "false", "--observability.health_check", "false")
     for path in ("/health", "/healthz", "/readyz", "/metrics"):
         assert fetch(server, path)[0] == 404
 
 
-def test_log_lines_hold_no_signature_and_no_secret(start_server: StartServer) -> None:
+def test_log_contains_no_signature_and_no_secret(start_server: StartServer) -> None:
     """S-14, checked for presigned, signed and rejected requests."""
     server = start_server(*IN_MEMORY)
     client = server.client(signature_version="s3v4")

@@ -47,19 +47,19 @@ def cgroup(root: Path, files: dict[str, str]) -> Path:
         ({"cpu/cpu.cfs_quota_us": "50000\n", "cpu/cpu.cfs_period_us": "0\n"}, 2, 2),
     ],
 )
-def test_auto_follows_quota_affinity_and_the_bound(
+def test_auto_worker_count_follows_cpu_quota_and_affinity_up_to_the_maximum(
     tmp_path: Path, files: dict[str, str], affinity: int, workers: int
 ) -> None:
     assert resolve_workers("auto", affinity, cgroup(tmp_path, files), shared=True) == workers
 
 
-def test_a_number_is_taken_as_it_is_and_unshared_engines_have_one_worker(tmp_path: Path) -> None:
+def test_explicit_worker_count_is_used_but_unshared_engines_get_one_worker(tmp_path: Path) -> None:
     assert resolve_workers(12, 2, tmp_path, shared=True) == 12
     assert resolve_workers(12, 2, tmp_path, shared=False) == 1
     assert resolve_workers("auto", 8, tmp_path, shared=False) == 1
 
 
-def test_what_must_be_off_is_off() -> None:
+def test_unwanted_gunicorn_features_are_disabled() -> None:
     settings = gunicorn_settings(load_config({"server.host": "127.0.0.1"}, {}), shared=True)
     assert settings["control_socket_disable"] is True
     assert settings["http_protocols"] == "h1"
@@ -75,7 +75,7 @@ def test_an_ipv6_address_is_bound_in_brackets() -> None:
     assert settings["bind"] == ["[::1]:9001"]
 
 
-def test_the_limits_are_the_operators() -> None:
+def test_configured_limits_reach_the_http_layer() -> None:
     config = load_config({"server.limits.keepalive_s": "7", "server.limits.body_min_bytes_per_s": "0"}, {})
     limits = gunicorn_settings(config, shared=True)["pre_fork"].__self__.limits
     assert (limits.idle_timeout_ms, limits.body_rate_min_bytes_per_s) == (7_000, 0)

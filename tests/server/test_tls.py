@@ -43,7 +43,7 @@ def secure_wire(secure_server: AppServer) -> Iterator[Wire]:
         yield wire
 
 
-def test_requests_bodies_and_pipelines(secure_wire: Wire) -> None:
+def test_request_bodies_and_pipelining_work_over_tls(secure_wire: Wire) -> None:
     body = random.Random(1).randbytes(3_000_000)
     secure_wire.send(get("/x", method="PUT", body=body) + get("/y"))
     answer = secure_wire.answer().json
@@ -52,7 +52,7 @@ def test_requests_bodies_and_pipelines(secure_wire: Wire) -> None:
     assert secure_wire.answer().json["target"] == "/y"
 
 
-def test_threads_take_in_a_body(secure_server: AppServer, secure_wire: Wire) -> None:
+def test_pool_threads_receive_a_tls_body_in_large_chunks(secure_server: AppServer, secure_wire: Wire) -> None:
     """TLS records that have already arrived are read several at a time."""
     body = random.Random(3).randbytes(3_000_017)
     begin(secure_wire, "/take", len(body))
@@ -65,7 +65,7 @@ def test_threads_take_in_a_body(secure_server: AppServer, secure_wire: Wire) -> 
     assert secure_wire.answer().json["target"] == "/y"
 
 
-def test_files_and_failing_bodies(secure_wire: Wire, tmp_path: Path) -> None:
+def test_files_arrive_intact_and_failing_bodies_are_truncated_over_tls(secure_wire: Wire, tmp_path: Path) -> None:
     content = random.Random(2).randbytes(4_000_000)
     (tmp_path / "file").write_bytes(content)
     secure_wire.send(get(f"/span?path={tmp_path}/file&offset=7&length=3999000"))
@@ -75,7 +75,7 @@ def test_files_and_failing_bodies(secure_wire: Wire, tmp_path: Path) -> None:
         secure_wire.answer()
 
 
-def test_expect_and_early_answers(secure_wire: Wire) -> None:
+def test_100_continue_and_early_responses_work_over_tls(secure_wire: Wire) -> None:
     secure_wire.send(get("/x", "Expect: 100-continue", "Content-Length: 5", method="PUT"))
     assert secure_wire.answer().status == 100
     secure_wire.send(b"hello")
@@ -84,14 +84,14 @@ def test_expect_and_early_answers(secure_wire: Wire) -> None:
     assert secure_wire.answer().header("connection") == "close"
 
 
-def test_a_silent_body_times_out(start_app: StartApp, certificate: str) -> None:
+def test_stalled_body_times_out(start_app: StartApp, certificate: str) -> None:
     server = start_app(certificate=certificate, limits={"body_stall_ms": SHORT_MS})
     with connect(server) as wire, takes_at_least(SHORT_S):
         wire.send(get("/x", "Content-Length: 5", method="PUT") + b"he")
         assert wire.answer().code == "RequestTimeout"
 
 
-def test_plain_http_on_the_tls_port_is_told_so(secure_server: AppServer) -> None:
+def test_plain_http_on_the_tls_port_gets_an_error_that_mentions_https(secure_server: AppServer) -> None:
     answer = secure_server.get("/x")
     assert (answer.status, answer.code) == (400, "BadRequest")
     assert b"HTTPS" in answer.body

@@ -88,7 +88,9 @@ def start(start_server: StartServer, collector: Collector, *args: str) -> Runnin
     return start_server("--observability.traces_endpoint_url", collector.endpoint, *args)
 
 
-def test_each_request_is_a_span_below_its_callers(start_server: StartServer, collector: Collector) -> None:
+def test_each_request_creates_a_span_under_the_callers_parent_span(
+    start_server: StartServer, collector: Collector
+) -> None:
     server = start(start_server, collector)
     s3 = server.client()
     s3.create_bucket(Bucket="photos")
@@ -130,7 +132,7 @@ def test_each_request_is_a_span_below_its_callers(start_server: StartServer, col
     ids=["name", "attributes", "the name wins", "empty is not set"],
 )
 @pytest.mark.full
-def test_opentelemetrys_variables_say_whose_spans_they_are(
+def test_otel_environment_variables_set_the_resource_attributes(
     start_server: StartServer, collector: Collector, environ: dict[str, str], expected: dict[str, str]
 ) -> None:
     """The expected values follow the "OpenTelemetry Environment Variable Specification"."""
@@ -142,7 +144,7 @@ def test_opentelemetrys_variables_say_whose_spans_they_are(
 
 
 @pytest.mark.full
-def test_the_collectors_ca_wins_over_that_of_requests(
+def test_otlp_certificate_takes_precedence_over_requests_ca_bundle(
     start_server: StartServer, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     own, other = (self_signed(tmp_path_factory.mktemp("ca"), LOOPBACK) for _ in range(2))
@@ -155,7 +157,9 @@ def test_the_collectors_ca_wins_over_that_of_requests(
 
 
 @pytest.mark.full
-def test_who_is_not_kept_is_not_sent(start_server: StartServer, collector: Collector) -> None:
+def test_zero_sampling_exports_only_requests_with_a_sampled_parent(
+    start_server: StartServer, collector: Collector
+) -> None:
     server = start(start_server, collector, "--observability.traces_sample_percent", "0")
     s3 = server.client()
     s3.create_bucket(Bucket="photos")
@@ -169,7 +173,7 @@ def test_who_is_not_kept_is_not_sent(start_server: StartServer, collector: Colle
 
 
 @pytest.mark.full
-def test_a_stop_sends_what_waits(start_server: StartServer, collector: Collector) -> None:
+def test_shutdown_flushes_pending_spans(start_server: StartServer, collector: Collector) -> None:
     server = start(start_server, collector)
     server.client().list_buckets()
     server.terminate()
@@ -178,7 +182,7 @@ def test_a_stop_sends_what_waits(start_server: StartServer, collector: Collector
 
 
 @pytest.mark.full
-def test_a_collector_that_is_away_costs_no_request(start_server: StartServer, collector: Collector) -> None:
+def test_unavailable_collector_does_not_fail_requests(start_server: StartServer, collector: Collector) -> None:
     server = start(start_server, collector)
     collector.close()
     s3 = server.client()
@@ -189,7 +193,7 @@ def test_a_collector_that_is_away_costs_no_request(start_server: StartServer, co
 
 
 @pytest.mark.full
-def test_a_caller_that_keeps_no_trace_gets_none(start_server: StartServer, collector: Collector) -> None:
+def test_request_with_an_unsampled_parent_is_not_traced(start_server: StartServer, collector: Collector) -> None:
     server = start(start_server, collector)
     s3 = server.client()
     s3.create_bucket(Bucket="photos")
@@ -202,7 +206,7 @@ def test_a_caller_that_keeps_no_trace_gets_none(start_server: StartServer, colle
     assert [span.name for span in collector.spans] == ["CreateBucket"]
 
 
-def test_without_a_collector_nothing_of_it_is_loaded() -> None:
+def test_opentelemetry_is_not_imported_without_a_collector() -> None:
     code = (
         "import sys; from app import create_app; from bleepstore.config import load_config; "
         "create_app(load_config({'metadata.engine': 'memory', 'storage.backend': 'memory'}, {})).load(); "

@@ -17,7 +17,7 @@ from tests.s3 import raw
 from tests.server.clocked import TEN_MINUTES_S, Clock
 
 
-def test_a_clock_that_is_set_ends_no_lock_and_backdates_nothing(start_server: StartServer, tmp_path: Path) -> None:
+def test_clock_jump_neither_expires_retention_nor_backdates_objects(start_server: StartServer, tmp_path: Path) -> None:
     """The test fails if `build_store` gives the store the plain wall clock."""
     clock = Clock(tmp_path)
     server = start_server(**clock.fields)
@@ -44,7 +44,7 @@ def test_a_clock_that_is_set_ends_no_lock_and_backdates_nothing(start_server: St
     assert s3.head_object(Bucket="locked", Key="late")["LastModified"] > began - timedelta(seconds=TEN_MINUTES_S / 2)
 
 
-def test_a_trusted_clock_ends_a_lock_after_a_sleep(start_server: StartServer, tmp_path: Path) -> None:
+def test_forward_jump_of_a_trusted_clock_expires_retention(start_server: StartServer, tmp_path: Path) -> None:
     clock = Clock(tmp_path)
     s3 = start_server("--server.trust_clock", "true", **clock.fields).client()
     s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
@@ -57,7 +57,7 @@ def test_a_trusted_clock_ends_a_lock_after_a_sleep(start_server: StartServer, tm
     assert "Versions" not in s3.list_object_versions(Bucket="locked")
 
 
-def test_the_operator_accepts_the_clock_of_a_machine_that_was_off(
+def test_clock_command_reports_a_lagging_store_clock_and_accept_corrects_the_lag(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     metadata = SqliteStore.from_path(tmp_path / "metadata.db")

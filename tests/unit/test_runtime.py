@@ -25,7 +25,7 @@ def double(tickets: list[runtime.Ticket[int, int]]) -> None:
             ticket.result = ticket.item * 2
 
 
-def test_every_submitter_gets_its_own_answer() -> None:
+def test_every_submitter_gets_its_own_result() -> None:
     thread: runtime.SerialThread[int, int] = runtime.SerialThread("double", double)
     thread.start()
     answers: list[list[int]] = [[] for _ in range(8)]
@@ -42,7 +42,7 @@ def test_every_submitter_gets_its_own_answer() -> None:
     assert answers == [[(n * 1000 + offset) * 2 for offset in range(200)] for n in range(8)]
 
 
-def test_an_error_is_raised_at_its_submitter_only() -> None:
+def test_an_error_is_raised_only_to_its_submitter() -> None:
     thread: runtime.SerialThread[int, int] = runtime.SerialThread("double", double)
     thread.start()
     with pytest.raises(ValueError, match="-1"):
@@ -100,7 +100,7 @@ def in_gevent(body: str) -> str:
     return done.stdout.strip()
 
 
-def test_the_hub_goes_on_while_greenlets_wait_for_the_thread() -> None:
+def test_the_hub_keeps_running_while_greenlets_wait_for_the_thread() -> None:
     printed = in_gevent("""
 def slow(tickets):
     hold(tickets)
@@ -120,7 +120,7 @@ print(all_wait, sum(greenlet.value is not None for greenlet in waiting), max(g.v
     assert printed == "True 20 True"
 
 
-def test_what_the_hub_submits_in_one_turn_is_one_group() -> None:
+def test_items_submitted_in_one_loop_iteration_form_one_group() -> None:
     printed = in_gevent("""
 nap = time.sleep
 groups = []
@@ -161,7 +161,7 @@ first.get()
     assert printed == "withdrawn"
 
 
-def test_a_bare_greenlet_of_the_hub_may_submit_and_is_switched_back() -> None:
+def test_a_raw_greenlet_can_submit_and_is_resumed_with_its_result() -> None:
     printed = in_gevent("""
 import greenlet
 thread = runtime.SerialThread("double", lambda tickets: [setattr(ticket, "result", ticket.item * 2) for ticket in tickets])
@@ -205,7 +205,7 @@ print(done, happened)
     assert printed == "[1, 2] ['killed']"
 
 
-def test_a_greenlet_that_breaks_after_its_answer_does_not_keep_others_from_theirs() -> None:
+def test_a_greenlet_that_raises_after_resuming_does_not_block_other_results() -> None:
     printed = in_gevent("""
 import greenlet
 hub, answered = gevent.get_hub(), []
@@ -227,7 +227,7 @@ run_hub_until(lambda: len(answered) == 3)
     assert printed.splitlines() == ["answered 0", "noted", "answered 1", "answered 2"]
 
 
-def test_many_are_submitted_at_once_and_each_has_its_own_outcome() -> None:
+def test_submit_all_returns_a_separate_outcome_for_each_item() -> None:
     """A greenlet submits the items as one group and withdraws some of them. A thread submits items too."""
     body = """
 groups = []
@@ -255,7 +255,7 @@ print([type(ticket.error).__name__ for ticket in late])
     assert in_gevent("runtime._gevent = None\n" + body).splitlines() == expected
 
 
-def test_offloaded_work_runs_beside_the_hub_and_its_exception_comes_back_silently() -> None:
+def test_offloaded_work_runs_concurrently_and_its_exception_is_raised_without_logging() -> None:
     printed = in_gevent("""
 together = threading.Barrier(8, timeout=PATIENCE_S)
 offloaded = [gevent.spawn(runtime.offload, together.wait) for _ in range(8)]
@@ -269,7 +269,7 @@ print(runtime.gather([lambda n=n: n for n in range(5)], 2))
     assert printed.splitlines() == ["True", "raised", "[0, 1, 2, 3, 4]"]
 
 
-def test_long_work_lets_a_socket_be_heard() -> None:
+def test_long_paced_work_lets_the_hub_poll_sockets() -> None:
     """With `sleep(0)`, the replies would arrive only after all the work.
 
     The event loop resumes such greenlets before it polls sockets.
@@ -313,7 +313,7 @@ print([len(others) for _ in runtime.paced(range(100))] == [0] * 100)
     assert printed == "True"
 
 
-def test_there_is_nobody_to_wait_for_without_a_hub() -> None:
+def test_paced_iteration_works_without_a_hub() -> None:
     assert list(runtime.paced(iter("abc"))) == ["a", "b", "c"]
 
 

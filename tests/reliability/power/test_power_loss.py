@@ -77,7 +77,7 @@ def sweeps(server: RecordedServer) -> int:
 
 @pytest.mark.ci
 @pytest.mark.parametrize("backend", ["local", "sqlite"])
-def test_no_power_cut_takes_what_was_acknowledged(backend: str, folder: Path) -> None:
+def test_power_cuts_lose_no_acknowledged_change(backend: str, folder: Path) -> None:
     """R-06, shortened."""
     findings = power_cuts(Plan(60, 32, backend=backend), folder)
     assert findings.wrong == []
@@ -88,7 +88,7 @@ def test_no_power_cut_takes_what_was_acknowledged(backend: str, folder: Path) ->
 @pytest.mark.nightly
 @pytest.mark.timeout(1_800)
 @pytest.mark.parametrize("backend", ["local", "sqlite"])
-def test_no_power_cut_of_thousands_takes_what_was_acknowledged(backend: str, folder: Path) -> None:
+def test_thousands_of_power_cuts_lose_no_acknowledged_change(backend: str, folder: Path) -> None:
     """R-06"""
     findings = power_cuts(Plan(2 * STATES_MIN, 200, meets_the_sweep=True, backend=backend), folder)
     assert findings.wrong == []
@@ -97,7 +97,7 @@ def test_no_power_cut_of_thousands_takes_what_was_acknowledged(backend: str, fol
 
 
 @pytest.mark.ci
-def test_synchronous_normal_gives_up_the_last_answers_and_nothing_else(folder: Path) -> None:
+def test_synchronous_normal_loses_recent_changes_but_corrupts_nothing(folder: Path) -> None:
     """R-07: recent changes may be lost, but no object is torn or missing its bytes, and the database is intact."""
     findings = power_cuts(Plan(30, 100, meets_the_sweep=True, synchronous="normal"), folder)
     assert findings.lost
@@ -105,7 +105,7 @@ def test_synchronous_normal_gives_up_the_last_answers_and_nothing_else(folder: P
 
 
 @pytest.mark.ci
-def test_a_server_that_forgets_to_sync_directories_is_seen(folder: Path) -> None:
+def test_server_that_does_not_sync_directories_is_detected(folder: Path) -> None:
     """R-06: the harness detects metadata rows whose blob files are missing."""
     plan = Plan(20, 16, module="tests.mutants.serve_without_directory_sync")
     findings = power_cuts(plan, folder)

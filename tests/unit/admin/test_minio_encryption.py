@@ -25,14 +25,14 @@ class Answer(io.BytesIO):
         *(pytest.param(n, marks=pytest.mark.full) for n in (1, CHUNK_BYTES - 1, 2 * CHUNK_BYTES)),
     ],
 )
-def test_what_either_side_encrypts_the_other_reads(length: int) -> None:
+def test_encryption_interoperates_with_minio_py_in_both_directions(length: int) -> None:
     crypto = require_python("minio.crypto")
     text = bytes(at % 251 for at in range(length))
     assert minio_sealing.unseal(crypto.encrypt(text, SECRET), SECRET) == text
     assert crypto.decrypt(Answer(minio_sealing.seal(text, SECRET)), SECRET) == text
 
 
-def test_chacha20_is_read_too() -> None:
+def test_chacha20_body_is_decrypted() -> None:
     """Clients use ChaCha20 on machines without AES instructions."""
     body = bytearray(minio_sealing.seal(b"text", SECRET))
     header = bytes(body[: HEADER_BYTES - 9]) + b"\1" + bytes(body[HEADER_BYTES - 8 : HEADER_BYTES])
@@ -41,7 +41,7 @@ def test_chacha20_is_read_too() -> None:
     assert crypto.decrypt(Answer(sealed), SECRET) == minio_sealing.unseal(sealed, SECRET) == b"text"
 
 
-def test_a_changed_body_is_refused() -> None:
+def test_tampered_body_or_wrong_key_is_rejected() -> None:
     """Truncation at a chunk boundary is detected too, because the last chunk is marked as final."""
     sealed = minio_sealing.seal(b"x" * (CHUNK_BYTES + 1), SECRET)
     changed = [

@@ -68,7 +68,7 @@ TABLE = [
 
 
 @pytest.mark.parametrize(("method", "key", "query", "headers"), TABLE)
-def test_what_botocore_signs_in_a_header_is_accepted(
+def test_botocore_header_signatures_are_accepted(
     method: str, key: str, query: list[tuple[str, str]], headers: dict[str, str]
 ) -> None:
     target, received = sign(method, url_of(key, query), headers, b"body" if method == "PUT" else b"")
@@ -76,7 +76,7 @@ def test_what_botocore_signs_in_a_header_is_accepted(
 
 
 @pytest.mark.parametrize(("method", "key", "query", "headers"), TABLE)
-def test_what_botocore_presigns_is_accepted(
+def test_botocore_presigned_urls_are_accepted(
     method: str, key: str, query: list[tuple[str, str]], headers: dict[str, str]
 ) -> None:
     target, received = sign_query(method, url_of(key, query), headers)
@@ -99,13 +99,15 @@ metadata = st.dictionaries(st.from_regex(r"x-amz-meta-[a-z0-9_-]{1,8}", fullmatc
 
 
 @given(key=text, query=pairs, headers=metadata)
-def test_botocore_and_we_agree_on_any_request(key: str, query: list[tuple[str, str]], headers: dict[str, str]) -> None:
+def test_any_request_signed_by_botocore_is_accepted(
+    key: str, query: list[tuple[str, str]], headers: dict[str, str]
+) -> None:
     target, received = sign("GET", url_of(key, query), headers)
     assert authenticate("GET", target, received).principal is OWNER
 
 
 @given(key=text, query=pairs, headers=metadata)
-def test_botocore_and_we_agree_on_any_presigned_url(
+def test_any_url_presigned_by_botocore_is_accepted(
     key: str, query: list[tuple[str, str]], headers: dict[str, str]
 ) -> None:
     target, received = sign_query("GET", url_of(key, query), headers)
@@ -113,7 +115,7 @@ def test_botocore_and_we_agree_on_any_presigned_url(
 
 
 @given(key=text, query=pairs)
-def test_what_we_presign_is_accepted_and_nothing_else_is(key: str, query: list[tuple[str, str]]) -> None:
+def test_own_presigned_url_is_valid_only_for_its_method_and_key(key: str, query: list[tuple[str, str]]) -> None:
     url = presign("GET", url_of(key, []), CREDENTIAL, expires_s=60, region=REGION, now_s=NOW_S, query=query)
     host = [("host", "127.0.0.1:9000")]
     assert authenticate("GET", target_of(url), host).principal is OWNER

@@ -83,12 +83,12 @@ def test_a_canonical_form_is_a_fixed_point(raw: str) -> None:
 
 
 @pytest.mark.parametrize("value", ["a  b", "a\tb", " a b", "a b ", "\ta \t b\t", "a   b"])
-def test_blanks_in_a_header_are_folded_and_trimmed(value: str) -> None:
+def test_header_whitespace_is_collapsed_and_trimmed(value: str) -> None:
     request = canonical_request("GET", "/", "", {"host": value}, ("host",), "UNSIGNED-PAYLOAD")
     assert request == b"GET\n/\n\nhost:a b\n\nhost\nUNSIGNED-PAYLOAD"
 
 
-def test_bytes_of_a_header_that_are_no_ascii_blanks_stay() -> None:
+def test_non_ascii_whitespace_in_a_header_is_preserved() -> None:
     request = canonical_request("GET", "/", "", {"a": "\xa0\x85\xc3\xa0"}, ("a",), "")
     assert b"a:\xa0\x85\xc3\xa0\n" in request
 

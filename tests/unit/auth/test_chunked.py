@@ -85,7 +85,7 @@ def test_a_whole_body_is_decoded(mode: str) -> None:
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_one_byte_at_a_time_gives_the_same(mode: str) -> None:
+def test_decoding_byte_by_byte_gives_the_same_body(mode: str) -> None:
     encoded = body(mode, CHUNKS)
     pieces = [encoded[at : at + 1] for at in range(len(encoded))]
     assert decode(decoder(mode, len(PLAIN)), pieces)[0] == PLAIN
@@ -96,7 +96,9 @@ def test_one_byte_at_a_time_gives_the_same(mode: str) -> None:
     chunks=st.lists(st.binary(min_size=1, max_size=300), max_size=5),
     points=st.lists(st.integers(0, 5000), max_size=12),
 )
-def test_any_cut_of_any_body_gives_the_same(mode: str, chunks: list[bytes], points: list[int]) -> None:
+def test_decoding_gives_the_same_body_however_the_input_is_split(
+    mode: str, chunks: list[bytes], points: list[int]
+) -> None:
     encoded = body(mode, chunks)
     trailers = {} if mode == "signed" else dict(TRAILERS)
     assert decode(decoder(mode, len(b"".join(chunks))), cut(encoded, points)) == (b"".join(chunks), trailers)
@@ -128,7 +130,7 @@ def test_a_body_that_ends_early_is_incomplete_at_every_byte(mode: str) -> None:
 
 
 @pytest.mark.parametrize("mode", ["signed", "signed-trailer"])
-def test_no_changed_byte_passes_a_signed_body(mode: str) -> None:
+def test_changing_any_byte_of_a_signed_body_is_rejected(mode: str) -> None:
     encoded = body(mode, CHUNKS)
     for at in range(len(encoded)):
         for change in (0x01, 0x80):
@@ -139,14 +141,14 @@ def test_no_changed_byte_passes_a_signed_body(mode: str) -> None:
 
 
 @given(st.binary(max_size=200), st.sampled_from(MODES))
-def test_no_bytes_whatever_give_more_than_a_refusal(garbage: bytes, mode: str) -> None:
+def test_arbitrary_bytes_are_rejected_with_400_or_403(garbage: bytes, mode: str) -> None:
     """S-24"""
     with pytest.raises(S3Error) as caught:
         decode(decoder(mode), [garbage])
     assert caught.value.status in (400, 403)
 
 
-def test_a_chunk_with_a_wrong_signature_hands_on_nothing_of_its_last_piece() -> None:
+def test_chunk_with_a_wrong_signature_raises_instead_of_returning_data() -> None:
     encoded = encode([b"good", b"evil"], signed=True).replace(b"evil", b"EVIL")
     refused = decoder("signed", 8)
     with pytest.raises(SignatureDoesNotMatch):
@@ -155,7 +157,7 @@ def test_a_chunk_with_a_wrong_signature_hands_on_nothing_of_its_last_piece() -> 
         refused.finish()
 
 
-def test_chunks_cannot_be_exchanged_repeated_or_left_out() -> None:
+def test_chunks_cannot_be_reordered_repeated_or_omitted() -> None:
     encoded = encode([b"1111", b"2222"], signed=True)
     size = (len(encoded) - len(encode([], signed=True))) // 2
     first, second, last = encoded[:size], encoded[size : 2 * size], encoded[2 * size :]
@@ -164,7 +166,7 @@ def test_chunks_cannot_be_exchanged_repeated_or_left_out() -> None:
             decode(decoder("signed"), order)
 
 
-def test_nothing_counts_after_an_error() -> None:
+def test_decoder_rejects_all_input_after_an_error() -> None:
     broken = decoder("unsigned-trailer")
     with pytest.raises(IncompleteBody):
         broken.feed(b"zz\r\n")
@@ -199,33 +201,33 @@ FRAMING = [
 
 
 @pytest.mark.parametrize("encoded", FRAMING)
-def test_broken_framing_is_refused(encoded: bytes) -> None:
+def test_malformed_framing_is_rejected(encoded: bytes) -> None:
     with pytest.raises(IncompleteBody):
         decode(decoder("unsigned-trailer"), [encoded + b"\r\n0\r\n\r\n"])
 
 
 @pytest.mark.parametrize("size", [b"FFFFFFFFFFFFFFFF", b"7fffffffffffffff", b"%x" % (CHUNK_MAX_BYTES + 1)])
-def test_an_absurd_chunk_is_refused_before_its_bytes(size: bytes) -> None:
+def test_oversized_chunk_is_rejected_at_the_chunk_header(size: bytes) -> None:
     """S-04"""
     for decoded_length in (None, int(size, 16)):
         with pytest.raises(IncompleteBody):
             decoder("unsigned-trailer", decoded_length).feed(size + b"\r\n")
 
 
-def test_a_chunk_may_be_as_large_as_an_object_without_being_held() -> None:
+def test_maximum_size_chunk_is_streamed_without_buffering() -> None:
     large = decoder("unsigned-trailer", CHUNK_MAX_BYTES)
     assert large.feed(b"%x\r\n" % CHUNK_MAX_BYTES) == b""
     assert len(large.feed(bytes(1 << 20))) == 1 << 20
 
 
-def test_more_than_the_decoded_length_is_refused_at_the_chunk_header() -> None:
+def test_body_longer_than_the_decoded_length_is_rejected() -> None:
     """R-10"""
     for length in (0, len(PLAIN) - 1):
         with pytest.raises(IncompleteBody):
             decoder("signed", length).feed(body("signed", CHUNKS))
 
 
-def test_less_than_the_decoded_length_is_incomplete() -> None:
+def test_body_shorter_than_the_decoded_length_is_incomplete() -> None:
     """R-10"""
     with pytest.raises(IncompleteBody):
         decoder("signed", len(PLAIN) + 1).feed(body("signed", CHUNKS))
@@ -233,7 +235,7 @@ def test_less_than_the_decoded_length_is_incomplete() -> None:
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("extra", [b"\r\n", b"0", b"\0", b"0\r\n\r\n"])
-def test_bytes_behind_the_end_are_refused(mode: str, extra: bytes) -> None:
+def test_bytes_after_the_end_of_the_body_are_rejected(mode: str, extra: bytes) -> None:
     for pieces in ([body(mode, CHUNKS) + extra], [body(mode, CHUNKS), extra]):
         with pytest.raises(IncompleteBody):
             decode(decoder(mode, len(PLAIN)), pieces)
@@ -256,22 +258,22 @@ BAD_TRAILERS = [
 
 
 @pytest.mark.parametrize("lines", BAD_TRAILERS)
-def test_a_trailer_that_is_malformed_or_was_not_announced_is_refused(lines: bytes) -> None:
+def test_malformed_or_undeclared_trailer_is_rejected(lines: bytes) -> None:
     with pytest.raises(MalformedTrailerError):
         decode(decoder("unsigned-trailer"), [b"0\r\n" + lines + b"\r\n\r\n"])
 
 
-def test_a_trailer_is_refused_where_none_was_announced() -> None:
+def test_trailer_is_rejected_if_none_was_declared() -> None:
     with pytest.raises(MalformedTrailerError):
         decode(decoder("signed"), [encode(CHUNKS, TRAILERS, signed=True)])
 
 
-def test_an_announced_trailer_must_come() -> None:
+def test_missing_declared_trailer_is_rejected() -> None:
     with pytest.raises(MalformedTrailerError):
         decode(decoder("unsigned-trailer"), [encode(CHUNKS, signed=False)])
 
 
-def test_a_trailer_needs_its_signature_where_chunks_have_theirs() -> None:
+def test_trailer_of_a_signed_body_needs_a_valid_signature() -> None:
     with pytest.raises(SignatureDoesNotMatch):
         decode(decoder("signed-trailer"), [encode(CHUNKS, TRAILERS, signed=True)])
     whole = body("signed-trailer", CHUNKS)
@@ -283,12 +285,12 @@ def test_a_trailer_needs_its_signature_where_chunks_have_theirs() -> None:
         decode(decoder("signed-trailer"), [whole.replace(value + signature, signature + value)])
 
 
-def test_trailer_names_come_in_any_case_and_values_without_blanks() -> None:
+def test_trailer_names_are_case_insensitive_and_values_are_trimmed() -> None:
     plain = ChunkedDecoder(None, False, frozenset({CRC}), None)
     assert decode(plain, [b"1\r\na\r\n0\r\nX-Amz-Checksum-CRC32: \tAAAAAA== \r\n\r\n"]) == (b"a", {CRC: "AAAAAA=="})
 
 
-def test_a_line_may_have_its_limit_and_not_a_byte_more() -> None:
+def test_line_length_limit_is_enforced_to_the_byte() -> None:
     name = "x-amz-checksum-crc32"
     value = "A" * (LINE_MAX_BYTES - len(name) - 3)
     line = f"{name}:{value}\r\n".encode()

@@ -13,7 +13,7 @@ from tests.security.decisions import check_decision, questions
 
 
 @pytest.mark.parametrize("examples", [150, pytest.param(max(1_000, settings().max_examples), marks=pytest.mark.full)])
-def test_each_decision_is_aws_s(examples: int) -> None:
+def test_authorisation_decisions_match_aws_evaluation_rules(examples: int) -> None:
     """S-09."""
 
     @settings(max_examples=examples)

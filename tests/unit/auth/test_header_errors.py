@@ -71,7 +71,7 @@ def test_a_request_without_authentication_is_anonymous() -> None:
     assert (result.principal, result.payload, result.seed) == (ANONYMOUS, UNSIGNED, None)
 
 
-def test_an_anonymous_request_may_say_how_its_body_is_framed() -> None:
+def test_an_anonymous_request_may_declare_its_payload_mode() -> None:
     name = "x-amz-content-sha256"
     assert authenticate("PUT", "/key", [(name, EMPTY_SHA256.upper())]).payload == PayloadMode(EMPTY_SHA256)
     assert authenticate("PUT", "/key", [(name, "UNSIGNED-PAYLOAD")]).payload == UNSIGNED
@@ -100,7 +100,7 @@ SCHEMES: list[tuple[str, type[S3Error]]] = [
 
 
 @pytest.mark.parametrize(("value", "error"), SCHEMES)
-def test_another_scheme_is_refused_by_name_and_not_repeated(value: str, error: type[S3Error]) -> None:
+def test_unsupported_schemes_are_rejected_without_echoing_the_credentials(value: str, error: type[S3Error]) -> None:
     caught = refusal([*GIVEN, ("authorization", value)])
     assert type(caught) is error
     shown = caught.message + "".join(caught.fields.values())
@@ -144,7 +144,7 @@ MALFORMED = [
 
 
 @pytest.mark.parametrize("rest", MALFORMED)
-def test_a_malformed_authorization_header_says_so(rest: str) -> None:
+def test_a_malformed_authorization_header_is_reported_as_malformed(rest: str) -> None:
     caught = refusal([*GIVEN, ("authorization", f"AWS4-HMAC-SHA256 {rest}")])
     assert type(caught) is AuthorizationHeaderMalformed
     assert caught.message.startswith("The authorization header is malformed; ")
@@ -165,21 +165,21 @@ SCOPES = [
 
 
 @pytest.mark.parametrize(("scope", "words", "names_region"), SCOPES)
-def test_a_scope_that_is_not_this_servers_is_malformed(scope: str, words: str, names_region: bool) -> None:
+def test_a_wrong_credential_scope_is_reported_as_malformed(scope: str, words: str, names_region: bool) -> None:
     caught = refusal([*GIVEN, authorization(SIGNED, ZEROS, credential=f"{CREDENTIAL.access_key}/{scope}")])
     assert type(caught) is AuthorizationHeaderMalformed
     assert words in caught.message
     assert caught.fields.get("Region") == ("us-east-1" if names_region else None)
 
 
-def test_an_empty_region_accepts_any_but_no_other_service() -> None:
+def test_an_empty_region_setting_accepts_any_region_but_no_other_service() -> None:
     for region in ("us-east-1", "eu-central-1", "garage"):
         assert authenticate("GET", "/key", signed(region=region), region="").principal is OWNER
     other = authorization(SIGNED, ZEROS, credential=f"{CREDENTIAL.access_key}/20130524/us-east-1/ec2/aws4_request")
     assert refusal([*GIVEN, other], region="").fields == {}
 
 
-def test_an_access_key_may_hold_slashes() -> None:
+def test_an_access_key_may_contain_slashes() -> None:
     credential = Credential("team/one", "secret", OWNER, 1)
     result = authenticator(credentials=[credential]).authenticate(
         "GET", "/key", "", joined_headers(signed(credential=credential))
@@ -188,13 +188,13 @@ def test_an_access_key_may_hold_slashes() -> None:
 
 
 @pytest.mark.parametrize("offset_s", [-900, -1, 0, 1, 900])
-def test_a_clock_within_a_quarter_of_an_hour_will_do(offset_s: int) -> None:
+def test_clock_skew_of_up_to_15_minutes_is_accepted(offset_s: int) -> None:
     """S-28"""
     assert authenticate("GET", "/key", signed(now_s=NOW_S + offset_s)).principal is OWNER
 
 
 @pytest.mark.parametrize("offset_s", [-86_400, -901, 901, 86_400])
-def test_a_clock_further_off_is_too_skewed(offset_s: int) -> None:
+def test_clock_skew_of_more_than_15_minutes_is_rejected(offset_s: int) -> None:
     """S-28"""
     caught = refusal(signed(now_s=NOW_S + offset_s))
     assert type(caught) is RequestTimeTooSkewed
@@ -206,7 +206,7 @@ BAD_DATES = ["", "now", "20130524", "20130524T000000", "20130524T000060Z", "2013
 
 
 @pytest.mark.parametrize("date", [*BAD_DATES, "²0130524T000000Z", "20130524T000000Z,20130524T000000Z"])
-def test_a_date_that_is_none_is_denied(date: str) -> None:
+def test_an_invalid_date_is_denied(date: str) -> None:
     headers = [(name, date if name == "x-amz-date" else value) for name, value in signed()]
     caught = refusal(headers)
     assert type(caught) is AccessDenied
@@ -214,7 +214,7 @@ def test_a_date_that_is_none_is_denied(date: str) -> None:
 
 
 @pytest.mark.parametrize("date", ["Fri, 24 May 2013 00:00:00 GMT", "Fri, 24 May 2013 00:00:00 +0000", TIMESTAMP])
-def test_the_date_header_serves_where_x_amz_date_is_absent(date: str) -> None:
+def test_the_date_header_is_used_when_x_amz_date_is_absent(date: str) -> None:
     headers = [("host", HOST), ("x-amz-content-sha256", "UNSIGNED-PAYLOAD"), ("date", date)]
     caught = refusal([*headers, authorization("host;x-amz-content-sha256", ZEROS)])
     assert type(caught) is SignatureDoesNotMatch
@@ -267,7 +267,7 @@ def test_an_unsigned_amz_header_is_denied(name: str) -> None:
     assert caught.fields["HeadersNotSigned"] == name
 
 
-def test_trace_ids_and_the_payload_hash_need_no_signature() -> None:
+def test_an_unsigned_trace_id_header_is_accepted() -> None:
     assert authenticate("GET", "/key", [*signed(), ("x-amzn-trace-id", "Root=1")]).principal is OWNER
 
 
@@ -280,7 +280,7 @@ def test_a_session_token_is_invalid_even_when_it_is_signed() -> None:
     assert type(refusal(signed(headers=[("x-amz-security-token", "t")]))) is InvalidToken
 
 
-def test_a_signed_header_that_did_not_come_makes_the_signature_wrong() -> None:
+def test_a_missing_signed_header_causes_a_signature_mismatch() -> None:
     headers = [pair for pair in signed(headers=[("content-type", "text/plain")]) if pair[0] != "content-type"]
     assert type(refusal(headers)) is SignatureDoesNotMatch
 
@@ -295,7 +295,7 @@ CHANGES = {
 
 
 @pytest.mark.parametrize("name", CHANGES)
-def test_a_changed_header_does_not_match(name: str) -> None:
+def test_a_changed_header_causes_a_signature_mismatch(name: str) -> None:
     headers = signed(headers=[("x-amz-meta-a", "1"), ("content-type", "a")])
     changed = [(other, CHANGES[name] if other == name else value) for other, value in headers]
     assert changed != headers
@@ -303,18 +303,18 @@ def test_a_changed_header_does_not_match(name: str) -> None:
 
 
 @pytest.mark.parametrize("target", ["/kez", "/key?acl", "/key?x-id=GetObject", "/key/", "//key", "/./key"])
-def test_a_changed_target_does_not_match(target: str) -> None:
+def test_a_changed_path_or_query_causes_a_signature_mismatch(target: str) -> None:
     assert type(refusal(signed(), target)) is SignatureDoesNotMatch
 
 
 @pytest.mark.parametrize("target", ["/%6bey", "/%6Bey", "/k%65%79"])
-def test_another_spelling_of_the_same_path_matches(target: str) -> None:
+def test_an_equivalent_percent_encoding_of_the_path_is_accepted(target: str) -> None:
     """S-07"""
     assert authenticate("GET", target, signed()).principal is OWNER
 
 
 @pytest.mark.parametrize("target", ["/%", "/%4", "/%zz", "/key?a=%", "/key?%g0", "/key?" + "a&" * 1001])
-def test_a_broken_target_is_an_invalid_uri(target: str) -> None:
+def test_a_malformed_path_or_query_is_an_invalid_uri(target: str) -> None:
     assert type(refusal(signed(), target)) is InvalidURI
 
 
@@ -336,7 +336,7 @@ def test_a_wrong_signature_shows_what_was_signed_and_no_secret(signature: str) -
     assert CREDENTIAL.secret_key not in repr(CREDENTIAL)
 
 
-def test_a_wrong_secret_and_an_unknown_key_have_their_own_names() -> None:
+def test_a_wrong_secret_and_an_unknown_key_have_different_error_codes() -> None:
     wrong = Credential(CREDENTIAL.access_key, "wrong", OWNER, 1)
     assert type(refusal(signed(credential=wrong))) is SignatureDoesNotMatch
     caught = refusal(signed(credential=Credential("AKIDUNKNOWN", CREDENTIAL.secret_key, OWNER, 1)))
@@ -375,7 +375,7 @@ def calls_to_refuse(access_key: str) -> list[str]:
     return calls
 
 
-def test_a_rotated_secret_counts_at_once() -> None:
+def test_a_rotated_secret_takes_effect_immediately() -> None:
     known = {CREDENTIAL.access_key: CREDENTIAL}
     checker = authenticator()
     checker._find_credential = known.get
@@ -388,7 +388,7 @@ def test_a_rotated_secret_counts_at_once() -> None:
     assert checker.authenticate("GET", "/key", "", joined_headers(signed(credential=rotated))).principal.id == "b" * 64
 
 
-def test_a_host_that_a_proxy_changed_is_found_in_the_operators_list() -> None:
+def test_a_host_rewritten_by_a_proxy_is_accepted_if_listed_in_signing_hosts() -> None:
     headers = [
         (name, "localhost:9000" if name == "host" else value) for name, value in signed(url="http://minio:9000/key")
     ]
@@ -421,7 +421,7 @@ def signed_but_for(name: str, value: str) -> Headers:
 
 
 @pytest.mark.parametrize(("name", "value"), HOSTILE, ids=lambda text: text[:24])
-def test_a_header_of_64_kib_is_refused(name: str, value: str) -> None:
+def test_a_huge_malformed_header_is_rejected(name: str, value: str) -> None:
     """S-23"""
     assert refusal(signed_but_for(name, value)).status in (400, 403)
 

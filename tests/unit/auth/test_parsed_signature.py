@@ -57,7 +57,7 @@ def draft(target: str = "/bucket/key") -> Draft:
 
 
 @pytest.mark.parametrize("signer", [sign, presign])
-def test_a_proof_says_what_authentication_says(authenticator: Authenticator, signer: object) -> None:
+def test_verifying_a_parsed_signature_matches_full_authentication(authenticator: Authenticator, signer: object) -> None:
     request = signer(draft(), KEYS)  # type: ignore[operator]
     assert authenticator.verify(signature_of(authenticator, request)) == authenticator.authenticate(
         *read(authenticator, request)
@@ -65,7 +65,7 @@ def test_a_proof_says_what_authentication_says(authenticator: Authenticator, sig
 
 
 @pytest.mark.parametrize(("signer", "since_s", "until_s"), [(sign, -SKEW_S, SKEW_S), (presign, -SKEW_S, EXPIRES_S)])
-def test_a_proof_holds_as_long_as_the_request(
+def test_a_parsed_signature_is_valid_only_as_long_as_its_request(
     authenticator: Authenticator, clock: Clock, signer: object, since_s: float, until_s: float
 ) -> None:
     parsed_signature = signature_of(authenticator, signer(draft(), KEYS))  # type: ignore[operator]
@@ -74,14 +74,14 @@ def test_a_proof_holds_as_long_as_the_request(
         assert (authenticator.verify(parsed_signature) is not None) is holds, offset_s
 
 
-def test_a_wrong_signature_is_no_proof_however_often_it_comes(authenticator: Authenticator) -> None:
+def test_a_wrong_signature_fails_every_verification(authenticator: Authenticator) -> None:
     request = presign(draft(), Keys(CREDENTIAL.access_key, "another secret"))
     parsed_signature = signature_of(authenticator, request)
     assert authenticator.verify(parsed_signature) is None
     assert authenticator.verify(parsed_signature) is None
 
 
-def test_a_key_that_was_withdrawn_or_replaced_proves_nothing(
+def test_verification_fails_after_the_key_is_deleted_or_rotated(
     authenticator: Authenticator, known: dict[str, Credential]
 ) -> None:
     parsed_signature = signature_of(authenticator, presign(draft(), KEYS))
@@ -93,7 +93,7 @@ def test_a_key_that_was_withdrawn_or_replaced_proves_nothing(
     assert authenticator.verify(parsed_signature) is not None
 
 
-def test_what_is_read_again_each_time(authenticator: Authenticator) -> None:
+def test_header_signed_requests_with_a_query_or_signed_chunks_are_not_cached(authenticator: Authenticator) -> None:
     streamed = draft().copy(payload_hash="STREAMING-AWS4-HMAC-SHA256-PAYLOAD")
     for request in (
         sign(draft("/bucket/key?versionId=null"), KEYS),
@@ -102,14 +102,16 @@ def test_what_is_read_again_each_time(authenticator: Authenticator) -> None:
         assert authenticator.parse_signature(*read(authenticator, request)) is None
 
 
-def test_who_signs_nothing_stays_nobody(authenticator: Authenticator) -> None:
+def test_an_unsigned_request_stays_anonymous(authenticator: Authenticator) -> None:
     request = Signed("GET", "/bucket/key", [], [("Host", "localhost")], b"")
     parsed_signature = signature_of(authenticator, request)
     assert authenticator.verify(parsed_signature) == authenticator.authenticate(*read(authenticator, request))
 
 
 @pytest.mark.parametrize("signer", [sign, presign])
-def test_where_nothing_is_checked_a_proof_is_anybodys(authenticator: Authenticator, signer: object) -> None:
+def test_any_parsed_signature_verifies_when_authentication_is_disabled(
+    authenticator: Authenticator, signer: object
+) -> None:
     unchecked = DisabledAuthenticator(CREDENTIAL.principal)
     request = read(authenticator, signer(draft(), Keys("nobody", "guessed")))  # type: ignore[operator]
     parsed_signature = unchecked.parse_signature(*request)

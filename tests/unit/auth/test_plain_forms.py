@@ -41,7 +41,7 @@ parts = st.sampled_from(
 @example("20260401T120000Z", "20269901T120000Z")
 @example("us-east-1", "eu-west-1")
 @settings(max_examples=300)
-def test_both_ways_of_reading_say_the_same(old: str, new: str) -> None:
+def test_the_cached_query_parser_agrees_with_the_general_parser(old: str, new: str) -> None:
     before = GOOD.replace(old, new)
     raw = f"{before}&X-Amz-Signature={SIGNATURE}"
     form, signature = cached_presigned_query(raw, REGION)
@@ -66,5 +66,5 @@ def refused(form: PresignedQuery) -> bool:
     ("more", "is_plain"),
     [("", True), ("%3Bx-amz-date", True), ("&X-Amz-Expires=1", False), ("&x-id=GetObject", False), ("%3bhost", False)],
 )
-def test_what_has_anything_else_in_it_is_read_like_any_other(more: str, is_plain: bool) -> None:
+def test_the_regular_expression_matches_only_typical_presigned_queries(more: str, is_plain: bool) -> None:
     assert (_PLAIN_QUERY(GOOD + more) is not None) == is_plain

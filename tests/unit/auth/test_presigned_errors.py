@@ -65,7 +65,7 @@ def with_value(target: str, name: str, value: str) -> str:
 
 
 @pytest.mark.parametrize("name", PARAMETERS)
-def test_each_parameter_is_needed_once_with_a_value_and_in_its_spelling(name: str) -> None:
+def test_a_missing_empty_repeated_or_lower_case_parameter_is_rejected(name: str) -> None:
     good = presigned()
     value = next(pair for pair in good.split("&") if f"X-Amz-{name}=" in pair).partition("=")[2]
     for target in (
@@ -81,7 +81,7 @@ def test_each_parameter_is_needed_once_with_a_value_and_in_its_spelling(name: st
 
 
 @pytest.mark.parametrize("name", PARAMETERS)
-def test_one_parameter_alone_is_not_anonymous(name: str) -> None:
+def test_a_lone_signature_parameter_is_rejected_rather_than_anonymous(name: str) -> None:
     assert type(refusal(f"/key?X-Amz-{name}=x")) is AuthorizationQueryParametersError
     assert type(refusal(f"/key?x-amz-{name.lower()}=x")) is AuthorizationQueryParametersError
 
@@ -115,30 +115,30 @@ BAD_VALUES = [
 
 
 @pytest.mark.parametrize(("name", "value"), BAD_VALUES)
-def test_a_parameter_that_cannot_be_right_is_named(name: str, value: str) -> None:
+def test_an_invalid_parameter_is_named_in_the_error(name: str, value: str) -> None:
     caught = refusal(with_value(presigned(), name, value))
     assert type(caught) is AuthorizationQueryParametersError
     assert f"X-Amz-{name}" in caught.message
 
 
-def test_a_wrong_region_comes_with_the_right_one() -> None:
+def test_the_error_for_a_wrong_region_names_the_right_one() -> None:
     assert refusal(presigned(region="eu-west-1")).fields["Region"] == REGION
 
 
-def test_ecdsa_is_refused_by_name() -> None:
+def test_ecdsa_is_rejected_as_not_implemented() -> None:
     caught = refusal(with_value(presigned(), "Algorithm", "AWS4-ECDSA-P256-SHA256"))
     assert type(caught) is S3NotImplemented
 
 
 @pytest.mark.parametrize(("expires_s", "age_s"), [(1, 0), (1, 1), (60, 60), (604_800, 604_800), (60, -900)])
-def test_a_url_is_good_until_its_last_second(expires_s: int, age_s: int) -> None:
+def test_a_url_is_valid_until_its_last_second(expires_s: int, age_s: int) -> None:
     """S-28"""
     target = presigned(expires_s=expires_s)
     assert authenticate("GET", target, HOST_ONLY, now_s=NOW_S + age_s).principal is OWNER
 
 
 @pytest.mark.parametrize(("expires_s", "age_s"), [(1, 1.001), (1, 2), (60, 61), (604_800, 604_801)])
-def test_a_url_is_good_for_no_second_longer(expires_s: int, age_s: float) -> None:
+def test_a_url_is_rejected_as_soon_as_it_expires(expires_s: int, age_s: float) -> None:
     """S-28"""
     caught = refusal(presigned(expires_s=expires_s), now_s=NOW_S + age_s)
     assert type(caught) is AccessDenied
@@ -146,13 +146,13 @@ def test_a_url_is_good_for_no_second_longer(expires_s: int, age_s: float) -> Non
     assert caught.fields["X-Amz-Expires"] == str(expires_s)
 
 
-def test_a_url_of_the_future_is_not_yet_valid() -> None:
+def test_a_url_dated_in_the_future_is_not_yet_valid() -> None:
     """S-28"""
     caught = refusal(presigned(), now_s=NOW_S - 901)
     assert (type(caught), caught.message) == (AccessDenied, "Request is not yet valid")
 
 
-def test_an_impossible_time_to_live_is_not_signed() -> None:
+def test_presigning_rejects_an_expiry_out_of_range() -> None:
     for expires_s in (-1, 0, 604_801):
         with pytest.raises(ValueError, match="presigned URL"):
             presigned(expires_s=expires_s)
@@ -161,21 +161,21 @@ def test_an_impossible_time_to_live_is_not_signed() -> None:
 @pytest.mark.parametrize(
     "name", ["x-amz-copy-source", "x-amz-acl", "x-amz-meta-a", "x-amz-tagging", "x-amz-date", "x-amz-security-token"]
 )
-def test_an_unsigned_amz_header_beside_a_presigned_url_is_denied(name: str) -> None:
+def test_an_unsigned_amz_header_with_a_presigned_url_is_denied(name: str) -> None:
     """S-02"""
     caught = refusal(presigned(), [*HOST_ONLY, (name, "x")])
     assert type(caught) is AccessDenied
     assert caught.fields == {"HeadersNotSigned": name}
 
 
-def test_a_signed_header_must_come_as_it_was_signed() -> None:
+def test_a_signed_header_must_be_sent_unchanged() -> None:
     target = presigned(headers={"x-amz-acl": "private"})
     assert authenticate("GET", target, [*HOST_ONLY, ("x-amz-acl", "private")]).principal is OWNER
     assert type(refusal(target, [*HOST_ONLY, ("x-amz-acl", "public-read")])) is SignatureDoesNotMatch
     assert type(refusal(target)) is SignatureDoesNotMatch
 
 
-def test_header_and_query_together_are_refused() -> None:
+def test_signing_in_both_header_and_query_is_rejected() -> None:
     headers = sign_headers("GET", URL, [], CREDENTIAL, region=REGION, now_s=NOW_S).headers
     caught = refusal(presigned(), headers)
     assert type(caught) is InvalidArgument
@@ -189,13 +189,13 @@ def test_a_token_in_the_query_is_invalid() -> None:
 @pytest.mark.parametrize(
     "query", ["AWSAccessKeyId=A&Signature=b&Expires=1", "AWSAccessKeyId=A", "Signature=x", "%41WSAccessKeyId=A"]
 )
-def test_signature_v2_is_refused_and_v4_named(query: str) -> None:
+def test_signature_v2_is_rejected_with_advice_to_use_v4(query: str) -> None:
     caught = refusal(f"/key?{query}")
     assert type(caught) is InvalidRequest
     assert "AWS4-HMAC-SHA256" in caught.message
 
 
-def test_expires_alone_is_no_authentication() -> None:
+def test_a_request_with_only_an_expires_parameter_is_anonymous() -> None:
     assert authenticate("GET", "/key?Expires=1", HOST_ONLY).principal.is_anonymous
 
 
@@ -211,7 +211,7 @@ def test_the_payload_is_unsigned_unless_a_hash_is_given() -> None:
     assert type(refusal(presigned(), [*HOST_ONLY, ("x-amz-content-sha256", "x")])) is InvalidArgument
 
 
-def test_a_hash_in_the_query_is_held_against_the_payload() -> None:
+def test_a_hash_in_the_query_becomes_the_expected_payload_hash() -> None:
     target = presigned(query=[("X-Amz-Content-Sha256", EMPTY_SHA256)])
     assert authenticate("GET", target, HOST_ONLY).payload == PayloadMode(EMPTY_SHA256)
 
@@ -223,7 +223,7 @@ def test_a_wrong_signature_does_not_match(signature: str) -> None:
     assert caught.fields["SignatureProvided"] == signature
 
 
-def test_parameters_may_come_in_any_order_but_none_may_be_added() -> None:
+def test_parameters_may_be_reordered_but_not_added_or_changed() -> None:
     target = presigned(query=[("versionId", "v"), ("a", "1")])
     path, _, query = target.partition("?")
     reordered = path + "?" + "&".join(reversed(query.split("&")))
@@ -233,7 +233,7 @@ def test_parameters_may_come_in_any_order_but_none_may_be_added() -> None:
     assert type(refusal(target.replace("versionId=v", "versionId=w"))) is SignatureDoesNotMatch
 
 
-def test_an_unknown_key_is_named() -> None:
+def test_an_unknown_key_is_an_invalid_access_key_id() -> None:
     with pytest.raises(InvalidAccessKeyId):
         authenticator(credentials=[]).authenticate(
             "GET", "/key", presigned().partition("?")[2], joined_headers(HOST_ONLY)

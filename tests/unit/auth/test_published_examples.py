@@ -76,7 +76,7 @@ def test_a_published_example_is_accepted(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", EXAMPLES)
-def test_a_published_example_with_one_digit_changed_is_refused(name: str) -> None:
+def test_a_published_example_with_one_digit_changed_is_rejected(name: str) -> None:
     method, target, headers, signature = EXAMPLES[name]
     signed = ";".join(sorted(name for name, _ in headers))
     other = signature[:-1] + ("0" if signature[-1] != "0" else "1")

@@ -96,7 +96,7 @@ SHA256 = hashlib.sha256(DATA).hexdigest()
 CRC32_HEADER = "x-amz-checksum-crc32"
 
 
-def test_a_plain_body_comes_as_it_was_sent() -> None:
+def test_a_plain_body_is_read_unchanged() -> None:
     for step in (1, 4, 100):
         assert read_all(payload(step=step), 100) == DATA
     assert read_all(payload(length=None, is_chunked=True), 100) == DATA
@@ -104,7 +104,7 @@ def test_a_plain_body_comes_as_it_was_sent() -> None:
     assert payload(length=None, is_chunked=True).size_bytes is None
 
 
-def test_all_that_a_client_promises_is_verified() -> None:
+def test_a_body_that_matches_all_declared_digests_is_accepted() -> None:
     promises = {"content-md5": MD5, CRC32_HEADER: CRC32, "x-amz-sdk-checksum-algorithm": "CRC32"}
     assert read_all(payload(headers=promises, mode=PayloadMode(SHA256)), 100) == DATA
 
@@ -121,7 +121,7 @@ WRONG: list[tuple[dict[str, str], PayloadMode, type[S3Error]]] = [
 
 
 @pytest.mark.parametrize(("headers", "mode", "error"), WRONG)
-def test_a_body_that_is_not_what_was_promised_is_refused(
+def test_a_body_that_does_not_match_a_declared_digest_is_rejected(
     headers: dict[str, str], mode: PayloadMode, error: type[S3Error]
 ) -> None:
     """R-10"""
@@ -130,7 +130,7 @@ def test_a_body_that_is_not_what_was_promised_is_refused(
 
 
 @pytest.mark.parametrize("name", CHECKSUM_ALGORITHMS)
-def test_every_algorithm_serves_in_a_header_and_in_a_trailer(name: str) -> None:
+def test_every_checksum_algorithm_works_in_a_header_and_in_a_trailer(name: str) -> None:
     header = f"x-amz-checksum-{name.lower()}"
     value = checksum_of(name, DATA)
     assert payload(headers={header: value}).expected == Expected(checksum_algorithm=name, checksum_value=value)
@@ -153,7 +153,7 @@ def test_every_algorithm_serves_in_a_header_and_in_a_trailer(name: str) -> None:
 @pytest.mark.parametrize(
     "text", ["", "x", MD5[:-1], MD5[:-4], MD5 + "=", f" {MD5}x", "é" * 24, f"{MD5},{MD5}", "====" * 6]
 )
-def test_a_content_md5_that_is_none_is_invalid(text: str) -> None:
+def test_a_malformed_content_md5_is_an_invalid_digest(text: str) -> None:
     with pytest.raises(InvalidDigest):
         _ = payload(headers={"content-md5": text}).expected
 
@@ -179,7 +179,7 @@ BAD_CHECKSUMS: list[dict[str, str]] = [
 
 
 @pytest.mark.parametrize("headers", BAD_CHECKSUMS)
-def test_checksum_headers_that_cannot_be_met_are_an_invalid_request(headers: dict[str, str]) -> None:
+def test_malformed_or_conflicting_checksum_headers_are_an_invalid_request(headers: dict[str, str]) -> None:
     with pytest.raises(InvalidRequest):
         _ = payload(headers=headers).expected
 
@@ -198,22 +198,22 @@ BAD_TRAILERS: list[dict[str, str]] = [
 
 
 @pytest.mark.parametrize("headers", BAD_TRAILERS)
-def test_trailers_that_cannot_be_met_are_an_invalid_request(headers: dict[str, str]) -> None:
+def test_unsupported_or_conflicting_trailers_are_an_invalid_request(headers: dict[str, str]) -> None:
     with pytest.raises(InvalidRequest):
         _ = payload(headers=headers, mode=STREAMING_UNSIGNED_TRAILER).expected
 
 
-def test_headers_about_checksums_are_no_checksums() -> None:
+def test_checksum_mode_algorithm_and_type_headers_are_not_checksum_values() -> None:
     about = {"x-amz-checksum-mode": "ENABLED", "x-amz-checksum-algorithm": "CRC32", "x-amz-checksum-type": "COMPOSITE"}
     assert payload(headers=about).expected == Expected()
 
 
-def test_algorithm_names_count_in_any_case() -> None:
+def test_algorithm_names_are_case_insensitive() -> None:
     headers = {"x-amz-sdk-checksum-algorithm": "crc32", CRC32_HEADER: CRC32}
     assert payload(headers=headers).expected.checksum_algorithm == "CRC32"
 
 
-def test_a_body_without_length_or_chunks_is_missing_its_length_once_it_is_read() -> None:
+def test_reading_a_body_without_length_or_chunks_raises_missing_content_length() -> None:
     absent = payload(b"", length=None)
     assert absent.is_absent
     assert absent.size_bytes is None
@@ -223,7 +223,7 @@ def test_a_body_without_length_or_chunks_is_missing_its_length_once_it_is_read()
         absent.finish()
 
 
-def test_an_absent_document_is_an_empty_one() -> None:
+def test_read_all_treats_an_absent_body_as_empty() -> None:
     assert read_all(payload(b"", length=None), 10) == b""
     assert read_all(payload(b"", length=None, mode=PayloadMode(EMPTY_SHA256)), 10) == b""
     with pytest.raises(XAmzContentSHA256Mismatch):
@@ -247,7 +247,7 @@ def test_a_chunked_body_that_was_not_read_to_its_end_is_incomplete() -> None:
     assert body.finish() == {}
 
 
-def test_bytes_that_were_received_but_never_decoded_are_missed() -> None:
+def test_a_body_that_was_received_but_not_decoded_is_incomplete() -> None:
     """I10"""
     body = payload()
     assert body.receive(100) == DATA
@@ -272,7 +272,7 @@ def test_a_streaming_body_needs_its_decoded_length_unless_the_wire_is_chunked(mo
 
 
 @pytest.mark.parametrize("text", ["", "-1", "+1", "1.0", "abc", "0x10", "1_0", "²", "9" * 19, "9,9"])
-def test_a_decoded_length_that_is_no_number_is_an_invalid_argument(text: str) -> None:
+def test_a_malformed_decoded_length_is_an_invalid_argument(text: str) -> None:
     body = payload(headers={"x-amz-decoded-content-length": text}, mode=STREAMING_SIGNED)
     with pytest.raises(InvalidArgument):
         _ = body.size_bytes
@@ -280,7 +280,7 @@ def test_a_decoded_length_that_is_no_number_is_an_invalid_argument(text: str) ->
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("lie", [-9, -1, 1, 10**17])
-def test_a_decoded_length_that_lies_is_an_incomplete_body(mode: PayloadMode, lie: int) -> None:
+def test_a_wrong_decoded_length_is_an_incomplete_body(mode: PayloadMode, lie: int) -> None:
     """S-04"""
     headers = {"x-amz-decoded-content-length": str(len(DATA) + lie)}
     with pytest.raises(IncompleteBody):
@@ -309,7 +309,7 @@ def taken(body: RequestPayload, room_bytes: int) -> bytes:
 
 
 @pytest.mark.parametrize("room_bytes", [1, 3, 100])
-def test_a_body_that_threads_take_in_is_the_same(room_bytes: int) -> None:
+def test_reading_into_a_buffer_gives_the_same_body(room_bytes: int) -> None:
     for body in (payload(), payload(length=None, is_chunked=True)):
         assert taken(body, room_bytes) == DATA
         body.finish()
@@ -322,7 +322,7 @@ def test_a_body_that_threads_take_in_is_the_same(room_bytes: int) -> None:
 
 
 @pytest.mark.parametrize("length", [len(DATA) - 1, len(DATA) + 1])
-def test_bytes_that_threads_take_in_are_counted(length: int) -> None:
+def test_reading_into_a_buffer_detects_a_wrong_length(length: int) -> None:
     """I10."""
     body = payload(length=length)
     taken(body, 4)
@@ -330,7 +330,7 @@ def test_bytes_that_threads_take_in_are_counted(length: int) -> None:
         body.finish()
 
 
-def test_the_framing_is_counted_as_received() -> None:
+def test_chunk_framing_counts_towards_received_bytes() -> None:
     headers = {"x-amz-decoded-content-length": str(len(DATA))}
     body = payload(framed(STREAMING_SIGNED), headers, STREAMING_SIGNED)
     read_all(body, 100)
@@ -350,7 +350,7 @@ def test_signed_chunks_without_a_seed_are_never_read() -> None:
         read_all(body, 100)
 
 
-def test_a_document_over_the_bound_is_refused_before_it_is_read_where_its_size_is_known() -> None:
+def test_an_oversized_body_is_rejected_as_early_as_possible() -> None:
     wire = BytesWire(DATA, len(DATA))
     body = RequestPayload(wire, Authenticated(OWNER, UNSIGNED), Headers([]))
     with pytest.raises(MaxMessageLengthExceeded):
@@ -363,26 +363,26 @@ def test_a_document_over_the_bound_is_refused_before_it_is_read_where_its_size_i
     assert endless.reads == 2
 
 
-def test_a_document_larger_than_is_hashed_in_place_is_the_same() -> None:
+def test_a_body_too_large_to_hash_inline_is_read_unchanged() -> None:
     large = bytes(300_000)
     mode = PayloadMode(hashlib.sha256(large).hexdigest())
     assert read_all(payload(large, mode=mode), 1 << 20) == large
 
 
-def test_checksums_of_an_object_are_not_held_against_the_document_that_names_it() -> None:
+def test_an_objects_checksum_header_is_not_verified_against_the_request_body() -> None:
     of_object = {CRC32_HEADER: "AAAAAA==-2", "x-amz-checksum-type": "COMPOSITE", "content-md5": MD5}
     assert read_all(payload(headers=of_object), 100, has_checksum=False) == DATA
     with pytest.raises(BadDigest):
         read_all(payload(OTHER, headers=of_object), 100, has_checksum=False)
 
 
-def test_a_payload_that_is_here_is_verified_too() -> None:
+def test_an_in_memory_payload_is_verified() -> None:
     assert read_all(BytesPayload(DATA, Expected(payload_sha256=SHA256)), 100) == DATA
     with pytest.raises(XAmzContentSHA256Mismatch):
         read_all(BytesPayload(DATA, Expected(payload_sha256=EMPTY_SHA256)), 100)
 
 
-def test_the_verified_checksum_is_the_one_to_store() -> None:
+def test_verify_returns_the_checksum_from_the_header_or_trailer() -> None:
     digests = Digests(["CRC32"])
     digests.update(DATA)
 

@@ -75,7 +75,9 @@ PARTS = st.sampled_from(
     ),
     st.lists(st.tuples(st.integers(0, 6), PARTS), max_size=2),
 )
-def test_the_verdict_is_the_same(method: str, target: str, changes: list[tuple[int, str]]) -> None:
+def test_the_cache_agrees_with_full_verification_on_altered_requests(
+    method: str, target: str, changes: list[tuple[int, str]]
+) -> None:
     """Each change alters the value of one header after the request is signed."""
     request = sign(draft(method, target), KEYS, unsigned=["user-agent"])
     for number, value in changes:
@@ -104,7 +106,7 @@ def test_the_verdict_is_the_same(method: str, target: str, changes: list[tuple[i
         (draft(moment_s=NOW_S + 901), []),
     ],
 )
-def test_so_it_is_for_what_clients_get_wrong(request_: Draft, unsigned: list[str]) -> None:
+def test_the_cache_agrees_with_full_verification_on_client_mistakes(request_: Draft, unsigned: list[str]) -> None:
     known, fully = authenticator(examines_fully=False), authenticator(examines_fully=True)
     verdict(known, sign(draft(), KEYS, unsigned=["user-agent"]))
     for keys in (KEYS, Keys(KEYS.access_key, "guessed"), Keys("AKIANOBODY", "guessed")):
@@ -112,7 +114,7 @@ def test_so_it_is_for_what_clients_get_wrong(request_: Draft, unsigned: list[str
         assert verdict(known, request) == verdict(fully, request)
 
 
-def test_requests_after_the_first_are_not_examined_fully(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_typical_requests_skip_full_verification(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise the tests above would compare full verification with itself."""
     known = authenticator(examines_fully=False)
     requests = [sign(draft(target=f"/bucket/{number}"), KEYS, unsigned=["user-agent"]) for number in range(3)]
@@ -121,7 +123,7 @@ def test_requests_after_the_first_are_not_examined_fully(monkeypatch: pytest.Mon
         assert isinstance(verdict(known, request), tuple)
 
 
-def test_a_session_token_takes_the_same_way_if_it_is_signed() -> None:
+def test_the_cache_accepts_a_session_token_only_if_valid_and_signed() -> None:
     def find_session(_: str, token: str) -> Credential | None:
         return CREDENTIAL if token == "token" else None
 

@@ -69,7 +69,9 @@ EXAMPLES = [
 
 
 @pytest.mark.parametrize(("method", "target", "headers", "signature"), EXAMPLES)
-def test_the_published_examples(method: str, target: str, headers: Headers, signature: str) -> None:
+def test_published_examples_are_accepted_unless_altered(
+    method: str, target: str, headers: Headers, signature: str
+) -> None:
     from bleepstore.domain.dates import parse_date
 
     moment_s = parse_date(dict(headers)["date"])
@@ -86,7 +88,7 @@ def test_the_published_examples(method: str, target: str, headers: Headers, sign
             authenticate(*wrong, signed, now_s=moment_s)
 
 
-def test_the_published_url() -> None:
+def test_the_published_url_is_accepted_unless_expired_or_altered() -> None:
     target = f"/photos/puppy.jpg?AWSAccessKeyId={ID}&Signature=NpgCjnDzrM%2BWFzoENXmpNDUsSn8%3D&Expires=1175139620"
     assert authenticate("GET", target, [HOST], now_s=1_175_139_620).is_presigned
     with pytest.raises(AccessDenied, match="expired"):
@@ -117,7 +119,7 @@ odd_keys = st.text(st.characters(exclude_categories=["Cs", "Cc"]), min_size=1, m
     odd_keys,
     st.sampled_from(["", "?acl", "?versionId=a%2Bb", "?uploads", "?response-content-type=text%2Fhtml&prefix=x"]),
 )
-def test_what_botocore_signs_in_the_header(key: str, query: str) -> None:
+def test_a_header_signed_by_botocore_is_accepted(key: str, query: str) -> None:
     url = f"http://127.0.0.1:9000/bucket/{quote(key)}{query}"
     request = AWSRequest(
         method="PUT",
@@ -132,7 +134,7 @@ def test_what_botocore_signs_in_the_header(key: str, query: str) -> None:
     odd_keys,
     st.sampled_from(["", "?versionId=a%2Bb", "?response-content-disposition=attachment%3B%20filename%3D%22a%20b%22"]),
 )
-def test_what_botocore_signs_in_a_url(key: str, query: str) -> None:
+def test_a_url_signed_by_botocore_is_accepted_unless_expired_or_altered(key: str, query: str) -> None:
     url = f"http://127.0.0.1:9000/bucket/{quote(key)}{query}"
     request = AWSRequest(method="GET", url=url, headers={"x-amz-request-payer": "requester"})
     before_s = time.time()
@@ -175,12 +177,14 @@ URL = f"AWSAccessKeyId={ID}&Signature=NpgCjnDzrM%2BWFzoENXmpNDUsSn8%3D&Expires=1
         ("/photos/puppy.jpg?AWSAccessKeyId=x", [HOST], InvalidRequest),
     ],
 )  # fmt: skip
-def test_what_is_refused(target: str, headers: Headers, error: type[S3Error]) -> None:
+def test_invalid_requests_are_rejected_with_the_right_error(
+    target: str, headers: Headers, error: type[S3Error]
+) -> None:
     with pytest.raises(error):
         authenticate("GET", target, headers)
 
 
-def test_an_empty_value_is_signed_with_its_mark_or_without() -> None:
+def test_an_empty_parameter_may_be_signed_with_or_without_its_equals_sign() -> None:
     """SDKs disagree on whether `?uploads=` is signed with its equals sign."""
     import base64
     import hashlib

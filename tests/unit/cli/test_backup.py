@@ -18,11 +18,11 @@ from bleepstore.core.backup.workers import BackupReport
     ("size_bytes", "text"),
     [(0, "0 bytes"), (999, "999 bytes"), (1_000, "1.0 kB"), (52_400_000, "52.4 MB"), (10**16, "10000.0 TB")],
 )
-def test_sizes_are_short(size_bytes: int, text: str) -> None:
+def test_sizes_are_formatted_with_decimal_units(size_bytes: int, text: str) -> None:
     assert size(size_bytes) == text
 
 
-def test_the_share_never_exceeds_the_whole() -> None:
+def test_the_progress_fraction_never_exceeds_one() -> None:
     assert share_of(BackupReport(share=0.25)) == 0.25
     assert share_of(BackupReport(blobs=5, blobs_total=10, size_bytes=10, total_bytes=10)) == 0.75
     assert share_of(BackupReport(blobs=9, blobs_total=3, size_bytes=0, total_bytes=0)) == 1
@@ -42,7 +42,7 @@ def read_terminal(ours: int) -> str:
     return b"".join(pieces).decode()
 
 
-def test_a_terminal_gets_a_bar_that_is_gone_at_the_end(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_terminal_shows_a_progress_bar_that_is_cleared_at_the_end(monkeypatch: pytest.MonkeyPatch) -> None:
     ours, theirs = os.openpty()
     with os.fdopen(theirs, "w") as terminal:
         monkeypatch.setattr(sys, "stderr", terminal)
@@ -53,7 +53,7 @@ def test_a_terminal_gets_a_bar_that_is_gone_at_the_end(monkeypatch: pytest.Monke
     assert shown.endswith("\r\x1b[K")
 
 
-def test_elsewhere_each_step_is_a_plain_line(capsys: pytest.CaptureFixture[str]) -> None:
+def test_without_a_terminal_each_step_prints_one_plain_line(capsys: pytest.CaptureFixture[str]) -> None:
     with Display() as display:
         for step in ("copying objects", "copying objects", "saving the metadata"):
             display(BackupReport(step=step))
@@ -68,7 +68,7 @@ def test_elsewhere_each_step_is_a_plain_line(capsys: pytest.CaptureFixture[str])
         (["restore", "--metadata.engine", "memory", "somewhere"], "memory keeps no data on disk"),
     ],
 )
-def test_a_wrong_place_is_wrong_usage(
+def test_an_invalid_repository_or_restore_engine_is_a_usage_error(
     arguments: list[str], complaint: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "metadata.db").touch()
@@ -76,7 +76,7 @@ def test_a_wrong_place_is_wrong_usage(
     assert complaint in capsys.readouterr().err
 
 
-def test_the_newest_backup_cannot_be_removed(capsys: pytest.CaptureFixture[str]) -> None:
+def test_keeping_zero_backups_is_a_usage_error(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as ended:
         main(["backup", "--keep", "0", "somewhere"])
     assert ended.value.code == 2

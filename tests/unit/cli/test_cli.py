@@ -38,7 +38,7 @@ def test_the_version_is_printed(asked: str) -> None:
     assert run(asked) == (0, f"bleepstore {__version__}\n", "")
 
 
-def test_a_wrong_setting_ends_with_code_2_and_one_line() -> None:
+def test_an_unknown_setting_exits_with_code_2_and_a_one_line_error() -> None:
     code, out, err = run("config", "check", BLEEPSTORE_SERVER_PROT="1")
     assert (code, out) == (2, "")
     assert err == (
@@ -49,14 +49,14 @@ def test_a_wrong_setting_ends_with_code_2_and_one_line() -> None:
 @pytest.mark.parametrize(
     "arguments", [["serve", "--prot", "1"], ["srve"], [], ["serve", "--server.po", "1"], ["config"]]
 )
-def test_wrong_usage_ends_with_code_2(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_usage_error_exits_with_code_2(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as ended:
         main(arguments)
     assert ended.value.code == 2
     assert capsys.readouterr().err.count("\n") <= 3
 
 
-def test_a_mistyped_flag_is_told_the_nearest_one(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_error_for_a_mistyped_flag_suggests_the_closest_match(capsys: pytest.CaptureFixture[str]) -> None:
     for given, meant in (
         ("--server.prot", "--server.port"),
         ("--prot=1", "--port"),
@@ -74,7 +74,7 @@ def help_of(capsys: pytest.CaptureFixture[str], *arguments: str) -> str:
     return capsys.readouterr().out
 
 
-def test_help_names_every_setting_where_it_is_asked_to(capsys: pytest.CaptureFixture[str]) -> None:
+def test_help_settings_lists_every_setting(capsys: pytest.CaptureFixture[str]) -> None:
     text = help_of(capsys, "serve", "--help-settings")
     assert "usage" not in text
     for setting in all_settings().values():
@@ -94,7 +94,7 @@ def test_the_help_of_a_command_fits_on_a_screen(capsys: pytest.CaptureFixture[st
         assert flag in text
 
 
-def test_the_configuration_is_shown_as_yaml_with_places_and_without_secrets(
+def test_config_show_prints_yaml_with_sources_and_without_secrets(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     users = '[{"name": "ann", "access_key": "ann-key", "secret_key": "hush-hush"}]'
@@ -141,7 +141,7 @@ USER = '[{"name": "ann", "access_key": "ann-key", "secret_key": "hush-hush"}]'
         ("--storage.backends", BACKEND),
     ],
 )
-def test_a_configuration_with_masked_secrets_is_no_configuration(
+def test_a_configuration_with_masked_secrets_is_rejected(
     flag: str, value: str, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     """Users may run `config show >bleepstore.yaml`, and the masking asterisks would be an easily guessed secret."""
@@ -172,7 +172,7 @@ def test_check_warns_of_a_server_without_authentication(capsys: pytest.CaptureFi
 
 
 @pytest.mark.parametrize("command", ["fsck", "sweep"])
-def test_maintenance_makes_no_store_where_there_is_none(
+def test_maintenance_commands_do_not_create_a_missing_store(
     command: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main([command, "--data-dir", str(tmp_path / "typo")]) == 2
@@ -182,7 +182,7 @@ def test_maintenance_makes_no_store_where_there_is_none(
 
 
 @pytest.mark.parametrize(("schema", "advice"), [(5, "Start the server once"), (999, "written by a newer BleepStore")])
-def test_maintenance_says_what_to_do_with_data_of_another_version(
+def test_fsck_rejects_another_schema_version_with_advice(
     schema: int, advice: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = tmp_path / "metadata.db"
@@ -218,12 +218,14 @@ def test_a_presigned_url_may_name_another_endpoint_and_user(
 
 
 @pytest.mark.parametrize("seconds", ["0", "604801"])
-def test_a_presigned_url_lives_for_a_week_at_most(seconds: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_presign_rejects_an_expiry_of_zero_or_more_than_a_week(
+    seconds: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["presign", "GET", "b", "k", "--expires", seconds]) == 2
     assert "604800" in capsys.readouterr().err
 
 
-def test_the_command_line_alone_imports_no_server() -> None:
+def test_the_version_command_imports_no_server_dependencies() -> None:
     code = (
         "import sys, bleepstore.cli; bleepstore.cli.main(['version']); "
         "print([m for m in ('flask', 'gunicorn', 'gevent', 'lxml', 'yaml', 'apsw') if m in sys.modules])"

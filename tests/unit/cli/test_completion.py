@@ -49,7 +49,7 @@ def test_bash_completes_commands_and_options(script: Path, words: tuple[str, ...
 
 
 @pytest.mark.parametrize("shell", ["zsh", "tcsh"])
-def test_other_shells_have_scripts_too(shell: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_completion_scripts_are_generated_for_zsh_and_tcsh(shell: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["completion", shell]) == 0
     script = capsys.readouterr().out
     assert "move-bucket" in script

@@ -44,7 +44,7 @@ def test_an_entry_becomes_the_storage_section_of_its_backend() -> None:
     assert warm.reserve_bytes == 1 << 30  # settings common to all backends are inherited
 
 
-def test_the_file_may_say_it_as_yaml(tmp_path: Path) -> None:
+def test_backends_can_be_configured_in_a_yaml_file(tmp_path: Path) -> None:
     entry = COLD | {"buckets": ["archive-*", "logs"], "location": "deep-freeze", "default": True}
     path = tmp_path / "bleepstore.yaml"
     path.write_text(yaml.safe_dump({"storage": {"backends": {"cold": entry, "warm": WARM}}}, sort_keys=False))
@@ -56,13 +56,13 @@ def test_the_file_may_say_it_as_yaml(tmp_path: Path) -> None:
     assert "hush-hush" not in repr(config)
 
 
-def test_a_variable_says_it_as_json() -> None:
+def test_backends_can_be_configured_as_json_in_a_variable() -> None:
     config = load_config({}, {"BLEEPSTORE_STORAGE_BACKENDS": json.dumps({"cold": COLD})})
     assert [each.name for each in config.storage.backends] == ["cold"]
 
 
 @pytest.mark.parametrize("nothing", ["", "{}", "null", "[]"])
-def test_there_may_be_none(nothing: str) -> None:
+def test_an_empty_value_configures_no_named_backends(nothing: str) -> None:
     assert load_config({"storage.backends": nothing}, {}).storage.backends == ()
 
 
@@ -99,23 +99,23 @@ def test_there_may_be_none(nothing: str) -> None:
         ({"cold": COLD, "cold2": COLD | {"buckets": "x"}}, "cold2 has the same storage location as cold"),
     ],
 )
-def test_mistakes_are_named(backends: object, words: str) -> None:
+def test_invalid_backend_entries_are_rejected_with_the_reason(backends: object, words: str) -> None:
     message = refusal(backends)
     assert words in message
     assert message.startswith("--storage.backends: ")
 
 
-def test_json_that_is_none_is_refused_without_being_shown() -> None:
+def test_invalid_json_is_rejected_without_being_echoed() -> None:
     with pytest.raises(ConfigError, match="expected JSON such as") as refused:
         load_config({"storage.backends": '{"cold": hush-hush}'}, {})
     assert "hush-hush" not in str(refused.value)
 
 
-def test_the_data_directory_is_the_main_backends_alone() -> None:
+def test_a_named_backend_does_not_default_to_the_data_directory() -> None:
     assert "warm.local.root_dir is missing" in refusal({"warm": {"backend": "local"}}, data_dir="/srv/data")
 
 
-def test_the_registry_builds_them_by_their_own_settings(tmp_path: Path) -> None:
+def test_the_registry_builds_named_backends_from_their_own_settings(tmp_path: Path) -> None:
     entry = {"backend": "local", "local": {"root_dir": str(tmp_path / "warm")}, "garbage_grace_s": 5}
     storage = object_storages(loaded({"warm": entry}, data_dir=str(tmp_path)))
     assert isinstance(storage, MultiBackend)
@@ -129,12 +129,12 @@ def test_the_registry_builds_them_by_their_own_settings(tmp_path: Path) -> None:
     assert isinstance(object_storages(loaded({})), LocalStorage)
 
 
-def test_a_kind_that_does_not_exist_is_named_with_its_place() -> None:
+def test_the_error_for_an_unknown_backend_type_names_its_entry() -> None:
     with pytest.raises(ConfigError, match=r"storage\.backends: cold: s4 does not exist; choose one of"):
         object_storages(loaded({"cold": {"backend": "s4"}}))
 
 
-def test_they_are_shown_without_secrets(capsys: pytest.CaptureFixture[str]) -> None:
+def test_config_show_prints_named_backends_without_secrets(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["config", "show", "--storage.backends", json.dumps({"cold": COLD, "warm": WARM})]) == 0
     text = capsys.readouterr().out
     assert "hush-hush" not in text
@@ -145,6 +145,6 @@ def test_they_are_shown_without_secrets(capsys: pytest.CaptureFixture[str]) -> N
     }  # fmt: skip
 
 
-def test_check_finds_what_is_wrong_with_one(capsys: pytest.CaptureFixture[str]) -> None:
+def test_config_check_reports_an_invalid_named_backend(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["config", "check", "--storage.backends", '{"cold": {"backend": "local"}}']) == 2
     assert "cold.local.root_dir is missing" in capsys.readouterr().err

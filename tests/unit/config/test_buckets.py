@@ -13,7 +13,7 @@ def buckets(text: str) -> tuple[DefaultBucket, ...]:
     return load_config({"server.default_buckets": text}, {}).server.default_buckets
 
 
-def test_names_with_options() -> None:
+def test_default_buckets_are_parsed_with_their_options() -> None:
     assert buckets("photos, logs:versioned,raw:none,site:download:versioned,") == (
         DefaultBucket("photos"),
         DefaultBucket("logs", True),
@@ -23,7 +23,7 @@ def test_names_with_options() -> None:
     assert buckets("") == ()
 
 
-def test_minios_variable_and_ours() -> None:
+def test_minios_default_buckets_variable_applies_unless_ours_is_set() -> None:
     environ = {"MINIO_DEFAULT_BUCKETS": "a-bucket:none"}
     assert load_config({}, environ).server.default_buckets == (DefaultBucket("a-bucket"),)
     environ["BLEEPSTORE_SERVER_DEFAULT_BUCKETS"] = "ours"
@@ -41,7 +41,7 @@ def test_minios_variable_and_ours() -> None:
         ("good:closed", "expected versioned, locked, none, public"),
     ],
 )
-def test_what_is_wrong_is_said(text: str, said: str) -> None:
+def test_invalid_default_buckets_are_rejected_with_the_reason(text: str, said: str) -> None:
     with pytest.raises(ConfigError, match=said):
         buckets(text)
 
@@ -51,5 +51,5 @@ def refuse_far_too_many() -> None:
         buckets(",".join(f"bucket-{number}" for number in range(100_000)))
 
 
-def test_far_too_many_are_refused() -> None:
+def test_too_many_default_buckets_are_rejected() -> None:
     refuse_far_too_many()

@@ -171,7 +171,7 @@ def test_importing_the_configuration_loads_no_yaml_and_no_web_framework() -> Non
     assert done.stdout.strip() == "[]"
 
 
-def test_the_token_that_adopts_a_place_is_empty_unless_somebody_gives_it() -> None:
+def test_the_adoption_token_is_empty_unless_set() -> None:
     assert load_config({}, {}).storage.adopt == ""
     assert load_config({"storage.adopt": "c0ffee-1"}, {}).storage.adopt == "c0ffee-1"
     assert load_config({}, {"BLEEPSTORE_STORAGE_ADOPT": "c0ffee-1"}).storage.adopt == "c0ffee-1"
@@ -197,7 +197,7 @@ def pages() -> str:
 OTHERS = ("scrape_configs:", "policies:")
 
 
-def test_yaml_in_the_documents_is_a_valid_configuration(tmp_path: Path) -> None:
+def test_yaml_in_the_documentation_is_a_valid_configuration(tmp_path: Path) -> None:
     values = (ROOT / "docs" / "kubernetes.md").read_text()  # chart values, which tests/helm renders
     blocks = [block.split("```")[0] for block in pages().replace(values, "").split("```yaml\n")[1:]]
     ours = [block for block in blocks if not block.startswith(OTHERS)]
@@ -208,7 +208,7 @@ def test_yaml_in_the_documents_is_a_valid_configuration(tmp_path: Path) -> None:
         load_config({}, {}, file_with(tmp_path, text))
 
 
-def test_settings_and_variables_named_in_the_documents_exist() -> None:
+def test_settings_and_variables_named_in_the_documentation_exist() -> None:
     import re
 
     text = pages()
@@ -250,7 +250,7 @@ def test_settings_and_variables_named_in_the_documents_exist() -> None:
         ("server: !!python/object/apply:os.system [id]", "is not valid YAML"),
     ],
 )
-def test_a_wrong_file_is_refused_with_its_place_and_what_to_write(tmp_path: Path, text: str, says: str) -> None:
+def test_an_invalid_file_is_rejected_with_its_path_and_advice(tmp_path: Path, text: str, says: str) -> None:
     file = file_with(tmp_path, text)
     with pytest.raises(ConfigError) as refused:
         load_config({}, {}, file)
@@ -258,22 +258,22 @@ def test_a_wrong_file_is_refused_with_its_place_and_what_to_write(tmp_path: Path
     assert says in str(refused.value)
 
 
-def test_an_engine_with_a_choice_takes_how_new_reads_are(tmp_path: Path) -> None:
+def test_the_raft_engine_accepts_a_read_consistency_setting(tmp_path: Path) -> None:
     text = "metadata: {engine: raft, raft: {urls: ['http://node:4001']}}\ncluster: {read_consistency: session}"
     assert load_config({}, {}, file_with(tmp_path, text)).cluster.read_consistency == "session"
 
 
-def test_a_file_that_is_not_there_is_named() -> None:
+def test_a_missing_file_is_named_in_the_error() -> None:
     with pytest.raises(ConfigError, match=r"/no/such\.yaml: cannot be read: No such file"):
         load_config({}, {}, "/no/such.yaml")
 
 
-def test_an_unknown_variable_is_refused_with_the_nearest_name() -> None:
+def test_an_unknown_variable_is_rejected_with_the_closest_match() -> None:
     with pytest.raises(ConfigError, match="environment: BLEEPSTORE_SERVER_PROT .* did you mean BLEEPSTORE_SERVER_PORT"):
         load_config({}, {"BLEEPSTORE_SERVER_PROT": "1"})
 
 
-def test_an_unknown_override_is_refused() -> None:
+def test_an_unknown_override_is_rejected() -> None:
     with pytest.raises(ConfigError, match=r"did you mean server\.host"):
         load_config({"server.hots": "x"}, {})
 
@@ -291,7 +291,7 @@ def test_an_unknown_override_is_refused() -> None:
         ("BLEEPSTORE_SERVER_SERVICE_HOST", "10.0.0.7"),
     ],
 )
-def test_variables_that_a_cluster_or_the_suite_sets_are_no_settings(variable: str, value: str) -> None:
+def test_variables_set_by_kubernetes_or_the_test_suite_are_ignored(variable: str, value: str) -> None:
     """Kubernetes sets such variables in pods when a service is called "bleepstore" or "bleepstore-server"."""
     assert load_config({}, {variable: value}) == Config()
 
@@ -307,7 +307,7 @@ def test_the_data_directory_holds_database_and_objects() -> None:
     assert load_config({}, {"BLEEPSTORE_DATA_DIR": "/srv/bleep"}) == config
 
 
-def test_what_is_given_itself_stays_out_of_the_data_directory() -> None:
+def test_an_explicit_path_overrides_the_data_directory() -> None:
     config = load_config({"data_dir": "/srv"}, {"BLEEPSTORE_STORAGE_LOCAL_ROOT_DIR": "/big/objects"})
     assert (config.metadata.sqlite.path, config.storage.local.root_dir) == ("/srv/metadata.db", "/big/objects")
 
@@ -333,7 +333,7 @@ def test_a_metadata_server_is_described_without_its_password() -> None:
     assert describe_locations(config)["metadata"] == "dynamodb: rows"
 
 
-def test_in_memory_there_is_no_data_directory() -> None:
+def test_an_in_memory_store_has_no_data_directory() -> None:
     config = load_config({"metadata.engine": "memory", "storage.backend": "memory"}, {})
     assert config.data_dir is None
 
@@ -342,7 +342,7 @@ def test_in_memory_there_is_no_data_directory() -> None:
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "::", "10.1.2.3", "files.example.com"])
-def test_default_credentials_are_refused_off_loopback_and_it_says_what_to_set(host: str) -> None:
+def test_default_credentials_are_rejected_off_loopback_with_advice(host: str) -> None:
     """S-13, first half."""
     with pytest.raises(ConfigError, match="BLEEPSTORE_AUTH_SECRET_KEY"):
         load_config({"server.host": host}, {})
@@ -351,7 +351,7 @@ def test_default_credentials_are_refused_off_loopback_and_it_says_what_to_set(ho
 
 
 @pytest.mark.parametrize("bind", [":9002", "0.0.0.0:9002", "192.0.2.1:9002"])
-def test_default_credentials_administer_nothing_off_loopback(bind: str) -> None:
+def test_default_credentials_are_rejected_for_an_admin_listener_off_loopback(bind: str) -> None:
     with pytest.raises(ConfigError, match="choose a secret key.*server.admin_bind is"):
         load_config({"server.admin_bind": bind}, {})
     assert load_config({"server.admin_bind": bind, "auth.secret_key": "a-secret-of-ours"}, {})
@@ -370,7 +370,7 @@ def test_a_secret_is_read_from_its_file_without_the_line_end(tmp_path: Path) -> 
     assert load_config({"auth.secret_key": "by-flag"}, environ).auth.secret_key == "by-flag"
 
 
-def test_a_secret_and_its_file_from_one_source_are_refused(tmp_path: Path) -> None:
+def test_a_secret_and_its_file_from_one_source_are_rejected(tmp_path: Path) -> None:
     (tmp_path / "secret").write_text("x")
     environ = {"BLEEPSTORE_AUTH_SECRET_KEY_FILE": str(tmp_path / "secret"), "BLEEPSTORE_AUTH_SECRET_KEY": "y"}
     with pytest.raises(ConfigError, match="leave one of them out"):
@@ -378,20 +378,20 @@ def test_a_secret_and_its_file_from_one_source_are_refused(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("content", ["", "\n", "x" * 5000])
-def test_a_secret_file_that_holds_none_is_refused(tmp_path: Path, content: str) -> None:
+def test_an_empty_or_oversized_secret_file_is_rejected(tmp_path: Path, content: str) -> None:
     (tmp_path / "secret").write_text(content)
     with pytest.raises(ConfigError, match=r"auth\.secret_key_file"):
         load_config({"auth.secret_key_file": str(tmp_path / "secret")}, {})
 
 
 @pytest.mark.parametrize("text", ["9100", ":", ":0", ":65536", ":x", "a b:9100", "::1:9100", "[::1]", "http://h:1"])
-def test_an_address_to_listen_on_is_checked(text: str) -> None:
+def test_an_invalid_listen_address_is_rejected(text: str) -> None:
     with pytest.raises(ConfigError, match=r"observability\.metrics_bind"):
         load_config({"observability.metrics_bind": text}, {})
 
 
 @pytest.mark.parametrize("text", [":9000", "127.0.0.1:9000", "0.0.0.0:9000", "[::]:9000"])
-def test_the_port_of_s3_is_nobody_elses(text: str) -> None:
+def test_the_metrics_listener_cannot_use_the_s3_address(text: str) -> None:
     with pytest.raises(ConfigError, match=r"observability\.metrics_bind: port 9000 is already used by S3"):
         load_config({"observability.metrics_bind": text}, {})
     assert load_config({"observability.metrics_bind": "127.0.0.2:9000"}, {}).observability.metrics_bind
@@ -421,7 +421,7 @@ def test_users_come_from_yaml_json_and_secret_files(tmp_path: Path) -> None:
 
 
 @pytest.mark.full
-def test_ten_thousand_users_are_taken_and_not_one_more(tmp_path: Path) -> None:
+def test_at_most_ten_thousand_users_are_accepted(tmp_path: Path) -> None:
     lines = [f'    - {{name: "{n}", access_key: "key-{n}", secret_key: "secret-{n}"}}' for n in range(10_001)]
     head = "auth:\n  users:\n"
     users = load_config({}, {}, file_with(tmp_path, head + "\n".join(lines[:-1]))).auth.users
@@ -447,7 +447,7 @@ def test_ten_thousand_users_are_taken_and_not_one_more(tmp_path: Path) -> None:
         ("ann", "expected a list"),
     ],
 )
-def test_wrong_users_are_refused(users: object, says: str) -> None:
+def test_invalid_users_are_rejected(users: object, says: str) -> None:
     with pytest.raises(ConfigError) as refused:
         load_config({"auth.users": json.dumps(users)}, {})
     assert says in str(refused.value)
@@ -455,7 +455,7 @@ def test_wrong_users_are_refused(users: object, says: str) -> None:
 
 
 @pytest.mark.parametrize("text", ['{"secret_key": "hush"', "hush"])
-def test_a_refusal_shows_no_secret(text: str) -> None:
+def test_configuration_errors_show_no_secret(text: str) -> None:
     with pytest.raises(ConfigError) as refused:
         load_config({"auth.users": text}, {})
     assert "hush" not in str(refused.value)
@@ -468,7 +468,7 @@ def test_a_refusal_shows_no_secret(text: str) -> None:
 # -- TLS and sizes -----------------------------------------------------------------------------------------------
 
 
-def test_tls_takes_both_files_and_they_exist(tmp_path: Path) -> None:
+def test_tls_requires_an_existing_certificate_and_key_file(tmp_path: Path) -> None:
     (tmp_path / "pem").write_text("x")
     pem = str(tmp_path / "pem")
     with pytest.raises(ConfigError, match="key_file: is needed as well"):
@@ -501,5 +501,5 @@ def test_several_domains_may_be_written_with_commas() -> None:
         load_config({"server.domain": "s3.example.com,a b"}, {})
 
 
-def test_an_empty_region_accepts_any() -> None:
+def test_the_region_may_be_empty() -> None:
     assert load_config({"server.region": ""}, {}).server.region == ""

@@ -25,7 +25,7 @@ def config_of(engine: str, rest: str) -> Config:
         "127.0.0.1:1/db?user=ann@server&password=top@secret",
     ],
 )
-def test_the_place_is_shown_without_the_password(rest: str) -> None:
+def test_the_database_url_is_shown_without_the_password(rest: str) -> None:
     assert describe_locations(config_of("postgres", rest))["metadata"] == (
         "postgres at postgresql://127.0.0.1:1/db, schema bleepstore"
     )
@@ -35,7 +35,7 @@ def test_the_place_is_shown_without_the_password(rest: str) -> None:
     ("engine", "sign"), [*(("postgres", sign) for sign in "/@%"), *(("redis", sign) for sign in "/#?")]
 )
 @pytest.mark.ci
-def test_a_password_that_breaks_the_url_is_refused_and_not_shown(engine: str, sign: str) -> None:
+def test_a_password_that_breaks_the_url_is_rejected_and_not_shown(engine: str, sign: str) -> None:
     require_python("psycopg" if engine == "postgres" else engine)
     with pytest.raises(ConfigError, match="percent-encode") as refused:
         build_store(config_of(engine, f"ann:top{sign}secret@127.0.0.1:1/0"))

@@ -37,7 +37,7 @@ def written(path: Path, text: str) -> str:
 
 
 @pytest.mark.parametrize(("name", "end"), [("b.toml", "\n"), ("b.conf", "\r")])
-def test_toml_means_what_yaml_means(tmp_path: Path, name: str, end: str) -> None:
+def test_equivalent_toml_and_yaml_give_the_same_configuration(tmp_path: Path, name: str, end: str) -> None:
     environ = {"SECRET": "of-ann"}
     config = load_config({}, environ, written(tmp_path / name, TOML.replace("\n", end)))
     assert config == load_config({}, environ, written(tmp_path / "b.yaml", YAML))
@@ -55,7 +55,7 @@ def test_toml_means_what_yaml_means(tmp_path: Path, name: str, end: str) -> None
     ],
     ids=["yaml", "two values", "name", "number", "deep"],
 )
-def test_wrong_toml_is_refused(tmp_path: Path, text: str, said: str) -> None:
+def test_invalid_toml_is_rejected(tmp_path: Path, text: str, said: str) -> None:
     with pytest.raises(ConfigError, match=said):
         load_config({}, {}, written(tmp_path / "b.toml", text))
 
@@ -70,7 +70,7 @@ def test_only_the_parser_that_is_needed_is_imported(tmp_path: Path) -> None:
     assert subprocess.check_output(command, cwd=ROOT / "app", text=True).split() == ["set()", "{'tomllib'}"]
 
 
-def test_listed_users_join_those_of_the_configuration(tmp_path: Path) -> None:
+def test_users_from_the_users_file_are_added_to_the_configured_users(tmp_path: Path) -> None:
     written(tmp_path / "users", "bob:${BOB}\n")
     file = written(tmp_path / "b.yaml", "auth: {users_file: users, users: [{name: ann, access_key: a, secret_key: b}]}")
     config, sources = load_with_sources({}, {"BOB": "of-bob"}, file)
@@ -97,6 +97,6 @@ def test_listed_users_join_those_of_the_configuration(tmp_path: Path) -> None:
         pytest.param("a:b\n" * (USERS_MAX + 1), f"at most {USERS_MAX} users", id="too many"),
     ],
 )
-def test_a_wrong_list_of_users_is_refused(tmp_path: Path, text: str, said: str) -> None:
+def test_an_invalid_users_file_is_rejected(tmp_path: Path, text: str, said: str) -> None:
     with pytest.raises(ConfigError, match=said):
         load_config({"auth.users_file": written(tmp_path / "users", text)}, {})

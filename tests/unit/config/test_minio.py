@@ -20,7 +20,7 @@ def test_minios_variables_are_understood() -> None:
     assert sources["auth.secret_key"] == "MINIO_ROOT_PASSWORD"
 
 
-def test_ours_win_over_them_and_they_over_the_file(tmp_path: Path) -> None:
+def test_minio_variables_override_the_file_but_not_our_variables_or_flags(tmp_path: Path) -> None:
     file = tmp_path / "bleepstore.yaml"
     file.write_text("auth: {access_key: from-file, secret_key: from-file}\nserver: {region: from-file}")
     environ = {**KEYS, "MINIO_REGION": "from-minio", "BLEEPSTORE_AUTH_ACCESS_KEY": "ours"}
@@ -30,7 +30,7 @@ def test_ours_win_over_them_and_they_over_the_file(tmp_path: Path) -> None:
     assert load_config({"server.region": "flag"}, environ, str(file)).server.region == "flag"
 
 
-def test_keys_may_be_in_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_root_credentials_may_be_read_from_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "user").write_text("admin\n")
     (tmp_path / "password").write_text("long-enough-secret\n")
     monkeypatch.setattr(minio, "SECRETS_DIR", str(tmp_path))
@@ -39,7 +39,7 @@ def test_keys_may_be_in_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
     assert (config.auth.access_key, config.auth.secret_key) == ("admin", "long-enough-secret")
 
 
-def test_the_first_way_to_say_a_thing_counts_and_empty_ones_say_nothing(tmp_path: Path) -> None:
+def test_the_first_non_empty_alias_of_a_variable_wins(tmp_path: Path) -> None:
     environ = {
         "MINIO_ROOT_USER": "new", "MINIO_ACCESS_KEY": "old", "MINIO_ROOT_PASSWORD": "",
         "MINIO_ROOT_PASSWORD_FILE": "", "MINIO_SECRET_KEY": "old-secret-text", "MINIO_SECRET_KEY_FILE": "/nowhere",
@@ -54,19 +54,19 @@ def test_the_first_way_to_say_a_thing_counts_and_empty_ones_say_nothing(tmp_path
     ("address", "host", "port"),
     [(":9000", "0.0.0.0", "9000"), ("127.0.0.1:1", "127.0.0.1", "1"), ("[::1]:9", "::1", "9")],
 )
-def test_addresses(address: str, host: str, port: str) -> None:
+def test_the_address_flag_sets_host_and_port(address: str, host: str, port: str) -> None:
     found = minio.overrides(["/data"], address, None, None)
     assert found == {"data_dir": "/data", "server.host": host, "server.port": port}
 
 
 @pytest.mark.parametrize("address", ["9000", "host", ":http", "host:"])
-def test_what_is_no_address_is_refused(address: str) -> None:
+def test_an_invalid_address_is_rejected(address: str) -> None:
     with pytest.raises(ConfigError, match="--address"):
         minio.overrides(["/data"], address, None, None)
 
 
 @pytest.mark.parametrize("directories", [["/a", "/b"], ["/data{1...4}"], ["http://node/data"]])
-def test_several_drives_are_refused(directories: list[str]) -> None:
+def test_several_drives_are_rejected(directories: list[str]) -> None:
     with pytest.raises(ConfigError, match="one directory"):
         minio.overrides(directories, None, None, None)
 
@@ -82,7 +82,7 @@ def test_certificates_are_found_where_minio_keeps_them(tmp_path: Path) -> None:
     }
 
 
-def test_the_consoles_address_is_a_listener_of_its_own() -> None:
+def test_the_console_address_configures_a_separate_listener() -> None:
     assert minio.overrides(["/data"], None, ":9001", None)["server.console_bind"] == ":9001"
     config = load_config({}, {"MINIO_CONSOLE_ADDRESS": "127.0.0.1:9001"})
     assert config.server.console_bind == "127.0.0.1:9001"
@@ -90,7 +90,7 @@ def test_the_consoles_address_is_a_listener_of_its_own() -> None:
         load_config({"observability.metrics_bind": ":9001", "server.console_bind": ":9001"}, {})
 
 
-def test_the_address_and_the_folder_may_be_in_variables(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_address_and_the_data_directory_may_come_from_variables(monkeypatch: pytest.MonkeyPatch) -> None:
     assert load_config({}, {**KEYS, "MINIO_ADDRESS": ":9123"}).server.port == 9123
     assert load_config({}, {**KEYS, "MINIO_ADDRESS": ":9123"}).server.host == "127.0.0.1"
     config = load_config({}, {**KEYS, "MINIO_ADDRESS": "10.0.0.1:9123", "BLEEPSTORE_SERVER_PORT": "9124"})
@@ -111,7 +111,7 @@ def test_default_buckets_are_separated_as_in_bitnamis_image(text: str) -> None:
     assert found == (DefaultBucket("one"), DefaultBucket("two", access="public"))
 
 
-def test_a_default_bucket_may_be_private_as_mc_calls_it() -> None:
+def test_a_default_bucket_accepts_the_private_option_of_mc() -> None:
     assert load_config({}, {"MINIO_DEFAULT_BUCKETS": "one:private"}).server.default_buckets == (DefaultBucket("one"),)
     with pytest.raises(ConfigError, match="cannot be combined"):
         load_config({}, {"MINIO_DEFAULT_BUCKETS": "one:private:public"})
@@ -151,12 +151,12 @@ def test_the_environment_file_wins_over_minios_variables_and_not_over_ours(
 
 @pytest.mark.parametrize("value", ["a\\nb\\\\c", "a #b", "it's", "$HOME=="])
 @pytest.mark.parametrize("quote", ["", '"'])
-def test_its_values_are_literal(tmp_path: Path, value: str, quote: str) -> None:
+def test_values_in_the_environment_file_are_literal(tmp_path: Path, value: str, quote: str) -> None:
     (tmp_path / "env").write_text(f"MINIO_ROOT_PASSWORD={quote}{value}{quote}\n")
     assert minio.with_env_file({minio.ENV_FILE: str(tmp_path / "env")})["MINIO_ROOT_PASSWORD"] == value
 
 
-def test_a_wrong_line_is_refused_without_its_text(tmp_path: Path) -> None:
+def test_an_invalid_environment_file_is_rejected_without_echoing_its_content(tmp_path: Path) -> None:
     (tmp_path / "env").write_text("\nMINIO_ROOT_PASSWORD hunter2\n")
     with pytest.raises(ConfigError, match=r"env: line 2: expected NAME=VALUE$"):
         load_config({}, {minio.ENV_FILE: str(tmp_path / "env")})
@@ -164,7 +164,7 @@ def test_a_wrong_line_is_refused_without_its_text(tmp_path: Path) -> None:
         load_config({}, {minio.ENV_FILE: str(tmp_path)})
 
 
-def test_variables_without_effect_are_known_by_name(tmp_path: Path) -> None:
+def test_variables_without_effect_are_listed_as_ignored(tmp_path: Path) -> None:
     (tmp_path / "password").write_text("long-enough-secret")
     used = {
         "MINIO_ROOT_USER": "admin",

@@ -21,7 +21,7 @@ def make(directory: Path, *paths: str) -> None:
         (directory / path).mkdir() if path.endswith("/") else (directory / path).touch()
 
 
-def test_folders_without_files_are_buckets_and_the_others_are_named(tmp_path: Path) -> None:
+def test_empty_directories_become_buckets_and_skipped_ones_cause_warnings(tmp_path: Path) -> None:
     make(tmp_path, "photos/", "assets/.gitkeep", "logs/old", "full/file", "My_Files/", "a-file")
     make(tmp_path, "objects/", "objects.db.writers/", "access_logs/", "lost+found/", ".hidden/")
     (tmp_path / "a-link").symlink_to(tmp_path / "photos")
@@ -38,7 +38,7 @@ def test_folders_without_files_are_buckets_and_the_others_are_named(tmp_path: Pa
     assert f"{tmp_path}/full: it has files" in full
 
 
-def test_the_folder_of_a_named_backend_is_no_bucket(tmp_path: Path) -> None:
+def test_the_directory_of_a_named_backend_does_not_become_a_bucket(tmp_path: Path) -> None:
     make(tmp_path, "cold/")
     file = tmp_path / "b.yaml"
     file.write_text("storage: {backends: {cold: {backend: local, local: {root_dir: ./cold}}}}")
@@ -46,12 +46,12 @@ def test_the_folder_of_a_named_backend_is_no_bucket(tmp_path: Path) -> None:
     assert (minio_data.with_directory_buckets(config), minio_data.skipped_directory_warnings(config)) == (config, [])
 
 
-def test_a_missing_directory_has_no_folders(tmp_path: Path) -> None:
+def test_a_missing_data_directory_gives_no_buckets_or_warnings(tmp_path: Path) -> None:
     config = load_config({"data_dir": str(tmp_path / "not-there")}, {})
     assert (minio_data.with_directory_buckets(config), minio_data.skipped_directory_warnings(config)) == (config, [])
 
 
-def test_only_so_many_folders_are_named(tmp_path: Path) -> None:
+def test_warnings_about_skipped_directories_are_capped(tmp_path: Path) -> None:
     make(tmp_path, *(f"Folder{number}/" for number in range(minio_data.NAMED_MAX + 3)))
     lines = minio_data.skipped_directory_warnings(load_config({"data_dir": str(tmp_path)}, {}))
     assert lines[minio_data.NAMED_MAX :] == ["no bucket is created for 3 more directories"]
@@ -67,7 +67,7 @@ def test_config_check_finds_minios_data(
 
 
 @pytest.mark.full
-def test_no_store_is_begun_among_minios_data(tmp_path: Path) -> None:
+def test_no_store_is_created_in_a_directory_with_minio_data(tmp_path: Path) -> None:
     data = tmp_path / "data"
     make(data, ".minio.sys/format.json", "photos/a.jpg/xl.meta")
     before = sorted(data.rglob("*"))

@@ -24,7 +24,7 @@ def new(tmp_path: Path) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("name", ["AUTH_ACCESS_KEY", "AUTH_SECRET_KEY", "OBSERVABILITY_METRICS_TOKEN"])
-def test_quotes_around_credentials(name: str, tmp_path: Path, store: dict[str, str]) -> None:
+def test_quoted_credentials_are_rejected_only_for_a_new_store(name: str, tmp_path: Path, store: dict[str, str]) -> None:
     """`docker --env-file` keeps quotes in values.
 
     The clients of an existing store may have read their credentials, with the quotes, from the same file.
@@ -38,7 +38,9 @@ def test_quotes_around_credentials(name: str, tmp_path: Path, store: dict[str, s
 
 
 @pytest.mark.parametrize("url", ["https://s3.example.com/our-bytes", "https://s3.example.com/base/our-bytes/"])
-def test_an_endpoint_that_ends_with_the_bucket(url: str, tmp_path: Path, store: dict[str, str]) -> None:
+def test_an_endpoint_that_ends_with_the_bucket_is_rejected_only_for_a_new_store(
+    url: str, tmp_path: Path, store: dict[str, str]
+) -> None:
     """With such an endpoint, every listing request from the sweep would be treated as a request for an object."""
     aws = {"bucket": "our-bytes", "endpoint_url": url}
     main = {"BLEEPSTORE_STORAGE_BACKEND": "aws"} | {f"BLEEPSTORE_STORAGE_AWS_{k.upper()}": v for k, v in aws.items()}
@@ -52,7 +54,9 @@ def test_an_endpoint_that_ends_with_the_bucket(url: str, tmp_path: Path, store: 
     assert load_config({}, new(tmp_path) | gateway).storage.aws.endpoint_url.endswith("/s3")
 
 
-def test_a_name_with_separate_accents(tmp_path: Path, store: dict[str, str]) -> None:
+def test_a_user_name_with_decomposed_accents_is_rejected_only_for_a_new_store(
+    tmp_path: Path, store: dict[str, str]
+) -> None:
     """A decomposed name looks the same as the composed one but produces a different id.
 
     The user would lose all their buckets as soon as the name was typed again.

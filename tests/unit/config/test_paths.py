@@ -70,7 +70,7 @@ def leave_data(folder: Path) -> None:
 # -- Relative to the file ----------------------------------------------------------------------------------------
 
 
-def test_every_relative_path_of_a_file_leads_to_its_folder(conf: Path, away: Path) -> None:
+def test_relative_paths_resolve_against_the_files_directory(conf: Path, away: Path) -> None:
     config = loaded(conf / "b.yaml", EVERY_PATH)
     storage = config.storage
     assert config.server.tls.cert_file == f"{conf}/tls/cert.pem"
@@ -89,7 +89,7 @@ def test_every_relative_path_of_a_file_leads_to_its_folder(conf: Path, away: Pat
     assert config.elsewhere == ()
 
 
-def test_the_current_folder_and_the_way_to_the_file_change_nothing(
+def test_paths_do_not_depend_on_the_working_directory_or_how_the_file_is_named(
     conf: Path, away: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     config = loaded(conf / "b.yaml", EVERY_PATH)
@@ -99,14 +99,14 @@ def test_the_current_folder_and_the_way_to_the_file_change_nothing(
         assert load_config({}, {"BLEEPSTORE_CONFIG": path}) == config
 
 
-def test_default_paths_that_a_file_does_not_name_lead_to_its_folder(conf: Path, away: Path) -> None:
+def test_default_paths_resolve_against_the_files_directory(conf: Path, away: Path) -> None:
     """If a file sets only the path of the objects, the metadata path must not depend on the working directory."""
     config = loaded(conf / "b.yaml", "storage: {local: {root_dir: /srv/objects}}")
     assert config.metadata.sqlite.path == f"{conf}/data/metadata.db"
     assert config.storage.local.root_dir == "/srv/objects"
 
 
-def test_paths_of_variables_and_flags_are_relative_to_the_current_folder(conf: Path, away: Path) -> None:
+def test_paths_in_variables_and_flags_are_relative_to_the_working_directory(conf: Path, away: Path) -> None:
     (conf / "b.yaml").write_text(EVERY_PATH)
     environ = {"BLEEPSTORE_METADATA_SQLITE_PATH": "m.db"}
     config = load_config({"storage.local.root_dir": "o"}, environ, str(conf / "b.yaml"))
@@ -116,12 +116,12 @@ def test_paths_of_variables_and_flags_are_relative_to_the_current_folder(conf: P
     assert config_of(config, config.storage.backends[0]).storage.local.root_dir == "cold"
 
 
-def test_the_data_directory_takes_the_place_of_defaults_only(conf: Path, away: Path) -> None:
+def test_the_data_directory_replaces_only_default_paths(conf: Path, away: Path) -> None:
     config = loaded(conf / "b.yaml", "storage: {local: {root_dir: objects}}", BLEEPSTORE_DATA_DIR="d")
     assert (config.metadata.sqlite.path, config.storage.local.root_dir) == ("d/metadata.db", f"{conf}/objects")
 
 
-def test_a_pipe_has_no_folder(away: Path) -> None:
+def test_paths_in_a_piped_file_resolve_against_the_data_or_working_directory(away: Path) -> None:
     """An example is `--config <(envsubst <template)`."""
     for environ, folder in (({}, away), ({"BLEEPSTORE_DATA_DIR": "/srv/store"}, Path("/srv/store"))):
         reading, writing = os.pipe()
@@ -134,7 +134,7 @@ def test_a_pipe_has_no_folder(away: Path) -> None:
 
 
 @pytest.mark.full
-def test_a_file_that_a_container_has_mounted_by_itself_has_none_either(conf: Path, away: Path) -> None:
+def test_data_paths_in_a_bind_mounted_file_resolve_against_the_data_directory(conf: Path, away: Path) -> None:
     """With `docker run -v ./bleepstore.yaml:/etc/bleepstore.yaml`, data next to the file is lost with the container."""
     (away / "b.yaml").write_text("auth: {secret_key_file: root.key}\nstorage: {local: {root_dir: ./data/objects}}")
     (conf / "b c.yaml").touch()
@@ -156,7 +156,7 @@ def test_a_file_that_a_container_has_mounted_by_itself_has_none_either(conf: Pat
 # -- Links -------------------------------------------------------------------------------------------------------
 
 
-def test_a_link_to_the_file_counts_where_it_lies(conf: Path, away: Path, tmp_path: Path) -> None:
+def test_paths_in_a_symlinked_file_resolve_against_the_links_directory(conf: Path, away: Path, tmp_path: Path) -> None:
     """Kubernetes mounts `bleepstore.yaml -> ..data/bleepstore.yaml`, and the target of `..data` changes over time."""
     (conf / "b.yaml").write_text("storage: {local: {root_dir: objects}}")
     (tmp_path / "etc").mkdir()
@@ -164,7 +164,7 @@ def test_a_link_to_the_file_counts_where_it_lies(conf: Path, away: Path, tmp_pat
     assert loaded(tmp_path / "etc" / "b.yaml").storage.local.root_dir == f"{tmp_path}/etc/objects"
 
 
-def test_data_beside_the_file_that_a_link_leads_to_are_found(conf: Path, away: Path, tmp_path: Path) -> None:
+def test_existing_data_next_to_a_symlinks_target_is_found(conf: Path, away: Path, tmp_path: Path) -> None:
     (conf / "b.yaml").write_text("{}")
     (tmp_path / "b.yaml").symlink_to(conf / "b.yaml")
     leave_data(conf)
@@ -174,7 +174,7 @@ def test_data_beside_the_file_that_a_link_leads_to_are_found(conf: Path, away: P
 # -- Data of earlier versions ------------------------------------------------------------------------------------
 
 
-def test_data_in_the_current_folder_are_still_used_and_the_line_to_write_is_said(conf: Path, away: Path) -> None:
+def test_existing_data_in_the_working_directory_is_used_with_suggested_settings(conf: Path, away: Path) -> None:
     leave_data(away)
     config = loaded(conf / "b.yaml", "storage: {backends: {cold: {backend: local, local: {root_dir: cold}}}}")
     assert config.metadata.sqlite.path == f"{away}/data/metadata.db"
@@ -191,7 +191,9 @@ def test_data_in_the_current_folder_are_still_used_and_the_line_to_write_is_said
         assert written == each.path
 
 
-def test_the_lines_that_are_said_end_the_warning(conf: Path, away: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_adding_the_suggested_settings_ends_the_warning(
+    conf: Path, away: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     leave_data(away)
     before = loaded(conf / "b.yaml", "{}")
     lines = "\n".join(each.line for each in before.elsewhere)
@@ -201,7 +203,7 @@ def test_the_lines_that_are_said_end_the_warning(conf: Path, away: Path, monkeyp
     assert after.elsewhere == ()
 
 
-def test_the_source_of_a_default_path_is_said(conf: Path, away: Path) -> None:
+def test_the_source_of_a_default_path_is_reported(conf: Path, away: Path) -> None:
     (conf / "b.yaml").write_text("{}")
 
     def source(path: Path | None) -> str:
@@ -213,7 +215,7 @@ def test_the_source_of_a_default_path_is_said(conf: Path, away: Path) -> None:
     assert source(conf / "b.yaml") == f"default, with data outside {conf}"
 
 
-def test_data_in_both_folders_are_refused_and_both_are_named(conf: Path, away: Path) -> None:
+def test_data_in_both_directories_is_rejected_and_both_are_named(conf: Path, away: Path) -> None:
     leave_data(away)
     leave_data(conf)
     with pytest.raises(ConfigError) as refused:
@@ -227,9 +229,7 @@ def test_data_in_both_folders_are_refused_and_both_are_named(conf: Path, away: P
     )
 
 
-def test_metadata_beside_the_file_and_objects_in_the_current_folder_are_not_put_together(
-    conf: Path, away: Path
-) -> None:
+def test_metadata_and_objects_found_in_different_directories_are_rejected(conf: Path, away: Path) -> None:
     """The metadata and the objects may belong to two different stores."""
     (conf / "data").mkdir()
     (conf / "data" / "metadata.db").write_bytes(b"x")
@@ -238,7 +238,7 @@ def test_metadata_beside_the_file_and_objects_in_the_current_folder_are_not_put_
         loaded(conf / "b.yaml", "{}")
 
 
-def test_what_the_chosen_engines_do_not_use_is_no_reason(conf: Path, away: Path) -> None:
+def test_existing_data_that_the_configuration_does_not_use_is_ignored(conf: Path, away: Path) -> None:
     leave_data(away)
     engines = "metadata: {engine: memory}\nstorage: {backend: sqlite}"
     assert loaded(conf / "b.yaml", engines).storage.sqlite.path == f"{conf}/data/objects.db"
@@ -246,7 +246,7 @@ def test_what_the_chosen_engines_do_not_use_is_no_reason(conf: Path, away: Path)
     assert loaded(conf / "b.yaml", named).elsewhere == ()
 
 
-def test_one_folder_by_two_names_is_one(conf: Path, away: Path) -> None:
+def test_two_paths_to_the_same_directory_do_not_conflict(conf: Path, away: Path) -> None:
     leave_data(conf)
     (away / "data").symlink_to(conf / "data")
     assert loaded(conf / "b.yaml", "{}").metadata.sqlite.path == f"{conf}/data/metadata.db"
@@ -254,7 +254,7 @@ def test_one_folder_by_two_names_is_one(conf: Path, away: Path) -> None:
     assert loaded(conf / "b.yaml", shared).elsewhere == ()
 
 
-def test_keys_and_certificates_of_the_current_folder_are_found_each_by_itself(conf: Path, away: Path) -> None:
+def test_each_key_file_falls_back_to_the_working_directory_separately(conf: Path, away: Path) -> None:
     (away / "old.key").write_text("old-secret")
     (away / "root.key").write_text("another-secret")
     users = "users: [{name: ann, access_key: ann-key, secret_key_file: old.key}]"
@@ -268,7 +268,7 @@ def test_keys_and_certificates_of_the_current_folder_are_found_each_by_itself(co
 # -- A file in a read-only directory -----------------------------------------------------------------------------
 
 
-def test_where_the_files_folder_is_read_only_new_data_go_to_the_data_directory(
+def test_new_data_goes_to_the_data_directory_if_the_files_directory_is_read_only(
     conf: Path, away: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """In containers, the file is mounted under /etc and BLEEPSTORE_DATA_DIR points to the volume."""
@@ -292,7 +292,7 @@ def test_where_the_files_folder_is_read_only_new_data_go_to_the_data_directory(
     [('"/srv/x y"', "/srv/x y"), ("'/srv'", "/srv"), (" /srv ", "/srv"), ("~/store", "HOME/store"), ("~", "HOME"),
      ('"~/store"', "HOME/store"), ("/a~b", "/a~b"), ("/srv/it's", "/srv/it's")],
 )  # fmt: skip
-def test_quotes_blanks_and_the_home_folder_are_understood(
+def test_paths_are_unquoted_trimmed_and_tilde_expanded(
     typed: str, meant: str, away: Path, conf: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """`docker --env-file` and lists in Compose files keep quotes. Neither they nor YAML expand "~"."""
@@ -306,7 +306,9 @@ def test_quotes_blanks_and_the_home_folder_are_understood(
     assert config.storage.local.root_dir == config.observability.audit_file == meant
 
 
-def test_the_configuration_file_is_named_in_the_same_ways(conf: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_configuration_files_path_is_unquoted_and_tilde_expanded(
+    conf: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (conf / "b.yaml").write_text("server: {port: 9100}")
     monkeypatch.setenv("HOME", str(conf))
     for typed in ("~/b.yaml", f'"{conf}/b.yaml"'):
@@ -317,7 +319,7 @@ def test_the_configuration_file_is_named_in_the_same_ways(conf: Path, monkeypatc
 
 
 @pytest.mark.parametrize("typed", ["~/store", '"/srv"', "$HOME/store"])
-def test_a_folder_that_an_earlier_version_has_made_of_it_is_still_used(typed: str, away: Path) -> None:
+def test_an_existing_directory_with_the_unexpanded_name_is_still_used(typed: str, away: Path) -> None:
     (away / typed / "objects").mkdir(parents=True)
     config = load_config({}, {"BLEEPSTORE_DATA_DIR": typed})
     for path in (config.metadata.sqlite.path, config.storage.local.root_dir, config.storage.sqlite.path):
@@ -325,13 +327,13 @@ def test_a_folder_that_an_earlier_version_has_made_of_it_is_still_used(typed: st
 
 
 @pytest.mark.parametrize("typed", ["$HOME/store", "${HOME}/store", "~nobody-here/store"])
-def test_what_nothing_replaces_is_refused(typed: str, away: Path) -> None:
+def test_a_path_with_a_variable_or_an_unknown_home_directory_is_rejected(typed: str, away: Path) -> None:
     for environ in ({"BLEEPSTORE_DATA_DIR": typed}, {"BLEEPSTORE_STORAGE_LOCAL_ROOT_DIR": typed}):
         with pytest.raises(ConfigError, match=r"^BLEEPSTORE_\w+: .* is not expanded here; write the full path"):
             load_config({}, environ)
 
 
-def test_quotes_around_other_values_of_variables_are_not_meant(away: Path) -> None:
+def test_quotes_around_non_path_variables_are_stripped(away: Path) -> None:
     environ = {
         "BLEEPSTORE_SERVER_PORT": '"9100"',
         "BLEEPSTORE_SERVER_REGION": "'eu-1'",

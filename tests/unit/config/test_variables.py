@@ -62,19 +62,19 @@ metadata: {sqlite: {path: "${NAME}/m.db"}}
         ("${EMPTY}", r"auth\.secret_key \(with EMPTY\): must not be empty"),
     ],
 )
-def test_what_cannot_be_replaced_never_becomes_a_secret(tmp_path: Path, written: str, said: str) -> None:
+def test_an_unset_or_empty_variable_is_rejected_as_a_secret(tmp_path: Path, written: str, said: str) -> None:
     with pytest.raises(ConfigError, match=said):
         loaded(tmp_path, f"auth:\n  secret_key: {written}", EMPTY="")
 
 
-def test_other_sources_are_not_expanded_and_what_they_override_needs_no_variable(tmp_path: Path) -> None:
+def test_only_file_values_that_are_not_overridden_are_expanded(tmp_path: Path) -> None:
     text = "auth:\n  secret_key: ${UNSET}"
     (tmp_path / "secret").write_text("${A}")
     for source in ({"BLEEPSTORE_AUTH_SECRET_KEY": "${A}"}, {"BLEEPSTORE_AUTH_SECRET_KEY_FILE": f"{tmp_path}/secret"}):
         assert loaded(tmp_path, text, A="one", **source).auth.secret_key == "${A}"
 
 
-def test_what_config_show_prints_means_the_same_again_and_has_no_secret(tmp_path: Path) -> None:
+def test_config_show_output_round_trips_and_hides_secrets(tmp_path: Path) -> None:
     config = loaded(tmp_path, 'auth: {openid_client_id: "$${A}/$$${A}/${A}/"}', A="one")
     assert loaded(tmp_path, rendered(config, {})).auth == config.auth
     assert config.auth.openid_client_id == "${A}/$${A}/one/"
@@ -84,7 +84,7 @@ def test_what_config_show_prints_means_the_same_again_and_has_no_secret(tmp_path
 
 
 @pytest.mark.parametrize("environ", [{}, {"STAGE": "prod"}])
-def test_data_in_a_folder_with_the_literal_name_are_still_used(tmp_path: Path, environ: dict[str, str]) -> None:
+def test_data_in_a_directory_with_the_literal_name_is_still_used(tmp_path: Path, environ: dict[str, str]) -> None:
     (tmp_path / "data/${STAGE}/objects").mkdir(parents=True)
     config = loaded(tmp_path, 'storage: {local: {root_dir: "data/${STAGE}/objects"}}', **environ)
     assert config.storage.local.root_dir == f"{tmp_path}/data/${{STAGE}}/objects"
@@ -92,7 +92,7 @@ def test_data_in_a_folder_with_the_literal_name_are_still_used(tmp_path: Path, e
 
 
 @pytest.mark.parametrize("setting", ["secret_key", "identity_key", "former_identity_key"])
-def test_an_identity_key_that_the_literal_text_encrypted_opens_once_with_a_warning(
+def test_an_identity_key_encrypted_with_the_unexpanded_value_is_migrated_with_a_warning(
     tmp_path: Path, setting: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(sealing_key, "ROUNDS", 1)
@@ -105,6 +105,6 @@ def test_an_identity_key_that_the_literal_text_encrypted_opens_once_with_a_warni
         sealing_key.IdentityKey(store.metadata, "${SECRET}").open()
 
 
-def test_an_empty_variable_does_not_open_the_metrics(tmp_path: Path) -> None:
+def test_an_empty_variable_is_rejected_as_the_metrics_token(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"metrics_token \(with TOKEN\): must not be empty"):
         loaded(tmp_path, 'observability: {metrics_token: "${TOKEN}"}', TOKEN="")

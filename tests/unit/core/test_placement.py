@@ -17,7 +17,7 @@ def bucket(name: str, backend: str | None = None) -> Bucket:
     return Bucket(1, name, "me", "us-east-1", 0, documents={} if backend is None else {DOCUMENT: document(backend)})
 
 
-def test_document_then_pattern_in_the_order_of_the_file_then_default_then_main() -> None:
+def test_precedence_is_bucket_setting_then_first_pattern_then_default_then_main() -> None:
     rules = [Rule("cold", ("archive-*", "?1"), "deep"), Rule("warm", ("archive-b*", "x"), "warm"), Rule("new")]
     placement = Placement(PLACES, rules)
     assert placement.name_for(bucket("archive-a")) == "cold"
@@ -34,13 +34,13 @@ def test_document_then_pattern_in_the_order_of_the_file_then_default_then_main()
     assert placement.storage_for(bucket("bb1")) is PLACES.members()["new"]
 
 
-def test_a_location_leads_to_its_backend() -> None:
+def test_a_location_constraint_selects_its_backend() -> None:
     placement = Placement(PLACES, [Rule("cold", location="deep"), Rule("warm", location="warm")])
     assert placement.at_location("deep") == "cold"
     assert placement.at_location("cold") is None
     assert placement.at_location("eu-west-1") is None
 
 
-def test_a_bucket_on_a_backend_that_is_not_configured_takes_nothing() -> None:
+def test_a_bucket_on_an_unconfigured_backend_rejects_writes() -> None:
     with pytest.raises(ServiceUnavailable, match=r"gone.*not configured"):
         Placement(PLACES, [Rule("cold")]).storage_for(bucket("b", "gone"))

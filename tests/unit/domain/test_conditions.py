@@ -63,12 +63,12 @@ def test_if_match_fails_by_strong_comparison(value: str) -> None:
 
 
 @pytest.mark.parametrize("value", [ETAG, f'"{ETAG}"', f'W/"{ETAG}"', "*", f'"a","{ETAG}"'])
-def test_if_none_match_says_not_modified_by_weak_comparison(value: str) -> None:
+def test_if_none_match_gives_not_modified_by_weak_comparison(value: str) -> None:
     assert read(if_none_match=value) == "NotModified"
 
 
 @pytest.mark.parametrize("value", ["other", '"a","b"', ""])
-def test_if_none_match_sends_another_object(value: str) -> None:
+def test_if_none_match_passes_when_the_etag_is_not_listed(value: str) -> None:
     assert read(if_none_match=value) == ""
 
 
@@ -79,11 +79,11 @@ def test_if_none_match_sends_another_object(value: str) -> None:
         (BEFORE, False), (AFTER, False), (ETAG, False), ("", False),
     ],
 )  # fmt: skip
-def test_a_range_holds_for_the_object_that_if_range_names(if_range: str | None, holds: bool) -> None:
+def test_a_range_applies_only_if_the_if_range_validator_matches(if_range: str | None, holds: bool) -> None:
     assert range_holds(if_range, ETAG, MODIFIED_MS) is holds
 
 
-def test_dates_compare_at_one_second() -> None:
+def test_dates_are_compared_in_whole_seconds() -> None:
     assert read(if_modified_since=BEFORE) == ""
     assert read(if_modified_since=AT) == "NotModified"
     assert read(if_modified_since=AFTER) == "NotModified"
@@ -98,18 +98,18 @@ def test_an_unreadable_date_is_ignored_on_reads(text: str) -> None:
     assert read(if_unmodified_since=text) == ""
 
 
-def test_an_etag_beats_a_date() -> None:
+def test_an_etag_condition_takes_precedence_over_a_date_condition() -> None:
     assert read(if_match=ETAG, if_unmodified_since=BEFORE) == ""
     assert read(if_none_match="other", if_modified_since=AFTER) == ""
     assert read(if_none_match=ETAG, if_modified_since=BEFORE) == "NotModified"
 
 
-def test_a_demand_is_checked_before_a_wish() -> None:
+def test_precondition_failed_takes_precedence_over_not_modified() -> None:
     assert read(if_match="other", if_none_match=ETAG) == "PreconditionFailed"
     assert read(if_unmodified_since=BEFORE, if_none_match=ETAG) == "PreconditionFailed"
 
 
-def test_the_answers_name_what_they_must() -> None:
+def test_not_modified_carries_validators_and_precondition_failed_names_the_header() -> None:
     with pytest.raises(NotModified) as unchanged:
         evaluate_read({"if-none-match": "*"}.get, ETAG, MODIFIED_MS)
     assert dict(unchanged.value.headers) == {"ETag": f'"{ETAG}"', "Last-Modified": AT}
@@ -142,7 +142,7 @@ def test_copy_source_conditions_that_hold_pass() -> None:
     evaluate_copy_source({"if-match": "of the destination"}.get, ETAG, MODIFIED_MS)
 
 
-def test_a_write_asks_for_no_object_or_for_one_of_these() -> None:
+def test_write_conditions_parse_if_match_and_a_wildcard_if_none_match() -> None:
     assert write_condition(NO_HEADERS.get) is None
     assert write_condition({"if-none-match": "*"}.get) == Condition(if_none_match_any=True)
     assert write_condition({"if-match": f'"{ETAG}"'}.get) == Condition(if_match=(ETAG,))
@@ -150,7 +150,7 @@ def test_a_write_asks_for_no_object_or_for_one_of_these() -> None:
     assert write_condition({"if-match": ""}.get) == Condition(if_match=("",)), "an empty condition is still one"
 
 
-def test_a_write_asks_for_another_object_or_one_that_has_not_changed() -> None:
+def test_write_conditions_parse_if_none_match_etags_and_if_unmodified_since() -> None:
     assert write_condition({"if-none-match": f'"{ETAG}", W/"x"'}.get) == Condition(if_none_match=(ETAG, "x"))
     since = Condition(if_unmodified_since_s=MODIFIED_MS // 1000)
     assert write_condition({"if-unmodified-since": AT}.get) == since
@@ -161,13 +161,13 @@ def test_a_write_asks_for_another_object_or_one_that_has_not_changed() -> None:
 @pytest.mark.parametrize(
     ("name", "value"), [("If-None-Match", ""), ("If-None-Match", '"x",'), ("If-Unmodified-Since", "yesterday")]
 )
-def test_a_write_condition_that_cannot_be_checked_is_refused(name: str, value: str) -> None:
+def test_a_malformed_write_condition_is_rejected(name: str, value: str) -> None:
     with pytest.raises(InvalidArgument) as refusal:
         write_condition({name.lower(): value}.get)
     assert refusal.value.fields == {"ArgumentName": name, "ArgumentValue": value}
 
 
-def test_a_delete_asks_for_etag_size_and_date() -> None:
+def test_delete_conditions_parse_etag_size_and_date() -> None:
     assert delete_condition(NO_HEADERS.get) is None
     asked = {"if-match": ETAG, "x-amz-if-match-size": "17", "x-amz-if-match-last-modified-time": AT}
     assert delete_condition(asked.get) == Condition(
@@ -179,12 +179,12 @@ def test_a_delete_asks_for_etag_size_and_date() -> None:
 
 @pytest.mark.parametrize("name", ["x-amz-if-match-size", "x-amz-if-match-last-modified-time"])
 @pytest.mark.parametrize("value", ["", "-1", "1.5", "many", "٣", "9" * 5000])
-def test_a_delete_condition_that_cannot_be_read_deletes_nothing(name: str, value: str) -> None:
+def test_a_malformed_delete_condition_is_rejected(name: str, value: str) -> None:
     with pytest.raises(InvalidArgument):
         delete_condition({name: value}.get)
 
 
-def test_a_delete_knows_the_conditions_of_writes_too() -> None:
+def test_a_delete_also_accepts_write_conditions() -> None:
     asked = {"if-none-match": ETAG, "x-amz-if-match-size": "17"}
     assert delete_condition(asked.get) == Condition(if_none_match=(ETAG,), if_match_size_bytes=17)
 
@@ -193,7 +193,7 @@ LONG_CONDITIONS = [piece * (65_536 // len(piece)) for piece in (",", '"', 'W/"',
 
 
 @pytest.mark.parametrize("header", LONG_CONDITIONS, ids=lambda header: header[:4])
-def test_a_64_kib_header_matches_no_etag_and_is_no_date(header: str) -> None:
+def test_a_64_kib_header_matches_no_etag_and_is_ignored_as_a_date(header: str) -> None:
     """S-23"""
     assert read(if_match=header) == "PreconditionFailed"
     for name in ("if_none_match", "if_modified_since", "if_unmodified_since"):

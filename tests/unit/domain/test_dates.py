@@ -10,7 +10,7 @@ from bleepstore.domain.dates import http_date, iso_date, parse_date
 NOON = 1_771_761_600  # 2026-02-22T12:00:00Z, a Sunday
 
 
-def test_a_moment_is_written_as_headers_and_xml_have_it() -> None:
+def test_a_timestamp_is_formatted_as_an_http_date_and_an_iso_date() -> None:
     assert http_date(NOON * 1000) == "Sun, 22 Feb 2026 12:00:00 GMT"
     assert iso_date(NOON * 1000) == "2026-02-22T12:00:00.000Z"
 
@@ -66,7 +66,7 @@ def test_a_leap_second_is_a_date() -> None:
         "9" * 65_536,
     ],
 )
-def test_what_is_no_date_is_none(text: str) -> None:
+def test_an_invalid_date_parses_to_none(text: str) -> None:
     assert parse_date(text) is None
 
 
@@ -77,5 +77,5 @@ def test_a_written_date_reads_back(moment_s: int) -> None:
 
 
 @given(st.text(max_size=70))
-def test_no_text_breaks_the_reader(text: str) -> None:
+def test_parsing_an_arbitrary_string_never_raises(text: str) -> None:
     assert parse_date(text) is None or isinstance(parse_date(text), int)

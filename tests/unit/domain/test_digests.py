@@ -43,12 +43,12 @@ def test_a_checksum_has_its_published_value(algorithm: str, expected: str) -> No
 
 
 @pytest.mark.parametrize(("algorithm", "expected"), EMPTY.items())
-def test_nothing_has_a_checksum_too(algorithm: str, expected: str) -> None:
+def test_empty_input_has_its_published_checksum(algorithm: str, expected: str) -> None:
     assert digests.checksum_of(algorithm, b"") == b64(expected)
 
 
 @pytest.mark.parametrize("algorithm", CHECKSUM_ALGORITHMS)
-def test_pieces_give_the_checksum_of_the_whole(algorithm: str) -> None:
+def test_hashing_in_chunks_gives_the_checksum_of_the_whole(algorithm: str) -> None:
     data = bytes(range(256)) * 40
     pieces = Digests([algorithm])
     pieces.update(data[:1])
@@ -68,7 +68,7 @@ def test_a_checksum_is_recognised_by_its_length(algorithm: str) -> None:
         assert not digests.is_checksum(algorithm, wrong)
 
 
-def test_md5_is_always_there_and_the_signature_hash_when_asked_for() -> None:
+def test_md5_is_always_computed_and_the_payload_sha256_on_request() -> None:
     both = Digests((), sha256=True)
     both.update(b"abc")
     assert both.md5_hex() == both.md5_bytes().hex() == hashlib.md5(b"abc").hexdigest()
@@ -77,7 +77,7 @@ def test_md5_is_always_there_and_the_signature_hash_when_asked_for() -> None:
         both.checksum("SHA256")
 
 
-def test_a_hash_wanted_twice_is_the_same_hash() -> None:
+def test_a_hash_requested_as_both_checksum_and_digest_has_one_value() -> None:
     shared = Digests(("SHA256", "MD5", "SHA256"), sha256=True)
     shared.update(b"abc")
     assert shared.checksum("SHA256") == b64(shared.sha256_hex())
@@ -87,7 +87,7 @@ def test_a_hash_wanted_twice_is_the_same_hash() -> None:
     assert only_checksum.sha256_hex() == shared.sha256_hex()
 
 
-def test_an_unknown_algorithm_is_refused() -> None:
+def test_an_unknown_algorithm_is_rejected() -> None:
     assert not digests.is_supported("CRC16")
     with pytest.raises(KeyError):
         Digests(("CRC16",))
@@ -130,12 +130,12 @@ def test_checksum_types_are_those_s3_allows() -> None:
     assert digests.checksum_type_default("CRC64NVME") == "FULL_OBJECT"
 
 
-def test_names_of_headers_and_elements() -> None:
+def test_header_and_element_names_are_derived_from_the_algorithm() -> None:
     assert digests.header_name("CRC64NVME") == "x-amz-checksum-crc64nvme"
     assert digests.element_name("CRC64NVME") == "ChecksumCRC64NVME"
 
 
-def test_the_heavy_library_waits_for_its_first_use() -> None:
+def test_awscrt_is_imported_on_first_use() -> None:
     """An idle server should not spend 6 MB of memory on awscrt."""
     script = (
         "import sys; from bleepstore.domain import digests\n"

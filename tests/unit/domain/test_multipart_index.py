@@ -48,7 +48,7 @@ def test_parts_are_paged_by_number() -> None:
     assert part_sizes(runs, limit=0) == []
 
 
-def test_a_range_is_stretches_of_consecutive_numbers() -> None:
+def test_a_range_maps_to_stretches_of_consecutive_parts() -> None:
     runs = runs_of([(1, 10), (2, 10), (3, 5), (7, 10)])
     assert locate(runs, 0, 35) == [Stretch(1, 3, 0, 25), Stretch(7, 7, 0, 10)]
     assert locate(runs, 9, 2) == [Stretch(1, 2, 9, 2)]
@@ -58,13 +58,13 @@ def test_a_range_is_stretches_of_consecutive_numbers() -> None:
     assert locate(runs, 12, 0) == []
 
 
-def test_parts_of_all_sizes_are_still_one_stretch() -> None:
+def test_consecutive_parts_of_different_sizes_form_one_stretch() -> None:
     runs = runs_of([(number, number) for number in range(1, 1000)])
     assert locate(runs, 1, 5) == [Stretch(2, 3, 0, 5)]
     assert len(locate(runs, 0, total_size_bytes(runs))) == 1
 
 
-def test_bytes_beyond_the_end_are_nobodys() -> None:
+def test_a_range_is_truncated_at_the_end_of_the_object() -> None:
     assert locate(runs_of([(1, 10)]), 5, 100) == [Stretch(1, 1, 5, 5)]
 
 

@@ -78,7 +78,7 @@ def test_a_name_that_s3_allows_is_accepted(name: str) -> None:
         "abc\x00",
     ],
 )
-def test_a_name_that_s3_does_not_allow_is_refused(name: str) -> None:
+def test_a_name_that_s3_does_not_allow_is_rejected(name: str) -> None:
     with pytest.raises(InvalidBucketName) as refusal:
         check_bucket_name(name)
     assert refusal.value.fields["BucketName"] == name
@@ -100,7 +100,7 @@ def test_a_key_is_measured_in_bytes(key: str) -> None:
     assert refusal.value.fields == {"Size": str(len(key.encode())), "MaxSizeAllowed": "1024"}
 
 
-def test_a_key_must_be_there_and_be_utf8() -> None:
+def test_a_key_must_be_non_empty_and_valid_utf8() -> None:
     with pytest.raises(InvalidArgument):
         check_key("")
     with pytest.raises(InvalidURI):
@@ -117,7 +117,7 @@ def test_version_ids_are_32_url_safe_characters_and_never_look_like_options() ->
 @pytest.mark.parametrize(
     "text", ["", "x", "NULL", "a" * 31, "a" * 33, "a" * 31 + "/", "a" * 31 + "\n", "ä" * 32, "-" * 32]
 )
-def test_what_cannot_be_a_version_id_is_told_apart(text: str) -> None:
+def test_a_malformed_version_id_is_rejected(text: str) -> None:
     assert not is_version_id(text)
 
 
@@ -125,19 +125,19 @@ def test_null_is_a_version_id() -> None:
     assert is_version_id("null")
 
 
-def test_identifiers_have_their_shapes() -> None:
+def test_generated_identifiers_have_the_expected_format_and_are_unique() -> None:
     assert re.fullmatch(r"[0-9A-F]{16}", new_request_id())
     assert re.fullmatch(r"[0-9a-f]{32}", new_op_id())
     assert re.fullmatch(r"1700000000000[A-Za-z0-9._]{19}", new_upload_id(NOW_MS))
     assert len({new_op_id() for _ in range(1000)} | {new_upload_id(NOW_MS) for _ in range(1000)}) == 2000
 
 
-def test_an_upload_id_says_when_the_upload_was_created() -> None:
+def test_an_upload_id_encodes_its_creation_time() -> None:
     assert creation_of_upload(new_upload_id(NOW_MS)) == NOW_MS
     assert creation_of_upload("u" * 32) is None
 
 
-def test_the_ids_of_a_key_sort_as_its_versions_do() -> None:
+def test_version_ids_of_a_key_sort_in_version_order() -> None:
     newest = f"{NOW_MS}000{'z' * 16}"
     later, earlier = f"{NOW_MS + 1}000{'a' * 16}", f"{NOW_MS - 9}000{'a' * 16}"
     assert version_id_after(None, later) == version_id_after(newest, later) == later
@@ -156,7 +156,7 @@ def test_ids_of_older_releases_are_left_alone() -> None:
     assert version_id_after("null", new) == new
 
 
-def test_a_forked_child_makes_up_other_identifiers() -> None:
+def test_a_forked_child_generates_different_identifiers() -> None:
     new_version_id()
     read_end, write_end = os.pipe()
     child = os.fork()

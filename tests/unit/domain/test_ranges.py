@@ -27,7 +27,7 @@ from bleepstore.domain.ranges import ByteRange, parse_copy_source_range, parse_r
         ("bytes=00-01", (0, 2)),
     ],
 )
-def test_a_range_selects_bytes_of_ten(header: str, expected: tuple[int, int]) -> None:
+def test_a_valid_range_gives_its_start_and_length(header: str, expected: tuple[int, int]) -> None:
     assert parse_range(header, 10) == ByteRange(*expected)
 
 
@@ -76,7 +76,7 @@ def test_a_range_that_begins_in_an_empty_object_is_unsatisfiable(header: str) ->
     assert refusal.value.headers == (("Content-Range", "bytes */0"),)
 
 
-def test_the_last_bytes_of_an_empty_object_are_the_whole_of_it() -> None:
+def test_a_suffix_range_of_an_empty_object_selects_the_whole_object() -> None:
     """A suffix range with a non-zero length is satisfiable (RFC 9110, 14.1.2).
 
     AWS responds with 200, and Parquet readers depend on that.
@@ -89,7 +89,7 @@ def test_content_range_names_the_last_byte_and_the_size() -> None:
 
 
 @given(st.integers(0, 60), st.integers(0, 60), st.binary(max_size=50))
-def test_a_range_is_a_slice(first: int, last: int, data: bytes) -> None:
+def test_a_range_selects_the_same_bytes_as_a_python_slice(first: int, last: int, data: bytes) -> None:
     expected = data[first : last + 1]
     if first > last:
         assert parse_range(f"bytes={first}-{last}", len(data)) is None

@@ -10,7 +10,7 @@ from bleepstore.domain.tags import BUCKET_TAGS_MAX, parse_tagging_header, valida
 TEN = tuple((f"key{number}", "value") for number in range(10))
 
 
-def test_ten_tags_are_the_most_for_an_object_and_fifty_for_a_bucket() -> None:
+def test_objects_are_limited_to_ten_tags_and_buckets_to_fifty() -> None:
     assert validate_tags(TEN) == TEN
     with pytest.raises(BadRequest, match="Object tags cannot be greater than 10"):
         validate_tags((*TEN, ("one", "more")))
@@ -50,12 +50,12 @@ def test_a_tag_that_s3_allows_is_accepted(key: str, value: str) -> None:
         ("key\x00", "value"),
     ],
 )
-def test_a_tag_that_s3_does_not_allow_is_refused(key: str, value: str) -> None:
+def test_a_tag_that_s3_does_not_allow_is_rejected(key: str, value: str) -> None:
     with pytest.raises(InvalidTag):
         validate_tags(((key, value),))
 
 
-def test_a_key_counts_once() -> None:
+def test_duplicate_tag_keys_are_rejected() -> None:
     with pytest.raises(InvalidTag, match="multiple"):
         validate_tags((("a", "1"), ("a", "2")))
     validate_tags((("a", "1"), ("A", "2")))
@@ -76,12 +76,12 @@ def test_a_key_counts_once() -> None:
         ("\u00c3\u00a4=x", (("ä", "x"),)),  # raw UTF-8 bytes, as they arrive in a header
     ],
 )
-def test_the_header_is_url_query_parameters(header: str, tags: tuple[tuple[str, str], ...]) -> None:
+def test_the_tagging_header_is_parsed_as_a_url_query(header: str, tags: tuple[tuple[str, str], ...]) -> None:
     assert parse_tagging_header(header) == tags
 
 
 @pytest.mark.parametrize("header", ["%FF=x", "a=%C3", "\u00e4=x", "\u6570=x"])
-def test_a_header_that_is_no_utf8_is_refused(header: str) -> None:
+def test_a_header_with_invalid_utf8_is_rejected(header: str) -> None:
     with pytest.raises(InvalidArgument) as refusal:
         parse_tagging_header(header)
     assert refusal.value.fields["ArgumentName"] == "x-amz-tagging"

@@ -38,7 +38,7 @@ def a_comparison(ours: list[Round], theirs: list[Round]) -> Comparison:
     return Comparison("peer", 2, {"kernel": "6.1"}, servers, cells)
 
 
-def test_a_ratio_is_of_two_measurements_of_one_round() -> None:
+def test_ratios_pair_measurements_from_the_same_round() -> None:
     ours = [one_round(300.0), one_round(800.0), one_round(500.0)]
     theirs = [one_round(100.0), one_round(400.0), one_round(100.0)]
     spread = ratios(ours, theirs, "ops_per_s")
@@ -46,7 +46,7 @@ def test_a_ratio_is_of_two_measurements_of_one_round() -> None:
     assert (spread.least, spread.median, spread.most) == (2.0, 3.0, 5.0)
 
 
-def test_a_round_that_failed_at_one_of_the_two_has_no_ratio() -> None:
+def test_a_round_that_failed_on_either_server_has_no_ratio() -> None:
     failed = one_round(0.0, None, errors=1, first_error="no answer")
     spread = ratios([one_round(300.0), failed], [one_round(100.0), one_round(100.0)], "ops_per_s")
     assert spread is not None
@@ -65,13 +65,13 @@ def test_a_round_that_failed_at_one_of_the_two_has_no_ratio() -> None:
         (20_000, 50, None, True),
     ],
 )
-def test_a_client_that_takes_much_of_the_machine_or_more_than_the_server_is_the_limit(
+def test_a_client_using_much_cpu_or_more_than_the_server_is_the_bottleneck(
     ops_per_s: float, client_cpu_us: float, server_cpu_us: float | None, is_bound: bool
 ) -> None:
     assert results.client_is_the_limit(ops_per_s, client_cpu_us, server_cpu_us, cores=2) is is_bound
 
 
-def test_the_table_has_the_spread_of_the_ratios_and_says_what_is_wrong_with_a_figure() -> None:
+def test_the_table_shows_the_spread_of_ratios_and_flags_unreliable_figures() -> None:
     ours = [one_round(3_000.0, 50.0), one_round(2_000.0, 50.0, client_cpu_us=500.0, others_share=0.2, ran_out=True)]
     table = report.text(a_comparison(ours, [one_round(), one_round()]))
     assert "2.50 (2.00 – 3.00)" in table
@@ -81,7 +81,7 @@ def test_the_table_has_the_spread_of_the_ratios_and_says_what_is_wrong_with_a_fi
     assert "kernel  " in table
 
 
-def test_what_was_written_is_read_again(tmp_path: Path) -> None:
+def test_a_comparison_round_trips_through_its_json_file(tmp_path: Path) -> None:
     comparison = a_comparison([one_round()], [one_round(500.0, None)])
     results.write(comparison, tmp_path / "all.json")
     assert results.read(tmp_path / "all.json") == comparison
@@ -90,7 +90,7 @@ def test_what_was_written_is_read_again(tmp_path: Path) -> None:
         results.read(tmp_path / "all.json")
 
 
-def test_a_saved_comparison_is_shown_again_with_another_base_and_its_errors_count(
+def test_a_saved_report_accepts_another_baseline_and_exits_with_1_on_errors(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = tmp_path / "all.json"
@@ -103,7 +103,7 @@ def test_a_saved_comparison_is_shown_again_with_another_base_and_its_errors_coun
 
 
 @pytest.mark.full
-def test_the_plots_are_pictures_and_one_page_that_needs_nothing_else(tmp_path: Path) -> None:
+def test_plots_are_written_as_png_files_and_a_self_contained_html_page(tmp_path: Path) -> None:
     require_python("matplotlib")
     results.write(a_comparison([one_round()], [one_round(500.0)]), tmp_path / "all.json")
     assert main(["--report", str(tmp_path / "all.json")]) == 0
@@ -118,7 +118,7 @@ def test_the_plots_are_pictures_and_one_page_that_needs_nothing_else(tmp_path: P
     assert "https://" not in page
 
 
-def test_cases_are_chosen_by_name_and_a_million_keys_only_so() -> None:
+def test_cases_are_chosen_by_pattern_and_million_key_cases_only_explicitly() -> None:
     assert [case.name for case in cases.chosen()] == list(cases.DEFAULT)
     assert {case.name for case in cases.chosen(["GET-1KiB-16*"])} == {
         f"GET-1KiB-16{kind}" for kind in ("", "-header", "-fresh", "-uncached")
@@ -150,12 +150,12 @@ def test_no_two_threads_of_wrk_are_given_the_same_request(tmp_path: Path) -> Non
     assert (tmp_path / "body").read_bytes() == b"body"
 
 
-def test_a_thread_of_wrk_without_a_request_of_its_own_repeats_those_of_all(tmp_path: Path) -> None:
+def test_wrk_threads_share_requests_when_there_are_too_few(tmp_path: Path) -> None:
     wrk.write_requests(tmp_path, Job("LIST", [b"GET / HTTP/1.1\r\n\r\n"], b"", repeats=True), threads=2)
     assert (tmp_path / "0").read_bytes() == (tmp_path / "1").read_bytes() != b""
 
 
-def test_answers_that_are_no_2xx_or_too_short_are_errors() -> None:
+def test_non_2xx_and_short_responses_count_as_errors() -> None:
     told = {
         "requests": 100, "bytes": 150_000, "elapsed_s": 2.0, "ran_out": False, "p50_us": 500, "p95_us": 900, "p99_us": 1_000,
         "connect": 0, "read": 2, "write": 0, "status": 10, "timeout": 0, "counts": [50, 51],
@@ -167,7 +167,7 @@ def test_answers_that_are_no_2xx_or_too_short_are_errors() -> None:
     assert (seen.requests, seen.errors) == (0, 102)
 
 
-def test_a_head_is_signed_in_the_query_or_in_the_header() -> None:
+def test_a_request_is_signed_in_the_query_or_in_the_header() -> None:
     signer = Signer("http://127.0.0.1:9000", "access", "secret-key-0123456789", "us-east-1")
     head = signer.head("PUT", "/b/a key", 5, headers=[("x-amz-copy-source", "/b/k")]).decode()
     assert head.startswith("PUT /b/a%20key?X-Amz-Algorithm=")
@@ -180,7 +180,7 @@ def test_a_head_is_signed_in_the_query_or_in_the_header() -> None:
     assert "authorization: AWS4-HMAC-SHA256 Credential=access/" in head
 
 
-def test_a_peer_is_named_by_url_keys_and_perhaps_a_pid() -> None:
+def test_a_peer_is_specified_by_url_keys_and_an_optional_pid() -> None:
     peer = peers.foreign("other=http://10.0.0.1:9000,ACCESS,SECRET,42")
     assert (peer.name, peer.target.host, peer.target.port, peer.target.pid) == ("other", "10.0.0.1", 9000, 42)
     assert (peer.signer.endpoint, peer.signer.access_key, peer.signer.secret_key) == (

@@ -31,7 +31,7 @@ def a_report() -> Growth:
     return Growth({"kernel": "6.1"}, measured, [size])
 
 
-def test_growth_is_the_least_cost_of_the_last_step_over_the_least_before_it() -> None:
+def test_growth_is_the_ratio_of_the_last_steps_lowest_cost_to_the_earlier_lowest() -> None:
     curve = a_report().curve("keys", "GET")
     assert growth_of(curve) == 2.5
     assert growth_of(curve[:1]) is None
@@ -39,7 +39,7 @@ def test_growth_is_the_least_cost_of_the_last_step_over_the_least_before_it() ->
     assert growth_of([Measured("keys", 1, "GET", [one_round(None)]), *curve[1:]]) is None
 
 
-def test_the_tables_say_what_each_step_costs_and_mark_what_grows() -> None:
+def test_the_tables_show_each_steps_cost_and_highlight_growth() -> None:
     table = ladder.text(a_report())
     assert "| GET | 100 | 250 | **2.50** |" in table
     assert "| GET | 1,500 · 1.0 · 3.0 | 1,500 · 1.0 · 3.0 |" in table
@@ -47,7 +47,7 @@ def test_the_tables_say_what_each_step_costs_and_mark_what_grows() -> None:
     assert "* kernel: 6.1" in table
 
 
-def test_a_report_is_read_again_and_takes_the_axes_of_another(tmp_path: Path) -> None:
+def test_a_report_round_trips_and_merges_the_axes_of_another(tmp_path: Path) -> None:
     path = tmp_path / "growth.json"
     ladder.write(a_report(), path)
     assert ladder.read(path) == a_report()
@@ -63,7 +63,7 @@ def test_a_report_is_read_again_and_takes_the_axes_of_another(tmp_path: Path) ->
 
 
 @pytest.mark.full
-def test_a_report_is_shown_once_more_with_its_pictures(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_saved_report_is_printed_and_plotted(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     require_python("matplotlib")
     path = tmp_path / "growth.json"
     ladder.write(a_report(), path)
@@ -77,13 +77,13 @@ def test_a_report_is_shown_once_more_with_its_pictures(tmp_path: Path, capsys: p
     assert "status 500" in capsys.readouterr().err
 
 
-def test_an_axis_that_is_none_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_unknown_axis_is_rejected(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         main(["--axes", "keys,colours"])
     assert "expected some of keys, buckets, users, clients" in capsys.readouterr().err
 
 
-def test_copies_are_what_publishes_would_have_left(tmp_path: Path) -> None:
+def test_bulk_copied_rows_equal_published_rows(tmp_path: Path) -> None:
     database = tmp_path / "metadata.db"
     SqliteStore.from_path(database).migrate()
     filling.fill(database, "keys", 0, 1_200)
@@ -106,7 +106,7 @@ def test_copies_are_what_publishes_would_have_left(tmp_path: Path) -> None:
 
 
 @pytest.mark.full
-def test_what_is_filled_in_goes_through_the_engine_and_is_what_is_asked_for(tmp_path: Path) -> None:
+def test_the_filled_store_has_the_requested_keys_sizes_and_owners(tmp_path: Path) -> None:
     database = tmp_path / "metadata.db"
     SqliteStore.from_path(database).migrate()
     filling.fill(database, "keys", 0, 1_500)

@@ -14,7 +14,9 @@ from bleepstore.metadata.polled_generation import UNKNOWN, PolledGeneration
 from tests.support.waiting import PATIENCE_S, eventually
 
 
-def test_a_change_is_acknowledged_when_no_process_trusts_the_old_number(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_change_is_acknowledged_only_once_no_process_trusts_the_old_generation(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(polled_generation, "LIFETIME_S", 0.3)
     monkeypatch.setattr(polled_generation, "REFRESH_S", 0.05)
     shared = [1]
@@ -28,7 +30,7 @@ def test_a_change_is_acknowledged_when_no_process_trusts_the_old_number(monkeypa
     other.stop()
 
 
-def test_without_an_answer_the_number_is_soon_unknown(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_generation_is_unknown_while_polling_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(polled_generation, "LIFETIME_S", 0.2)
     monkeypatch.setattr(polled_generation, "REFRESH_S", 0.01)
     is_away = [False]
@@ -48,7 +50,7 @@ def test_without_an_answer_the_number_is_soon_unknown(monkeypatch: pytest.Monkey
     assert number.value() == UNKNOWN
 
 
-def test_a_stop_waits_for_the_read_under_way(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_stop_waits_for_a_read_in_progress(monkeypatch: pytest.MonkeyPatch) -> None:
     """The store closes its connections next, and would miss the connection that this read is using."""
     monkeypatch.setattr(polled_generation, "STOP_MAX_S", PATIENCE_S)
     has_begun, may_end, happened = threading.Event(), threading.Event(), list[str]()
@@ -87,7 +89,7 @@ def test_a_stop_gives_up_on_a_read_that_hangs(monkeypatch: pytest.MonkeyPatch) -
     may_end.set()
 
 
-def test_nobody_reads_while_nobody_asks(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_polling_stops_when_idle_and_restarts_on_demand(monkeypatch: pytest.MonkeyPatch) -> None:
     now_s, reads, started = [100.0], [0], list[Callable[[], object]]()
     monkeypatch.setattr(polled_generation, "REFRESH_S", 0)
     monkeypatch.setattr(runtime, "start_thread", started.append)
@@ -105,7 +107,7 @@ def test_nobody_reads_while_nobody_asks(monkeypatch: pytest.MonkeyPatch) -> None
     assert len(started) == 2
 
 
-def test_a_change_that_did_not_happen_waits_for_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_change_that_was_not_applied_does_not_wait_for_other_processes(monkeypatch: pytest.MonkeyPatch) -> None:
     sleeps: list[float] = []
     monkeypatch.setattr(polled_generation, "runtime", SimpleNamespace(sleep=sleeps.append))
     assert not PolledGeneration(lambda: 1).change(lambda: False)

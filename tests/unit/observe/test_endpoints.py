@@ -26,7 +26,7 @@ def client() -> Any:
 
 
 @pytest.mark.parametrize("path", ["/health", "/healthz", "/readyz"])
-def test_health_is_json_that_nobody_caches(client: Any, path: str) -> None:
+def test_health_endpoints_return_uncacheable_json(client: Any, path: str) -> None:
     answer = client.get(path)
     assert (answer.status_code, answer.json["status"]) == (200, "ok")
     assert answer.content_type == "application/json"
@@ -47,7 +47,7 @@ def test_the_api_is_described_in_json(client: Any) -> None:
     json.dumps(document)
 
 
-def test_the_documentation_page_runs_no_script_but_its_own_files(client: Any) -> None:
+def test_the_documentation_page_allows_only_its_own_scripts(client: Any) -> None:
     page = client.get("/docs")
     policy = page.headers["Content-Security-Policy"]
     assert "script-src 'self';" in policy
@@ -65,12 +65,12 @@ def test_the_documentation_page_runs_no_script_but_its_own_files(client: Any) ->
 
 
 @pytest.mark.parametrize("name", ["LICENSE", "docs.html", "..%2Fhealth.py", "../health.py", "%2e%2e/health.py", ""])
-def test_nothing_else_of_the_disk_is_served(client: Any, name: str) -> None:
+def test_no_files_other_than_the_documentation_assets_are_served(client: Any, name: str) -> None:
     assert client.get(f"/.bleepstore/docs/{name}").status_code == 404
 
 
 @pytest.mark.parametrize("path", ["/health", "/healthz", "/readyz", "/metrics"])
-def test_what_is_switched_off_is_not_there(path: str) -> None:
+def test_disabled_endpoints_return_404(path: str) -> None:
     flask_app = flask.Flask("test", static_folder=None)
     flask_app.register_blueprint(service_blueprint(None, NoMetrics()))
     assert flask_app.test_client().get(path).status_code == 404

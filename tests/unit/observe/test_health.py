@@ -32,7 +32,7 @@ def ill() -> Health:
     return Health(ok=False, detail="the disk is full")
 
 
-def test_everything_works() -> None:
+def test_all_probes_succeed_when_every_component_is_healthy() -> None:
     health = checks(Clock(), metadata=well, storage=well)
     assert health.liveness() == (200, b'{"status": "ok"}')
     assert health.readiness() == (200, b'{"status": "ok"}')
@@ -43,7 +43,7 @@ def test_everything_works() -> None:
     assert list(document["components"]) == ["metadata", "storage"]
 
 
-def test_one_failing_part_makes_the_server_unready_but_alive() -> None:
+def test_one_failing_component_fails_readiness_but_not_liveness() -> None:
     health = checks(Clock(), metadata=well, storage=ill)
     assert health.liveness()[0] == 200
     status, body = health.readiness()
@@ -53,7 +53,7 @@ def test_one_failing_part_makes_the_server_unready_but_alive() -> None:
     assert json.loads(body)["components"]["storage"]["detail"] == "the disk is full"
 
 
-def test_a_part_that_is_optional_is_reported_but_the_server_is_ready() -> None:
+def test_a_failing_optional_component_is_reported_but_does_not_fail_readiness() -> None:
     parts = {"metadata": well, "storage": well, "storage.cold": ill}
     health = HealthChecks(parts, Clock(), optional=["storage.cold"])
     assert health.readiness()[0] == 200
@@ -62,7 +62,7 @@ def test_a_part_that_is_optional_is_reported_but_the_server_is_ready() -> None:
     assert HealthChecks(parts, Clock()).readiness()[0] == 503
 
 
-def test_a_check_that_raises_is_a_failure_without_its_text() -> None:
+def test_a_check_that_raises_fails_without_exposing_the_exception_message() -> None:
     def broken() -> Health:
         raise OSError("/srv/secret/place")
 
@@ -71,7 +71,7 @@ def test_a_check_that_raises_is_a_failure_without_its_text() -> None:
     assert json.loads(body)["components"]["storage"]["detail"] == "the check failed: OSError"
 
 
-def test_latency_is_what_the_check_took() -> None:
+def test_latency_is_the_duration_of_the_check() -> None:
     clock = Clock()
 
     def slow() -> Health:
@@ -81,7 +81,7 @@ def test_latency_is_what_the_check_took() -> None:
     assert json.loads(checks(clock, storage=slow).health()[1])["components"]["storage"]["latency_ms"] == 250.0
 
 
-def test_probes_cannot_load_the_engines() -> None:
+def test_repeated_probes_reuse_the_cached_check_result() -> None:
     clock, asked = Clock(), []
 
     def counted() -> Health:
@@ -98,7 +98,7 @@ def test_probes_cannot_load_the_engines() -> None:
     assert len(asked) == 2
 
 
-def test_whoever_asks_while_a_check_runs_gets_the_last_word_and_then_a_failure() -> None:
+def test_probes_during_a_check_get_the_previous_result_until_the_check_times_out() -> None:
     clock = Clock()
     meanwhile: list[int] = []
     probe: list[HealthChecks] = []
@@ -119,7 +119,7 @@ def test_whoever_asks_while_a_check_runs_gets_the_last_word_and_then_a_failure()
     assert meanwhile == [200, 503]
 
 
-def test_an_optional_part_that_hangs_takes_no_other_with_it() -> None:
+def test_a_hanging_optional_component_does_not_fail_other_components() -> None:
     clock = Clock()
     meanwhile: list[tuple[int, bytes]] = []
     probe: list[HealthChecks] = []

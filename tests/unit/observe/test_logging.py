@@ -59,7 +59,7 @@ def test_a_request_is_one_json_object() -> None:
 
 
 @given(key=st.text())
-def test_no_key_forges_a_line_or_a_field(key: str) -> None:
+def test_a_key_cannot_forge_a_log_line_or_field(key: str) -> None:
     text, as_json = logged("text", key=key), logged("json", key=key)
     for line in (text, as_json):
         assert line.endswith("\n")
@@ -74,33 +74,33 @@ def test_no_key_forges_a_line_or_a_field(key: str) -> None:
 
 
 @pytest.mark.parametrize("key", ["a\r\nb", "a status=200", 'a"b', "\x1b[31mred", "a\u202eb", "\udcff", "a\u2028b"])
-def test_what_could_mislead_a_reader_is_quoted_and_escaped(key: str) -> None:
+def test_misleading_characters_are_quoted_and_escaped(key: str) -> None:
     assert f"key={json.dumps(key)} " in logged("text", key=key)
 
 
-def test_a_long_text_is_cut() -> None:
+def test_long_values_are_truncated() -> None:
     assert len(logged("text", key="k" * 100_000)) < TEXT_CHARS_MAX + 400
     assert json.loads(logged("json", key="k" * 100_000))["key"] == "k" * TEXT_CHARS_MAX + "…"
 
 
-def test_above_its_level_a_request_is_logged_only_when_the_server_failed() -> None:
+def test_above_the_info_level_only_requests_with_server_errors_are_logged() -> None:
     assert logged("text", level="warning") == ""
     assert logged("text", level="error", status=404) == ""
     assert " error request.finished " in logged("text", level="error", status=503)
 
 
-def test_events_of_the_standard_library_carry_their_fields() -> None:
+def test_events_from_standard_logging_include_their_extra_fields() -> None:
     line = handled("text", "sweep.finished", extra={"deleted": 3, "reason": "it was time"})
     assert line.endswith(' error sweep.finished deleted=3 reason="it was time"\n')
     assert json.loads(handled("json", "sweep.finished", extra={"deleted": 3}))["deleted"] == 3
 
 
-def test_prose_of_a_library_becomes_a_field() -> None:
+def test_a_librarys_free_text_is_logged_in_the_message_field() -> None:
     assert 'error log.message logger=bleepstore.test message="Booting worker"' in handled("text", "Booting worker")
 
 
 @pytest.mark.parametrize("log_format", ["text", "json"])
-def test_a_traceback_stays_on_the_line(log_format: str) -> None:
+def test_a_traceback_is_logged_on_one_line(log_format: str) -> None:
     try:
         raise ValueError("one\ntwo")
     except ValueError:
@@ -109,7 +109,7 @@ def test_a_traceback_stays_on_the_line(log_format: str) -> None:
     assert "ValueError: one\\\\ntwo" in line or "ValueError: one\\ntwo" in line
 
 
-def test_the_servers_own_logger_is_configured_too(capfd: pytest.CaptureFixture[str]) -> None:
+def test_gunicorns_logger_is_configured_too(capfd: pytest.CaptureFixture[str]) -> None:
     configure("info", "json")
     logging.getLogger("gunicorn.error").info("Listening at: %s", "somewhere")
     logging.getLogger("bleepstore.core").debug("hidden")

@@ -30,13 +30,13 @@ class Reading:
         return CachedReading(self, lambda: self.now_s, lambda: self.spent_s)
 
 
-def test_a_cheap_reading_is_made_each_time() -> None:
+def test_a_cheap_reading_is_not_cached() -> None:
     reading = Reading(CHEAP_S)
     kept = reading.kept()
     assert [kept() for _ in range(3)] == [1, 2, 3]
 
 
-def test_a_dear_reading_takes_a_twentieth_of_the_time() -> None:
+def test_an_expensive_reading_is_cached_to_use_at_most_a_twentieth_of_the_time() -> None:
     reading = Reading(0.5)
     kept = reading.kept()
     while reading.now_s < 200:
@@ -46,7 +46,7 @@ def test_a_dear_reading_takes_a_twentieth_of_the_time() -> None:
     assert reading.made > 10, "it is made anew in time"
 
 
-def test_a_reading_that_fails_is_not_kept() -> None:
+def test_a_failed_reading_is_not_cached() -> None:
     numbers = [0, 1]
     kept = CachedReading(lambda: 7 // numbers.pop(0))
     with pytest.raises(ZeroDivisionError):
@@ -54,7 +54,7 @@ def test_a_reading_that_fails_is_not_kept() -> None:
     assert kept() == 7
 
 
-def test_who_asks_meanwhile_gets_the_same_answer_and_who_asks_for_another_kind_his_own(
+def test_concurrent_callers_share_a_result_only_for_the_same_key(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     waiting, outcome_of = list[object](), sharing._outcome_of
@@ -85,7 +85,7 @@ def test_who_asks_meanwhile_gets_the_same_answer_and_who_asks_for_another_kind_h
     assert shared.get("text", lambda: 5) == 5, "what was made is not kept"
 
 
-def test_a_failure_is_everybodys_who_waited_and_nobodys_later() -> None:
+def test_a_failure_is_not_passed_on_to_later_callers() -> None:
     shared: SingleFlight[int] = SingleFlight()
     with pytest.raises(ZeroDivisionError):
         shared.get("text", lambda: 1 // 0)

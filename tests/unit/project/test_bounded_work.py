@@ -79,13 +79,15 @@ def long_rights(count: int) -> IdentityPolicies:
         lambda rights: admin_actions.allow(rights, "admin:ServerInfo", VALUES),
     ],
 )
-def test_more_policies_keep_others_waiting_no_longer(ask: Callable[[IdentityPolicies], object]) -> None:
+def test_work_between_yields_does_not_grow_with_the_number_of_policies(
+    ask: Callable[[IdentityPolicies], object],
+) -> None:
     """Fails if `is_long` is never true."""
     few, many = (max(calls_between_pauses(partial(ask, long_rights(count)))) for count in (10, 40))
     assert many < 1.5 * few
 
 
-def test_long_policies_add_up_and_a_denial_wins() -> None:
+def test_long_policies_are_combined_and_a_deny_wins() -> None:
     many = long_rights(10).policies or ()
     rights = IdentityPolicies([*many, identity_policies.load(long_policy("b3", "Deny"))], [many[:5]])
     assert rights.is_long
@@ -94,7 +96,7 @@ def test_long_policies_add_up_and_a_denial_wins() -> None:
     assert IdentityPolicies(many).verdict(ANN, "s3:GetObject", f"{S3_ARN}b2-7/bob/k", VALUES) is Verdict.SILENT
 
 
-def test_others_run_while_policies_are_compiled() -> None:
+def test_compiling_policies_yields_to_other_requests() -> None:
     """Fails if the identity directory loads all policies without pausing."""
     metadata, by = MemoryStore(), Actor("root", "root-key", "", "")
     identities = Identities(metadata, IdentityKey(metadata, "text"), Principal("r" * 64, "root", "root-key"), {}, {})
@@ -114,7 +116,7 @@ def test_variables_are_not_replaced_in_statements_about_other_resources() -> Non
     assert not asked
 
 
-def test_a_value_that_is_named_often_is_neither_copied_nor_searched_often() -> None:
+def test_a_repeated_policy_variable_is_not_copied_or_searched_repeatedly() -> None:
     """Fails if a glob concatenates its segments, or if long segments are not cached."""
     values = {"v": ("a" * 4_000 + "b",)}.get
     glob = Pattern("${v}" * 1_000, with_variables=True).glob(values)
@@ -148,7 +150,7 @@ def test_a_list_of_keys_is_read_as_json(encoding: str) -> None:
             _keys_in(wrong.encode(encoding))
 
 
-def test_a_long_namespace_is_refused() -> None:
+def test_a_long_xml_namespace_is_rejected() -> None:
     """Fails without the limit. Each of thousands of short tags would then cost as much as the namespace's length."""
     document = b'<A xmlns="%s"><b/></A>'
     assert tree.parse(document % (b"n" * tree.NAMESPACE_MAX), "A", 1 << 20).name == "A"
@@ -156,7 +158,7 @@ def test_a_long_namespace_is_refused() -> None:
         tree.parse(document % (b"n" * (tree.NAMESPACE_MAX + 1)), "A", 1 << 20)
 
 
-def test_a_name_that_an_admin_request_repeats_counts_once() -> None:
+def test_duplicate_names_in_an_admin_request_are_removed() -> None:
     """Fails if the list is not deduplicated. 50,000 repetitions of one member would then cause a thousand commits."""
     assert minio_call.Fields.read('{"members": ["b", "a", "b"]}').texts("members") == ["b", "a"]
 
@@ -165,13 +167,13 @@ def form_policy(expiration: str, *conditions: object) -> str:
     return base64.b64encode(json.dumps({"expiration": expiration, "conditions": conditions}).encode()).decode()
 
 
-def test_conditions_of_a_form_do_not_multiply_with_its_content_types() -> None:
+def test_post_policy_work_does_not_grow_with_conditions_times_content_types() -> None:
     """Fails if each condition splits the list again."""
     policy = form_policy("2030-01-01T00:00:00Z", *[["starts-with", "$content-type", "a"]] * 200)
     assert calls(partial(post_policy.check, policy, {"content-type": ",".join(["a"] * 2_000)}, 0)) < 20_000
 
 
-def test_a_form_may_expire_at_either_end_of_the_calendar() -> None:
+def test_post_policy_expirations_in_years_1_and_9999_do_not_overflow() -> None:
     """Fails with OverflowError if the date is converted to UTC."""
     post_policy.check(form_policy("9999-12-31T23:59:59-01:00"), {}, 0)
     with pytest.raises(AccessDenied, match="expired"):

@@ -20,12 +20,12 @@ def run(*arguments: str) -> str:
     return done.stdout.strip()
 
 
-def test_the_package_is_the_command() -> None:
+def test_the_command_line_runs_under_the_former_package_name() -> None:
     assert run("-m", "app", "version") == f"bleepstore {__version__}"
     assert run("-c", "from app.cli import main; main(['version'])") == f"bleepstore {__version__}"
 
 
-def test_both_names_lead_to_the_same_modules() -> None:
+def test_both_package_names_resolve_to_the_same_modules() -> None:
     """Two copies of a module would define two classes with the same name, and `except` would miss errors."""
     code = (
         "from app import create_app\n"

@@ -21,14 +21,14 @@ JSON = st.recursive(
 
 
 @pytest.mark.parametrize("name", TARGETS)
-def test_the_seeds_get_past_the_first_checks(name: str) -> None:
+def test_every_target_accepts_at_least_two_of_its_seeds(name: str) -> None:
     target = TARGETS[name]
     assert sum(bool(target.read(seed)) for seed in target.seeds) >= 2
 
 
 @pytest.mark.parametrize("name", TARGETS)
 @given(data=st.data())
-def test_changed_bytes(name: str, data: st.DataObject) -> None:
+def test_mutated_bytes_cause_no_unexpected_exception(name: str, data: st.DataObject) -> None:
     target = TARGETS[name]
     changed = bytearray(data.draw(st.sampled_from(target.seeds)))
     for piece in data.draw(st.lists(st.sampled_from(target.words) | st.binary(max_size=4), min_size=1, max_size=3)):
@@ -39,7 +39,7 @@ def test_changed_bytes(name: str, data: st.DataObject) -> None:
 
 @pytest.mark.parametrize("name", ["policy", "jwt", "admin"])
 @given(data=st.data())
-def test_a_value_of_another_type(name: str, data: st.DataObject) -> None:
+def test_json_values_of_the_wrong_type_cause_no_unexpected_exception(name: str, data: st.DataObject) -> None:
     def changed(value: object) -> object:
         if not (value and isinstance(value, dict | list) and data.draw(st.integers(0, 4))):
             return data.draw(JSON)
@@ -69,7 +69,7 @@ def test_a_value_of_another_type(name: str, data: st.DataObject) -> None:
     ],
     ids=lambda value: repr(value)[:60],
 )
-def test_what_once_failed_is_refused(name: str, data: bytes) -> None:
+def test_inputs_that_once_crashed_a_parser_are_rejected(name: str, data: bytes) -> None:
     """Each input is a regression case that fails without the check that was added for it."""
     assert not TARGETS[name].read(data)
 

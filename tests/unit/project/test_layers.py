@@ -72,7 +72,7 @@ def _imports(path: Path) -> Iterator[str]:
             yield from (f"{node.module}.{alias.name}" for alias in node.names)
 
 
-def test_no_modules_import_each_other() -> None:
+def test_there_are_no_import_cycles() -> None:
     """Modules in an import cycle cannot be understood or tested separately. Imports for types count too."""
     names = {module_name(path): path for path in modules()}
     known = {
@@ -122,7 +122,7 @@ def test_every_module_has_a_layer() -> None:
 
 
 @pytest.mark.parametrize("path", modules(), ids=relative)
-def test_imports_go_from_right_to_left_only(path: Path) -> None:
+def test_modules_import_only_from_lower_layers(path: Path) -> None:
     user = layer_of_file(path)
     wrong = [
         name for name in imports(path) if name.split(".")[0] == "bleepstore" and not may_import(user, layer_of(name))
@@ -147,7 +147,9 @@ def test_the_domain_is_pure_standard_library() -> None:
     ],
     ids=["flask", "gevent", "gunicorn", "heavy"],
 )
-def test_a_framework_is_known_to_few(packages: set[str], files: set[str], folders: tuple[str, ...]) -> None:
+def test_frameworks_are_imported_only_by_the_permitted_modules(
+    packages: set[str], files: set[str], folders: tuple[str, ...]
+) -> None:
     for path in modules():
         if relative(path) in files or relative(path).startswith(folders):
             continue
@@ -155,7 +157,7 @@ def test_a_framework_is_known_to_few(packages: set[str], files: set[str], folder
         assert not found, f"{relative(path)} imports {found}"
 
 
-def test_core_knows_the_interfaces_and_no_engine() -> None:
+def test_core_imports_the_interfaces_but_no_engine_or_backend() -> None:
     allowed = (
         "bleepstore.metadata.base",
         "bleepstore.metadata.features",
@@ -168,13 +170,13 @@ def test_core_knows_the_interfaces_and_no_engine() -> None:
                 assert name.startswith(allowed), f"{relative(path)} imports {name}"
 
 
-def test_the_wire_knows_neither_interface() -> None:
+def test_the_s3_layer_imports_neither_metadata_nor_storage() -> None:
     for path in sorted((APP / "s3").rglob("*.py")):
         wrong = [name for name in imports(path) if name.startswith(("bleepstore.metadata", "bleepstore.storage"))]
         assert not wrong, f"{relative(path)} imports {wrong}"
 
 
-def test_the_table_can_fail() -> None:
+def test_the_layer_rule_rejects_upward_and_sibling_imports() -> None:
     assert not may_import("domain", "core")
     assert not may_import("storage", "metadata")
     assert not may_import("core", "s3")

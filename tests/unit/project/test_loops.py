@@ -75,7 +75,7 @@ def _shows_an_end(node: ast.AST) -> bool:
     return isinstance(node, ast.Yield | ast.YieldFrom)
 
 
-def test_each_loop_without_a_visible_end_is_listed_with_what_ends_it() -> None:
+def test_every_loop_without_a_visible_bound_is_listed_with_its_exit_condition() -> None:
     found = [
         f"{path.relative_to(APP).with_suffix('')}.{function}"
         for path in APP.rglob("*.py")
@@ -95,5 +95,5 @@ def test_each_loop_without_a_visible_end_is_listed_with_what_ends_it() -> None:
         ("while True:\n  if time.monotonic() > until_s: raise SlowDown", False),
     ],
 )
-def test_which_loops_are_found(loop: str, is_open: bool) -> None:
+def test_the_detector_finds_only_loops_without_a_visible_bound(loop: str, is_open: bool) -> None:
     assert list(open_loops(ast.parse(f"def f():\n {loop}"))) == ["f"] * is_open

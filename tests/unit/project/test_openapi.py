@@ -31,12 +31,12 @@ BOTH = pytest.mark.parametrize(
 )
 
 
-def test_the_operations_are_those_of_the_routes() -> None:
+def test_documented_operations_match_the_routes() -> None:
     assert sorted(OPERATIONS) == sorted(RULES)
 
 
 @BOTH
-def test_an_operation_is_where_its_route_is(rule: Rule, operation: Documented) -> None:
+def test_an_operation_has_the_method_and_path_of_its_route(rule: Rule, operation: Documented) -> None:
     selector = rule.subresource or ("=".join(rule.query) if rule.query else "")
     assert (operation.method, operation.path, operation.selector) == (rule.method, PATHS[rule.level], selector)
     assert operation.is_copy == rule.copies
@@ -55,7 +55,7 @@ def test_an_operation_takes_the_query_parameters_of_its_route(rule: Rule, operat
 
 
 @BOTH
-def test_an_operation_asks_for_the_permission_of_its_route(rule: Rule, operation: Documented) -> None:
+def test_an_operation_documents_the_permission_of_its_route(rule: Rule, operation: Documented) -> None:
     assert operation.node["x-iam-action"] == rule.action
     assert operation.node.get("x-iam-version-action", "") == rule.version_action
     opens = {ACTIONS.get(action, Requirement.BUCKET_OWNER) for action in (rule.action, rule.version_action) if action}
@@ -65,7 +65,7 @@ def test_an_operation_asks_for_the_permission_of_its_route(rule: Rule, operation
 
 
 @BOTH
-def test_what_is_not_built_is_marked(rule: Rule, operation: Documented) -> None:
+def test_unimplemented_operations_are_flagged_as_unconfigured(rule: Rule, operation: Documented) -> None:
     unconfigured = next(blueprint for blueprint in BLUEPRINTS if blueprint.name == "unconfigured")
     assert (operation.node.get("x-status") == "unconfigured") == (rule in unconfigured.rules)
 
@@ -81,11 +81,11 @@ def test_error_codes_exist_and_their_statuses_are_documented(rule: Rule, operati
     assert ("NoSuchBucket" in codes) == (rule.level is not Level.SERVICE and rule.operation != "CreateBucket")
 
 
-def test_error_codes_of_every_operation_exist() -> None:
+def test_error_codes_common_to_all_operations_exist() -> None:
     assert set(document()["x-errors-of-every-operation"]) <= set(STATUS)
 
 
-def test_words_are_those_of_the_code() -> None:
+def test_the_documented_version_and_enums_match_the_code() -> None:
     schemas = document()["components"]["schemas"]
     assert document()["info"]["version"] == __version__
     assert set(schemas["StorageClassName"]["enum"]) == STORAGE_CLASSES
@@ -93,7 +93,7 @@ def test_words_are_those_of_the_code() -> None:
     assert list(schemas["PartChecksum"]["properties"]) == [f"Checksum{name}" for name in CHECKSUM_ALGORITHMS]
 
 
-def test_every_reference_leads_somewhere_and_every_component_is_used() -> None:
+def test_every_reference_resolves_and_every_component_is_used() -> None:
     used = set(references(document()))
     for reference in used:
         assert at(reference), reference

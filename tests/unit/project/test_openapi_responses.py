@@ -474,12 +474,12 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> World:
     return made
 
 
-def test_the_scenario_asks_every_operation(world: World) -> None:
+def test_the_scenario_calls_every_operation(world: World) -> None:
     assert set(world.answers) == set(OPERATIONS)
 
 
 @pytest.mark.parametrize("name", OPERATIONS)
-def test_answers_have_documented_statuses_codes_and_headers(world: World, name: str) -> None:
+def test_responses_have_documented_statuses_codes_and_headers(world: World, name: str) -> None:
     operation = OPERATIONS[name]
     for answer in world.answers[name]:
         response = operation.response(answer.status)

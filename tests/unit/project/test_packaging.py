@@ -31,13 +31,13 @@ def run(installed: Path, code: str) -> str:
     return done.stdout
 
 
-def test_the_console_script_is_there(installed: Path) -> None:
+def test_the_wheel_declares_the_console_script(installed: Path) -> None:
     assert (installed.parent / f"bleepstore-{__version__}-py3-none-any.whl").is_file()
     entry_points = next(installed.glob("*.dist-info/entry_points.txt")).read_text()
     assert "bleepstore = bleepstore.cli:main" in entry_points
 
 
-def test_licences_travel_with_the_package(installed: Path) -> None:
+def test_the_wheel_includes_the_licences(installed: Path) -> None:
     licences = next(installed.glob("*.dist-info/licenses"))
     assert "MIT License" in (licences / "LICENSE").read_text()
     assert "Apache License" in (licences / "app/bleepstore/observe/assets/swagger-ui/LICENSE").read_text()
@@ -59,12 +59,12 @@ def test_the_installed_package_serves_its_description_and_documentation(installe
     assert out.strip().endswith("[200, 200, 200, 200]")
 
 
-def test_a_checkout_and_an_installation_describe_the_same_interface(installed: Path) -> None:
+def test_the_packaged_openapi_document_matches_the_checkout(installed: Path) -> None:
     packaged = installed / "bleepstore/observe/assets/s3-api.openapi.yaml"
     assert packaged.read_bytes() == (ROOT / "schemas/s3-api.openapi.yaml").read_bytes()
 
 
-def test_nothing_but_the_package_and_its_former_name_is_in_the_wheel(installed: Path) -> None:
+def test_the_wheel_contains_only_the_package_and_the_alias_for_its_former_name(installed: Path) -> None:
     (wheel,) = installed.parent.glob("*.whl")  # other tests leave bytecode in the unpacked copy
     with zipfile.ZipFile(wheel) as archive:
         top = {name.partition("/")[0] for name in archive.namelist() if ".dist-info/" not in name}
@@ -92,7 +92,7 @@ def test_make_installs_without_dependency_resolution() -> None:
     assert "pip install --disable-pip-version-check --no-deps --require-hashes" in (ROOT / "Makefile").read_text()
 
 
-def test_make_test_installs_a_part_of_the_development_set() -> None:
+def test_make_test_installs_a_subset_of_the_development_packages() -> None:
     """Both sets go into one environment, so they have to agree on versions."""
     test, dev = (
         {(pin.name, pin.version) for pin in locks.pins((ROOT / name).read_text())} for name in locks.NAMES[1:3]

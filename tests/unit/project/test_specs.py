@@ -23,20 +23,20 @@ EACH = pytest.mark.parametrize("text", TEXTS, ids=lambda path: str(path.relative
 
 
 @EACH
-def test_links_lead_to_files(text: Path) -> None:
+def test_links_point_to_existing_files(text: Path) -> None:
     for target in re.findall(r"\]\(([^)#]+)[^)]*\)", text.read_text()):
         if "://" not in target:
             assert (text.parent / target).exists(), target
 
 
 @EACH
-def test_paths_of_the_repository_exist(text: Path) -> None:
+def test_mentioned_repository_paths_exist(text: Path) -> None:
     for path in re.findall(r"`((?:app|tests|specs|schemas)/[\w./-]+)`", text.read_text()):
         assert (ROOT / path).exists(), path
 
 
 @EACH
-def test_every_aws_command_names_the_server(text: Path) -> None:
+def test_every_aws_command_has_an_endpoint_url(text: Path) -> None:
     """Without --endpoint-url, a command would send the reader's keys and data to Amazon.
 
     AWS CLI releases before 2.13 ignore AWS_ENDPOINT_URL. A bare name such as `aws s3api put-bucket-website` does not
@@ -55,7 +55,7 @@ NOT_THERE = {
 }
 
 
-def test_the_readme_says_what_is_not_there() -> None:
+def test_features_that_the_readme_lists_as_missing_are_unimplemented() -> None:
     (said,) = re.findall(r"^Not there yet: ([^.]+)\.", (ROOT / "README.md").read_text(), re.MULTILINE)
     assert re.split(r", and | and |, ", said.replace("\n", " ")) == list(NOT_THERE)
     refused = {
@@ -64,13 +64,13 @@ def test_the_readme_says_what_is_not_there() -> None:
     assert set(NOT_THERE.values()) <= refused
 
 
-def test_every_page_is_in_the_readme() -> None:
+def test_the_readme_links_to_every_documentation_page() -> None:
     readme = (ROOT / "README.md").read_text()
     assert [page.name for page in PAGES if f"](docs/{page.name})" not in readme] == []
 
 
 @EACH
-def test_links_lead_to_sections(text: Path) -> None:
+def test_link_anchors_point_to_existing_headings(text: Path) -> None:
     for target, section in re.findall(r"\]\(([^)#:]*)#([^)]+)\)", text.read_text()):
         headings = re.findall(r"^#+ (.+)$", (text.parent / target if target else text).read_text(), re.MULTILINE)
         assert section in {_anchor(heading) for heading in headings}, f"{target}#{section}"
@@ -87,7 +87,7 @@ def test_every_spec_is_in_the_index() -> None:
     assert not missing
 
 
-def test_what_looks_like_an_error_code_is_one() -> None:
+def test_error_codes_mentioned_in_the_specs_exist() -> None:
     """This checks CamelCase words that begin or end like S3 error codes."""
     looks = re.compile(
         r"\b(?:NoSuch|Invalid|Malformed|Missing|Illegal|AccessDenied|Entity)[A-Z]\w+|\b\w+(?:Mismatch|TooLarge)\b"
@@ -99,13 +99,13 @@ def test_what_looks_like_an_error_code_is_one() -> None:
 
 
 @pytest.mark.parametrize("decision", DECISIONS, ids=lambda path: path.stem)
-def test_a_decision_says_why_and_what_follows(decision: Path) -> None:
+def test_a_decision_record_has_the_standard_sections_and_fits_one_page(decision: Path) -> None:
     text = decision.read_text()
     assert re.match(rf"# {decision.stem[:4]} — \S", text)
     assert re.findall(r"^## (.+)$", text, re.MULTILINE) == ["Context", "Choice", "Rejected", "Consequences"]
     assert len(text.splitlines()) <= 65, "one page"
 
 
-def test_decisions_have_numbers_of_their_own() -> None:
+def test_decision_numbers_are_unique() -> None:
     numbers = [decision.stem[:4] for decision in DECISIONS]
     assert len(set(numbers)) == len(numbers)

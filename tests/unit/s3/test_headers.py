@@ -40,7 +40,7 @@ def headers(*items: tuple[str, str], **named: str) -> Headers:
 # -- Stored headers
 
 
-def test_an_object_has_a_content_type_in_any_case() -> None:
+def test_a_missing_or_empty_content_type_gets_the_default() -> None:
     assert read_attributes(headers()) == Attributes((("Content-Type", "binary/octet-stream"),))
     assert read_attributes(headers(content_type="")).headers == (("Content-Type", "binary/octet-stream"),)
 
@@ -78,7 +78,7 @@ def test_the_six_system_headers_are_stored_as_received() -> None:
         ("", None),
     ],
 )
-def test_aws_chunked_is_how_it_travelled_and_not_what_it_is(received: str, stored: str | None) -> None:
+def test_aws_chunked_is_removed_from_the_stored_content_encoding(received: str, stored: str | None) -> None:
     assert dict(read_attributes(headers(content_encoding=received)).headers).get("Content-Encoding") == stored
 
 
@@ -94,7 +94,7 @@ def test_repeated_metadata_is_joined() -> None:
     assert attributes.user_metadata == (("a", "1,2"),)
 
 
-def test_user_metadata_has_two_kilobytes() -> None:
+def test_user_metadata_is_limited_to_two_kilobytes() -> None:
     assert read_attributes(headers(("x-amz-meta-a", "v" * 2047))).user_metadata
     for items in ([("x-amz-meta-a", "v" * 2048)], [(f"x-amz-meta-{number:02d}", "v" * 24) for number in range(99)]):
         with pytest.raises(MetadataTooLarge) as refusal:
@@ -105,7 +105,7 @@ def test_user_metadata_has_two_kilobytes() -> None:
 
 @pytest.mark.parametrize("bad", ["a\rb", "a\nb", "a\r\nSet-Cookie: x", "a\x00b", "a\x1bb", "a\x7fb", "snow\u2603"])
 @pytest.mark.parametrize("name", ["x-amz-meta-a", "content-type", "cache-control", "content-encoding", "expires"])
-def test_nothing_is_stored_that_no_header_can_carry(name: str, bad: str) -> None:
+def test_values_that_are_invalid_in_a_response_header_are_rejected(name: str, bad: str) -> None:
     """S-18"""
     with pytest.raises(InvalidArgument):
         read_attributes(headers((name, bad)))
@@ -116,7 +116,7 @@ def test_metadata_needs_a_name() -> None:
         read_attributes(headers(("x-amz-meta-", "v")))
 
 
-def test_a_storage_class_is_a_known_one() -> None:
+def test_only_known_storage_classes_are_accepted() -> None:
     assert read_attributes(headers()).storage_class == "STANDARD"
     assert read_attributes(headers(x_amz_storage_class="GLACIER_IR")).storage_class == "GLACIER_IR"
     for name in ("COLD", "standard", "EXPRESS_ONEZONE", "OUTPOSTS"):
@@ -134,7 +134,7 @@ def test_a_website_redirect_is_a_path_or_a_url() -> None:
             read_attributes(headers((name, location)))
 
 
-def test_a_write_at_an_offset_is_refused() -> None:
+def test_a_write_at_an_offset_is_rejected() -> None:
     with pytest.raises(S3NotImplemented) as refusal:
         reject_write_offset(headers(x_amz_write_offset_bytes="0"))
     assert refusal.value.fields["Header"] == "x-amz-write-offset-bytes"
@@ -142,11 +142,11 @@ def test_a_write_at_an_offset_is_refused() -> None:
 
 
 @pytest.mark.parametrize("name", ["CRC32", "crc64nvme", "SHA256", "SHA512", "XXHASH128"])
-def test_a_checksum_algorithm_is_read_in_any_case(name: str) -> None:
+def test_the_checksum_algorithm_is_case_insensitive(name: str) -> None:
     assert checksum_algorithm(headers(x_amz_checksum_algorithm=name)) == name.upper()
 
 
-def test_an_unknown_checksum_algorithm_is_refused() -> None:
+def test_an_unknown_checksum_algorithm_is_rejected() -> None:
     assert checksum_algorithm(headers()) is None
     for name in ("", "CRC16", "SHA-256"):
         with pytest.raises(InvalidRequest):
@@ -164,7 +164,7 @@ def test_without_headers_there_is_no_acl() -> None:
     assert read_acl() is None
 
 
-def test_a_canned_name_stands_for_grants() -> None:
+def test_a_canned_acl_expands_to_its_grants() -> None:
     assert read_acl(("x-amz-acl", "private")) == acl.private("alice")
     granted = read_acl(("x-amz-acl", "bucket-owner-read"))
     assert granted is not None
@@ -174,7 +174,7 @@ def test_a_canned_name_stands_for_grants() -> None:
     assert refusal.value.fields == {"ArgumentName": "x-amz-acl", "ArgumentValue": "everybody"}
 
 
-def test_grant_headers_are_the_whole_acl() -> None:
+def test_grant_headers_define_the_whole_acl() -> None:
     granted = read_acl(
         ("x-amz-grant-read", f'id="bob", uri="{acl.ALL_USERS}"'),
         ("x-amz-grant-full-control", "id=alice"),
@@ -199,7 +199,7 @@ def test_canned_and_explicit_grants_exclude_each_other() -> None:
 @pytest.mark.parametrize(
     "value", ["id=stranger", "uri=http://example.com/everybody", "bob", "", "name=bob", "id", "id=bob,", 'id="bob";x']
 )
-def test_a_grant_to_nobody_is_an_invalid_argument(value: str) -> None:
+def test_an_unknown_or_malformed_grantee_is_an_invalid_argument(value: str) -> None:
     with pytest.raises(InvalidArgument):
         read_acl(("x-amz-grant-read", value))
 
@@ -209,12 +209,12 @@ def test_an_unknown_permission_is_an_invalid_argument() -> None:
         read_acl(("x-amz-grant-everything", "id=bob"))
 
 
-def test_e_mail_addresses_are_nobodys() -> None:
+def test_a_grant_by_email_address_is_unresolvable() -> None:
     with pytest.raises(UnresolvableGrantByEmailAddress):
         read_acl(("x-amz-grant-read", 'emailAddress="a@example.com"'))
 
 
-def test_an_acl_has_a_hundred_grants() -> None:
+def test_an_acl_is_limited_to_a_hundred_grants() -> None:
     hundred = ",".join(["id=bob"] * 100)
     granted = read_acl(("x-amz-grant-read", hundred))
     assert granted is not None
@@ -243,7 +243,7 @@ def version(**fields: Any) -> Version:
     return Version(**(values | fields))
 
 
-def test_a_plain_object_is_described_without_extras() -> None:
+def test_a_plain_object_has_only_the_basic_response_headers() -> None:
     assert object_headers(version(), Versioning.UNVERSIONED) == [
         ("Last-Modified", "Sun, 22 Feb 2026 12:00:00 GMT"),
         ("ETag", '"abc"'),
@@ -253,7 +253,7 @@ def test_a_plain_object_is_described_without_extras() -> None:
     ]
 
 
-def test_what_is_special_is_said() -> None:
+def test_optional_object_attributes_appear_in_response_headers() -> None:
     special = version(
         tags=(("a", "b"), ("c", "d")),
         attributes=Attributes((), (("my_key", "\u00ff"),), "GLACIER", "/other"),
@@ -266,13 +266,13 @@ def test_what_is_special_is_said() -> None:
     assert described["x-amz-version-id"] == "v" * 32
 
 
-def test_a_suspended_bucket_names_the_null_version() -> None:
+def test_a_suspended_bucket_returns_the_null_version_id() -> None:
     described = dict(object_headers(version(version_id="null"), Versioning.SUSPENDED))
     assert described["x-amz-version-id"] == "null"
     assert "x-amz-version-id" not in dict(object_headers(version(version_id="null"), Versioning.UNVERSIONED))
 
 
-def test_an_override_takes_the_place_of_the_stored_header() -> None:
+def test_a_response_override_replaces_the_stored_header() -> None:
     overrides = response_overrides(
         Query([("response-content-type", "a/b"), ("response-expires", "0"), ("response-unknown", "x")]),
         is_signed=True,
@@ -285,7 +285,7 @@ def test_an_override_takes_the_place_of_the_stored_header() -> None:
     ]
 
 
-def test_overrides_are_for_signed_requests() -> None:
+def test_response_overrides_require_a_signed_request() -> None:
     asked = Query([("response-content-type", "a/b")])
     with pytest.raises(InvalidRequest):
         response_overrides(asked, is_signed=False)
@@ -293,7 +293,7 @@ def test_overrides_are_for_signed_requests() -> None:
 
 
 @pytest.mark.parametrize("value", ["a\r\nSet-Cookie: x", "a\nb", "a\x00b", "\u2603"])
-def test_an_override_injects_no_header(value: str) -> None:
+def test_a_response_override_cannot_inject_headers(value: str) -> None:
     """S-18"""
     for name in ("type", "disposition", "language", "encoding"):
         with pytest.raises(InvalidArgument):
@@ -318,6 +318,6 @@ def read_long_headers() -> None:
                     pass
 
 
-def test_long_headers_are_read_or_refused_as_invalid() -> None:
+def test_long_headers_are_parsed_or_rejected_as_invalid() -> None:
     """S-23"""
     read_long_headers()

@@ -30,16 +30,16 @@ PROXIES = TrustedProxies(["10.0.0.0/8", "fd00::/8", "192.0.2.7"])
         ("10.1.2.3", "203.0.113.9\x00", "10.1.2.3"),
     ],
 )
-def test_the_nearest_address_that_is_no_proxy(peer: str, forwarded: str, client: str) -> None:
+def test_the_client_is_the_nearest_address_that_is_not_a_trusted_proxy(peer: str, forwarded: str, client: str) -> None:
     assert PROXIES.client(Headers([("X-Forwarded-For", forwarded)]), peer) == client
 
 
-def test_headers_of_one_name_are_one_list() -> None:
+def test_repeated_forwarded_for_headers_form_one_list() -> None:
     headers = Headers(
         [("x-forwarded-for", "6.6.6.6"), ("X-Forwarded-For", "203.0.113.9"), ("x-forwarded-for", "10.1.1.1")]
     )
     assert PROXIES.client(headers, "10.2.2.2") == "203.0.113.9"
 
 
-def test_without_the_header_it_is_the_peer() -> None:
+def test_without_a_forwarded_for_header_the_client_is_the_peer() -> None:
     assert PROXIES.client(Headers([]), "10.1.2.3") == "10.1.2.3"

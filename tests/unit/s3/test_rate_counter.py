@@ -17,26 +17,26 @@ def taken(rate: RateCounter, name: str, now_s: float, tries: int) -> int:
 
 
 @pytest.mark.parametrize("count", [1, 3, 10, 997, 1_000_000])
-def test_a_burst_has_as_many_requests_as_the_limit_and_a_second_later_there_are_as_many_again(count: int) -> None:
+def test_a_burst_is_capped_at_the_limit_and_refills_after_a_second(count: int) -> None:
     rate, tries = RateCounter(count, 1.0), min(count + 5, 2_000)
     assert taken(rate, "ann", 1_000_000.0, tries) == min(count, tries)
     assert taken(rate, "ann", 1_000_001.0, tries) == min(count, tries)
 
 
-def test_in_the_long_run_exactly_the_limit_is_let_through() -> None:
+def test_the_sustained_rate_matches_the_limit() -> None:
     rate = RateCounter(10, 1.0)
     allowed = sum(rate.take("ann", 100 + tick / 100) for tick in range(6_000))  # 100 a second for a minute
     assert 600 <= allowed <= 610
 
 
-def test_a_refused_request_does_not_count() -> None:
+def test_a_rejected_request_does_not_count_towards_the_limit() -> None:
     rate = RateCounter(2, 1.0)
     assert taken(rate, "ann", 5.0, 1_000) == 2
     assert rate.wait_s("ann", 5.0) == pytest.approx(0.25, abs=0.26)
     assert rate.take("ann", 5.0 + rate.wait_s("ann", 5.0) + 0.001)
 
 
-def test_answers_from_memory_are_limited_as_exactly_as_others() -> None:
+def test_cached_responses_are_rate_limited_exactly() -> None:
     """Cached responses are counted in batches of one hundredth of the limit."""
     limits, ann = RequestLimits(1_000, 0, str), Principal("a" * 64, "ann", "ann-key")
     assert sum(limits.admits(ann, "203.0.113.1", 50.0) for _ in range(2_000)) == 1_000
@@ -45,13 +45,13 @@ def test_answers_from_memory_are_limited_as_exactly_as_others() -> None:
     assert limits.admits(ann, "203.0.113.2", 50.0)
 
 
-def test_names_do_not_count_for_each_other() -> None:
+def test_each_name_has_its_own_limit() -> None:
     rate = RateCounter(1, 60.0)
     assert all(rate.take(f"10.0.{number // 256}.{number % 256}", 7.0) for number in range(1_000))
     assert not any(rate.take(f"10.0.{number // 256}.{number % 256}", 8.0) for number in range(1_000))
 
 
-def test_processes_that_are_forked_later_count_together() -> None:
+def test_forked_processes_share_the_counters() -> None:
     rate = RateCounter(100, 60.0)
     for _ in range(2):  # sequentially, because two simultaneous increments may count as one
         pid = os.fork()
@@ -61,7 +61,7 @@ def test_processes_that_are_forked_later_count_together() -> None:
     assert taken(rate, "ann", 9.0, 100) == 40
 
 
-def test_more_names_than_slots_evict_those_that_were_quiet_for_longest(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_longest_idle_name_is_evicted_when_the_table_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rate_counter, "_MASK", 0x7)  # all names compete for the same slots
     rate = RateCounter(1, 60.0)
     assert all(rate.take(f"name {number}", 10.0 + number) for number in range(8))
@@ -83,5 +83,5 @@ def test_more_names_than_slots_evict_those_that_were_quiet_for_longest(monkeypat
         ("no:address", "no:address"),
     ],
 )
-def test_an_ipv6_host_is_its_whole_network(address: str, network: str) -> None:
+def test_ipv6_addresses_are_grouped_by_their_64_bit_prefix(address: str, network: str) -> None:
     assert network_of(address) == network

@@ -15,7 +15,7 @@ def _opened(path: Path, content: bytes) -> int:
     return os.open(path, os.O_RDONLY)
 
 
-def test_a_file_that_is_read_in_pieces_is_closed_once(tmp_path: Path) -> None:
+def test_a_fully_streamed_file_is_closed_only_once(tmp_path: Path) -> None:
     """A second close would hit a file that another request has since opened with the same descriptor."""
     sent: list[int] = []
     body = SentBody(S3Response(body=FileSpan(_opened(tmp_path / "a", b"0123456789"), 2, 5)), sent.append)
@@ -29,7 +29,7 @@ def test_a_file_that_is_read_in_pieces_is_closed_once(tmp_path: Path) -> None:
     assert sent == [5]
 
 
-def test_a_file_that_nobody_reads_is_closed(tmp_path: Path) -> None:
+def test_an_unread_file_is_closed(tmp_path: Path) -> None:
     file = _opened(tmp_path / "a", b"0123456789")
     body = SentBody(S3Response(body=FileSpan(file, 0, 10)), lambda _: None)
     body.close()
@@ -39,7 +39,7 @@ def test_a_file_that_nobody_reads_is_closed(tmp_path: Path) -> None:
     assert again == file
 
 
-def test_a_file_that_is_read_in_part_is_closed(tmp_path: Path) -> None:
+def test_a_partly_read_file_is_closed(tmp_path: Path) -> None:
     file = _opened(tmp_path / "a", bytes(3_000_000))
     sent: list[int] = []
     body = SentBody(S3Response(body=FileSpan(file, 0, 3_000_000)), sent.append)

@@ -25,7 +25,7 @@ def test_every_sub_resource_of_the_service_model_is_known() -> None:
     assert _in_model(is_object=True) == OF_OBJECTS
 
 
-def test_a_name_is_known_on_buckets_and_objects_alike() -> None:
+def test_every_sub_resource_is_recognised_on_both_buckets_and_objects() -> None:
     assert BUCKET_SUBRESOURCES == OBJECT_SUBRESOURCES == OF_BUCKETS | OF_OBJECTS | {ARCHIVE}
     assert {"policy", "cors", "lifecycle"} <= OBJECT_SUBRESOURCES
     assert {"attributes", "retention", "restore"} <= BUCKET_SUBRESOURCES

@@ -28,14 +28,14 @@ SIGNATURE = f"&X-Amz-Signature={'0123456789abcdef' * 4}"
         f"response-expires=x&{SIGNED}",
     ],
 )
-def test_a_usual_query_says_what_it_says_when_read_name_by_name(raw: str) -> None:
+def test_the_fast_parser_for_presigned_queries_matches_the_general_parser(raw: str) -> None:
     usual = parse_query(raw + SIGNATURE)
     slowly = parse_query(f"&{raw}")  # an empty parameter and no signature force the general parser
     assert [(name, usual.get(name)) for name in usual] == [(name, slowly.get(name)) for name in slowly]
     assert (usual.is_plain, usual.in_headers) == (slowly.is_plain, slowly.in_headers)
 
 
-def test_a_name_that_is_not_there_has_no_value() -> None:
+def test_an_absent_parameter_has_no_value() -> None:
     query = parse_query(SIGNED + SIGNATURE)
     assert "X-Amz-Date" in query
     assert "versionId" not in query

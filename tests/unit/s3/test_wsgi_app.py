@@ -48,7 +48,7 @@ def call(application: Callable[..., Any], path: str, method: str = "GET", **furt
 @pytest.mark.parametrize("path", ["/healthz", "/readyz"])
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
 @pytest.mark.parametrize("ok", [True, False])
-def test_probes_are_answered_as_flask_would_without_it(path: str, method: str, ok: bool) -> None:
+def test_probes_get_the_same_response_without_loading_flask(path: str, method: str, ok: bool) -> None:
     made: list[Any] = []
     this = front(made, ok=ok)
     answer = call(this, path, method)
@@ -56,7 +56,7 @@ def test_probes_are_answered_as_flask_would_without_it(path: str, method: str, o
     assert answer == call(this.load(), path, method)
 
 
-def test_what_only_looks_like_a_probe_is_flasks() -> None:
+def test_s3_requests_to_a_probe_path_go_to_flask() -> None:
     """A bucket may be called `healthz`. A request that is signed, writes or names another host refers to the bucket."""
     for further in (SIGNED, {"REQUEST_METHOD": "PUT"}, {"HTTP_HOST": "bucket.s3.example.com"}):
         made: list[Any] = []
@@ -64,11 +64,11 @@ def test_what_only_looks_like_a_probe_is_flasks() -> None:
         assert len(made) == 1
 
 
-def test_probes_that_are_switched_off_are_not_found() -> None:
+def test_disabled_probes_return_404() -> None:
     assert call(front([], is_watched=False), "/healthz")[0] == 404
 
 
-def test_flask_is_made_once_whoever_needs_it_at_the_same_time() -> None:
+def test_the_flask_application_is_created_once_for_concurrent_callers() -> None:
     made: list[Any] = []
     this = front(made)
     together = threading.Barrier(CALLERS)

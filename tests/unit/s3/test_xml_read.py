@@ -50,7 +50,9 @@ every_reader = pytest.mark.parametrize(("root", "read", "body"), READERS, ids=[r
 
 
 @every_reader
-def test_any_namespace_or_none_is_read(root: str, read: Callable[[bytes], object], body: str) -> None:
+def test_documents_are_accepted_with_any_namespace_or_none(
+    root: str, read: Callable[[bytes], object], body: str
+) -> None:
     plain = read(f"<{root}>{body}</{root}>".encode())
     assert read(f"<{root} {NS}>{body}</{root}>".encode()) == plain
     assert (
@@ -147,13 +149,13 @@ def without_end(root: str) -> Iterator[bytes]:
 
 
 @every_reader
-def test_a_document_without_end_is_refused(root: str, read: Callable[[bytes], object], body: str) -> None:
+def test_huge_documents_are_rejected(root: str, read: Callable[[bytes], object], body: str) -> None:
     """S-03, S-04"""
     for document in without_end(root):
         refuse(read, document)
 
 
-def test_xinclude_is_only_an_unknown_element(tmp_path: Path) -> None:
+def test_xinclude_is_ignored_like_any_unknown_element(tmp_path: Path) -> None:
     """S-03"""
     secret = tmp_path / "secret"
     secret.write_text("<Status>Suspended</Status>")
@@ -201,12 +203,12 @@ def delete(entries: str, rest: str = "") -> xml.DeleteRequest:
         ("\u00e4\u0308", "\u00e4\u0308"),
     ],
 )
-def test_the_text_of_a_key_is_exact(text: str, key: str) -> None:
+def test_key_text_is_preserved_exactly(text: str, key: str) -> None:
     """S-06"""
     assert delete(f"<Object><Key>{text}</Key></Object>").items == (DeleteItem(key),)
 
 
-def test_a_delete_names_versions_and_conditions() -> None:
+def test_delete_entries_are_parsed_with_their_versions_and_conditions() -> None:
     request = delete(
         "<Object><Key>a</Key><VersionId> null </VersionId></Object>"
         '<Object><Key>b</Key><ETag>"abc"</ETag><Size>17</Size>'
@@ -251,7 +253,7 @@ def test_a_thousand_of_the_longest_keys_fit() -> None:
         "<Object><Key>a</Key><LastModifiedTime>soon</LastModifiedTime></Object>",
     ],
 )
-def test_a_delete_entry_that_could_mean_two_things_is_malformed(entry: str) -> None:
+def test_an_ambiguous_or_invalid_delete_entry_is_malformed(entry: str) -> None:
     with pytest.raises(MalformedXML):
         delete(entry)
 
@@ -268,7 +270,7 @@ def complete(parts: str) -> tuple[CompletePart, ...]:
     return xml.read_complete_multipart_upload(f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode())
 
 
-def test_parts_come_with_etags_and_checksums_in_the_clients_order() -> None:
+def test_parts_are_parsed_with_etags_and_checksums_in_the_clients_order() -> None:
     parts = complete(
         '<Part><PartNumber> 2 </PartNumber><ETag>"abc"</ETag><ChecksumCRC32>AAAAAA==</ChecksumCRC32></Part>'
         "<Part><ETag>&quot;def&quot;</ETag><PartNumber>1</PartNumber></Part>"
@@ -289,7 +291,7 @@ LONGEST_PART = (
 )
 
 
-def test_an_element_has_no_more_children_than_the_longest_list() -> None:
+def test_the_number_of_children_per_element_is_limited() -> None:
     """The limit per element applies however many elements the whole document may have."""
     refuse(complete, TOO_MANY_CHILDREN)
     few = b"<a/>" * tree.CHILDREN_MAX
@@ -298,7 +300,7 @@ def test_an_element_has_no_more_children_than_the_longest_list() -> None:
         tree.parse(b"<a>" + few + b"<a/></a>", "a", 1 << 20, 1 << 20)
 
 
-def test_a_complete_has_one_to_ten_thousand_parts() -> None:
+def test_a_completion_request_has_one_to_ten_thousand_parts() -> None:
     """S-04"""
     assert len(complete(LONGEST_PART * 10_000)) == 10_000
     for count in (0, 10_001):
@@ -342,7 +344,7 @@ def grant(grantee: str, permission: str = "READ", type_: str = "") -> str:
     return f"<Grant><Grantee{attribute}>{grantee}</Grantee><Permission>{permission}</Permission></Grant>"
 
 
-def test_grants_name_users_and_groups() -> None:
+def test_grants_to_users_and_groups_are_parsed() -> None:
     read = policy(
         grant("<ID>alice</ID><DisplayName>Alice</DisplayName>", "FULL_CONTROL", "CanonicalUser")
         + grant(f"<URI>{acl.ALL_USERS}</URI>", "READ", "Group")
@@ -375,17 +377,17 @@ def test_grants_name_users_and_groups() -> None:
         ("", "<Owner><ID> </ID></Owner>"),
     ],
 )
-def test_an_acl_that_fits_no_schema_is_a_malformed_acl(grants: str, owner: str) -> None:
+def test_an_acl_that_violates_the_schema_is_malformed(grants: str, owner: str) -> None:
     with pytest.raises(MalformedACLError):
         policy(grants, owner)
 
 
-def test_an_acl_needs_its_list() -> None:
+def test_an_acl_without_an_access_control_list_is_malformed() -> None:
     with pytest.raises(MalformedACLError):
         xml.read_acl(b"<AccessControlPolicy><Owner><ID>o</ID></Owner></AccessControlPolicy>")
 
 
-def test_strangers_in_an_acl_are_named() -> None:
+def test_unknown_groups_and_email_grantees_are_rejected_with_specific_errors() -> None:
     with pytest.raises(InvalidArgument):
         policy(grant("<URI>http://acs.amazonaws.com/groups/global/Nobody</URI>", type_="Group"))
     with pytest.raises(UnresolvableGrantByEmailAddress):

@@ -117,12 +117,12 @@ def test_text_is_escaped_as_s3_does(text: str, escaped: str) -> None:
         ("50%", "50%25"),
     ],
 )
-def test_url_encoding_keeps_slashes_only(text: str, encoded: str) -> None:
+def test_url_encoding_keeps_only_slashes_and_unreserved_characters(text: str, encoded: str) -> None:
     assert url_encoded(text) == encoded
 
 
 @pytest.mark.parametrize("code_point", [*range(1, 0x300), 0x2028, 0xD7FF, 0xE000, 0xFFFD, 0xFFFE, 0x10FFFF])
-def test_every_character_survives_the_way_to_the_client_or_is_a_reference(code_point: int) -> None:
+def test_every_character_round_trips_or_is_written_as_a_character_reference(code_point: int) -> None:
     key = f"a{chr(code_point)}b"
     document = xml.delete_result([xml.Deleted(key)])
     allowed = code_point in (9, 10, 13) or (code_point >= 0x20 and code_point not in (0xFFFE, 0xFFFF))
@@ -150,7 +150,7 @@ def test_an_error_has_its_context_and_no_namespace() -> None:
     assert document.startswith(b'<?xml version="1.0" encoding="UTF-8"?>\n')
 
 
-def test_context_that_spans_lines_is_kept() -> None:
+def test_multi_line_error_context_is_preserved() -> None:
     error = SignatureDoesNotMatch(StringToSign="AWS4\n2026\n", CanonicalRequest="GET\n/\n\n")
     root = root_of(xml.error(error, resource="/", request_id="R", host_id="H"))
     assert root.findtext("StringToSign") == "AWS4\n2026\n"
@@ -273,7 +273,7 @@ def test_a_v1_listing_has_a_next_marker_only_with_a_delimiter() -> None:
     assert grouped["EncodingType"] == "url"
 
 
-def test_versions_and_markers_are_one_sequence() -> None:
+def test_versions_and_delete_markers_are_listed_in_one_sequence() -> None:
     page = Page(
         (
             version("a", version_id="v3", is_delete_marker=True, size_bytes=0, etag=""),
@@ -363,12 +363,12 @@ def test_parts_are_listed_with_their_checksums() -> None:
     texts=st.lists(st.text(st.characters(exclude_categories=["Cs"]) | st.sampled_from("a/%&\x00"))),
     encode=st.booleans(),
 )
-def test_names_are_written_the_same_one_by_one_and_together(texts: list[str], encode: bool) -> None:
+def test_encoding_keys_in_bulk_matches_encoding_them_one_by_one(texts: list[str], encode: bool) -> None:
     assert list(key_texts(texts, encode)) == [key_text(text, encode) for text in texts]
 
 
 @pytest.mark.parametrize("encode", [False, True])
-def test_a_page_of_long_names_is_written_as_any_other(encode: bool) -> None:
+def test_keys_over_the_bulk_size_limit_are_encoded_identically(encode: bool) -> None:
     texts = [str(number) + "&<ä\x01 " * number for number in range(300)]
     assert sum(map(len, texts)) > TOGETHER_MAX_BYTES
     assert list(key_texts(texts, encode)) == [key_text(text, encode) for text in texts]
@@ -377,7 +377,7 @@ def test_a_page_of_long_names_is_written_as_any_other(encode: bool) -> None:
 # -- Results of uploads, copies and deletions
 
 
-def test_the_results_of_an_upload_and_of_copies() -> None:
+def test_boto3_parses_multipart_upload_and_copy_results() -> None:
     begun = as_boto3("CreateMultipartUpload", xml.initiate_multipart_upload_result(UPLOAD))
     assert begun == {"Bucket": "b", "Key": NASTY, "UploadId": "upload-id"}
     checksum = Checksum("CRC32", "AAAAAA==-2", "COMPOSITE")
@@ -402,7 +402,7 @@ def test_the_results_of_an_upload_and_of_copies() -> None:
     assert part_copied["ChecksumCRC64NVME"] == "rosUhgp5mYg="
 
 
-def test_deletions_say_what_became_of_each_key() -> None:
+def test_the_delete_result_reports_the_outcome_of_each_key() -> None:
     document = xml.delete_result(
         [
             xml.Deleted(NASTY),
@@ -422,7 +422,7 @@ def test_deletions_say_what_became_of_each_key() -> None:
     ]
 
 
-def test_attributes_are_those_asked_for() -> None:
+def test_only_the_requested_object_attributes_are_returned() -> None:
     everything = {"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"}
     page = xml.PartsPage(3, (part(2), part(4, None)), after=1, limit=2, is_truncated=True)
     parsed = as_boto3(
@@ -454,7 +454,7 @@ def test_attributes_are_those_asked_for() -> None:
 # -- Configurations
 
 
-def test_an_acl_reads_back_with_the_type_as_an_attribute() -> None:
+def test_an_acl_round_trips_with_the_grantee_type_as_an_attribute() -> None:
     policy = Acl(
         "alice-id",
         (
@@ -472,7 +472,7 @@ def test_an_acl_reads_back_with_the_type_as_an_attribute() -> None:
     assert xml.read_acl(document) == policy
 
 
-def test_configurations_read_back() -> None:
+def test_configuration_documents_round_trip() -> None:
     tags = (("a b", "é"), ("c", ""))
     assert xml.read_tagging(xml.tagging(tags), 10) == tags
     assert as_boto3("GetObjectTagging", xml.tagging(())) == {"TagSet": []}
@@ -483,7 +483,7 @@ def test_configurations_read_back() -> None:
     assert root_of(xml.location_constraint("us-east-1")).text is None
 
 
-def test_what_was_never_configured_reads_as_nothing() -> None:
+def test_unset_configurations_are_parsed_as_empty() -> None:
     assert as_boto3("GetBucketNotificationConfiguration", xml.notification_configuration()) == {}
     for operation in (
         "ListBucketAnalyticsConfigurations",

@@ -30,7 +30,7 @@ class KnowsThePlace:
 
 @pytest.mark.parametrize("has_mark", [True, False])
 @pytest.mark.parametrize("kind", ["local", "sqlite"])
-def test_health_recovers_without_a_request(tmp_path: Path, kind: str, has_mark: bool) -> None:
+def test_health_checks_alone_recover_a_swapped_storage_location(tmp_path: Path, kind: str, has_mark: bool) -> None:
     place, now_s = tmp_path / "place", [0.0]
     below: ObjectStorage = (
         LocalStorage(str(place), reserve_bytes=0, monotonic=lambda: now_s[0])

@@ -42,7 +42,7 @@ def test_make_test_full_runs_every_file() -> None:
     assert FILES - files_of(unfiltered) == set()
 
 
-def test_ci_runs_every_test_that_is_marked_for_it() -> None:
+def test_ci_runs_every_test_with_the_ci_marker() -> None:
     marked = {path for path in FILES if re.search(r"\bmark\.ci\b", path.read_text())}
     assert marked
     assert marked - files_of(group for group in OTHERS.values() if group.marks == CI_MARKS) == set()
@@ -60,13 +60,13 @@ def test_a_backend_and_an_engine_can_be_combined() -> None:
 
 
 @pytest.mark.parametrize("name", ["units", "on-metadata-mysql"])
-def test_an_unknown_name_is_refused_with_the_known_ones(name: str) -> None:
+def test_an_unknown_group_is_rejected_with_the_list_of_groups(name: str) -> None:
     done = run(name)
     assert done.returncode == 2
     assert f"'{name.removeprefix('on-')}'. The groups: unit contract" in done.stderr
 
 
-def test_the_run_goes_on_after_a_failure_and_says_what_to_repeat(tmp_path: Path) -> None:
+def test_the_run_continues_after_a_failure_and_prints_the_command_to_repeat_it(tmp_path: Path) -> None:
     sample = tmp_path / "test_sample.py"
     sample.write_text("import os\ndef test_way():\n    assert 'BLEEPSTORE_SERVER_SHORT_WAY' not in os.environ\n")
     done = run("long-way", "s3", "--seed", "7", "--", str(sample), "-p", "no:cacheprovider")
@@ -107,13 +107,13 @@ def test_only_the_tests_of_s3_run_against_an_endpoint() -> None:
     assert "only the tests in tests/s3" in done.stderr
 
 
-def test_make_test_refuses_a_program_even_where_it_is_installed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_make_test_rejects_external_programs_even_if_they_are_installed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(components.PYTHON_ONLY, "1")
     with pytest.raises(pytest.fail.Exception, match="needs sh.*mark it `full`"):
         components.require("sh")
 
 
-def test_examples_do_not_depend_on_what_was_imported(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_hypothesis_examples_do_not_depend_on_imported_modules(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     drawn = []
 
     @settings(derandomize=True, max_examples=200)

@@ -19,7 +19,7 @@ from tests.support.log_scan import PIECE_BYTES, leaks, secrets_in
         "X-Amz-Security-Token=x",
     ],
 )
-def test_it_finds_secrets_wherever_they_are(tmp_path: Path, text: str) -> None:
+def test_secrets_are_found_at_any_offset_in_the_log(tmp_path: Path, text: str) -> None:
     log = tmp_path / "log"
     for before in (0, PIECE_BYTES - 20, 3 * PIECE_BYTES):
         log.write_text("x" * before + f"\n{text}\n")
@@ -29,7 +29,7 @@ def test_it_finds_secrets_wherever_they_are(tmp_path: Path, text: str) -> None:
         assert leaks(log, ["my-secret-key"], length + 1_000) == ([], length + 1_000 - 512)
 
 
-def test_ordinary_lines_are_none(tmp_path: Path) -> None:
+def test_ordinary_lines_and_object_keys_are_not_reported_as_leaks(tmp_path: Path) -> None:
     log = tmp_path / "log"
     log.write_text("operation=PutObject key=Signature code=SignatureDoesNotMatch principal=me\n")
     assert leaks(log, ["my-secret-key"])[0] == []
@@ -40,7 +40,7 @@ def test_ordinary_lines_are_none(tmp_path: Path) -> None:
     assert leaks(log, ["my-secret-key"])[0]
 
 
-def test_it_knows_what_a_server_was_given() -> None:
+def test_secrets_are_collected_from_the_servers_environment() -> None:
     environ = {
         "BLEEPSTORE_AUTH_SECRET_KEY": "long-secret",
         "BLEEPSTORE_AUTH_USERS": '[{"name": "a", "secret_key": "another-secret"}]',

@@ -22,7 +22,7 @@ def values_in_a_server(tmp_path: Path, names: list[str], environ: dict[str, str]
     return json.loads(done.stdout)
 
 
-def test_default_arguments_are_long_too_and_a_module_can_keep_its_timeouts(tmp_path: Path) -> None:
+def test_timeouts_in_default_arguments_are_lengthened_unless_the_module_opts_out(tmp_path: Path) -> None:
     names = [
         "bleepstore.runtime:SerialThread.submit.__defaults__",
         "bleepstore.metadata.sqlite.connections:OPEN_WAIT_MS",
@@ -32,7 +32,7 @@ def test_default_arguments_are_long_too_and_a_module_can_keep_its_timeouts(tmp_p
 
 
 @pytest.mark.parametrize("module", TIMEOUTS)
-def test_the_product_has_every_timeout_of_the_table(module: str) -> None:
+def test_every_listed_timeout_exists_in_its_module(module: str) -> None:
     """The test reads the source, because some modules need packages that `make test` does not install."""
     path = ROOT / "app" / "bleepstore" / module.replace(".", "/")
     source = (path / "__init__.py" if path.is_dir() else path.with_suffix(".py")).read_text()

@@ -13,7 +13,7 @@ from tests.support.nowhere import ADDRESS, NO_IDENTITY, NO_WAY_OUT
 from tests.support.servers import RunningServer
 
 
-def test_the_libraries_are_led_to_a_port_where_nobody_listens(tmp_path: Path) -> None:
+def test_cloud_libraries_are_pointed_at_a_closed_loopback_port(tmp_path: Path) -> None:
     assert NO_IDENTITY.items() <= os.environ.items()
     assert (NO_IDENTITY | NO_WAY_OUT).items() <= RunningServer(tmp_path).environment().items()
     host, _, port = ADDRESS.partition(":")
@@ -34,10 +34,10 @@ def test_the_libraries_are_led_to_a_port_where_nobody_listens(tmp_path: Path) ->
         "iamcredentials.googleapis.com",
     ],
 )
-def test_who_gives_out_identities_is_known(host: str | bytes) -> None:
+def test_cloud_identity_endpoints_are_recognised(host: str | bytes) -> None:
     assert gives_identities(host)
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1", "localhost", "10.0.0.1", "metadata.example", "", None])
-def test_other_addresses_are_open(host: str | None) -> None:
+def test_other_hosts_are_not_treated_as_identity_endpoints(host: str | None) -> None:
     assert not gives_identities(host)

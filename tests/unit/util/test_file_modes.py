@@ -40,7 +40,9 @@ def test_a_new_file_is_private_to_its_owner_or_to_the_directorys_group(
 @pytest.mark.parametrize(
     ("directory", "before", "after"), [(0o755, 0o644, 0o600), (0o770, 0o664, 0o660), (0o755, 0o400, 0o400)]
 )
-def test_an_existing_file_loses_what_others_may_do(tmp_path: Path, directory: int, before: int, after: int) -> None:
+def test_restricting_a_file_removes_other_users_permissions(
+    tmp_path: Path, directory: int, before: int, after: int
+) -> None:
     tmp_path.chmod(directory)
     file = tmp_path / "file"
     file.touch()
@@ -50,7 +52,7 @@ def test_an_existing_file_loses_what_others_may_do(tmp_path: Path, directory: in
 
 
 @pytest.mark.full
-def test_what_root_makes_belongs_to_the_directorys_owner(tmp_path: Path) -> None:
+def test_a_file_created_by_root_belongs_to_the_directorys_owner(tmp_path: Path) -> None:
     require_root()
     os.chown(tmp_path, 10_001, 0)
     os.close(file_modes.open_file(tmp_path / "file", os.O_RDWR))
@@ -70,7 +72,7 @@ def test_an_existing_directory_keeps_its_mode(tmp_path: Path) -> None:
     assert mode_of(tmp_path) == 0o755
 
 
-def test_a_file_in_the_way_is_an_error(tmp_path: Path) -> None:
+def test_creating_a_directory_over_a_file_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with pytest.raises(FileExistsError):
         file_modes.make_directories(tmp_path / "file")

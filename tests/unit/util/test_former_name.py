@@ -41,7 +41,7 @@ def python(environment: Path, tmp_path: Path) -> Python:
     return run
 
 
-def test_it_imports_the_same_modules_and_warns_at_the_import(python: Python) -> None:
+def test_the_former_name_imports_the_same_modules_with_a_deprecation_warning(python: Python) -> None:
     done = python(
         "-c",
         "import sys\n"
@@ -54,21 +54,21 @@ def test_it_imports_the_same_modules_and_warns_at_the_import(python: Python) -> 
     assert done.stderr.startswith("<string>:2: DeprecationWarning: the package app is now called bleepstore")
 
 
-def test_it_is_the_command(python: Python) -> None:
+def test_the_command_line_runs_under_the_former_name_with_one_warning(python: Python) -> None:
     done = python("-m", "app", "version")
     assert done.stdout == f"bleepstore {__version__}\n"
     assert done.stderr.count("DeprecationWarning") == 1
 
 
 @pytest.mark.parametrize("path", ["app.py", "app/__init__.py", "app/config.py"])
-def test_anybodys_own_app_comes_first(python: Python, tmp_path: Path, path: str) -> None:
+def test_a_users_own_app_module_takes_precedence(python: Python, tmp_path: Path, path: str) -> None:
     (tmp_path / path).parent.mkdir(exist_ok=True)
     (tmp_path / path).touch()
     done = python("-c", "import bleepstore, app; assert app is not bleepstore")
     assert done.stderr == ""
 
 
-def test_so_does_one_of_a_finder_that_is_added_later(python: Python, tmp_path: Path) -> None:
+def test_an_app_module_from_a_later_import_finder_takes_precedence(python: Python, tmp_path: Path) -> None:
     (tmp_path / "elsewhere.py").write_text("IS_MINE = True")
     python(
         "-c",
@@ -81,7 +81,7 @@ def test_so_does_one_of_a_finder_that_is_added_later(python: Python, tmp_path: P
     )
 
 
-def test_other_programs_load_one_small_module_more(python: Python, tmp_path: Path) -> None:
+def test_other_programs_load_only_one_extra_module(python: Python, tmp_path: Path) -> None:
     venv.create(tmp_path / "empty", symlinks=True)
     code = "import sys; print(*sys.modules)"
     usual = subprocess.check_output([tmp_path / "empty/bin/python", "-c", code], env={}, text=True)

@@ -22,7 +22,7 @@ def run(code: str) -> str:
     return done.stdout.strip()
 
 
-def test_every_path_leads_to_a_module_and_none_has_a_stub_file() -> None:
+def test_every_legacy_path_maps_to_a_module_and_has_no_stub_file() -> None:
     for old, current in legacy_paths().items():
         target = PACKAGE / current.partition(":")[0].replace(".", "/")
         assert target.with_suffix(".py").is_file() or target.is_dir(), current
@@ -71,7 +71,7 @@ def test_a_path_that_never_existed_is_an_import_error(statement: str) -> None:
     assert run(f"try:\n    {statement}\nexcept ImportError as error:\n    print('othing' in str(error))") == "True"
 
 
-def test_the_server_itself_never_reads_the_table() -> None:
+def test_the_server_never_loads_the_table_of_legacy_paths() -> None:
     code = (
         "import bleepstore, bleepstore.cli, bleepstore.config, bleepstore.server.run\n"
         "from bleepstore.util.legacy_imports import legacy_paths\n"
@@ -81,7 +81,7 @@ def test_the_server_itself_never_reads_the_table() -> None:
     assert run(code) == "0"
 
 
-def test_the_engine_interface_also_has_the_types_that_it_uses() -> None:
+def test_metadata_base_still_exports_the_types_that_it_uses() -> None:
     run(
         "from bleepstore.metadata.base import Bucket, SlowDown\n"
         "from bleepstore.domain import errors, types\n"

@@ -45,7 +45,7 @@ def replace(path: str) -> None:
     os.replace(f"{path}.new", path)
 
 
-def test_a_change_within_one_tick_is_reported_until_it_is_undone(database: str) -> None:
+def test_a_deletion_within_one_clock_tick_is_reported_by_every_later_check(database: str) -> None:
     clock = Clock()
     watch = watch_of(database, clock)
     delete_within_the_same_tick(f"{database}-wal")

@@ -80,14 +80,14 @@ INPUTS: dict[str, tuple[str, Callable[[str], object], object]] = {
 
 @pytest.mark.parametrize("way", WAYS)
 @pytest.mark.parametrize("name", INPUTS)
-def test_an_input_means_the_same_however_it_is_saved_and_each_time(tmp_path: Path, name: str, way: str) -> None:
+def test_an_input_parses_identically_in_every_saved_form_and_on_every_read(tmp_path: Path, name: str, way: str) -> None:
     text, read, expected = INPUTS[name]
     with saved_as(way, text, tmp_path / "input") as path:
         assert [read(path), read(path)] == [expected, expected]
 
 
 @pytest.mark.parametrize("way", WAYS)
-def test_a_certificate_serves_a_worker_and_a_reload(tmp_path: Path, way: str) -> None:
+def test_a_certificate_in_any_saved_form_loads_in_a_worker_and_on_reload(tmp_path: Path, way: str) -> None:
     with saved_as(way, self_signed(tmp_path).read_text(), tmp_path / "input") as path:
         config = load_config({"server.tls.cert_file": path, "server.tls.key_file": path}, {})
         _tls_context(path, path)
@@ -96,7 +96,7 @@ def test_a_certificate_serves_a_worker_and_a_reload(tmp_path: Path, way: str) ->
 
 @pytest.mark.ci
 @pytest.mark.parametrize("way", WAYS)
-def test_a_service_account_of_google_is_read(tmp_path: Path, way: str) -> None:
+def test_a_google_service_account_is_read_in_any_saved_form(tmp_path: Path, way: str) -> None:
     accounts = require_python("bleepstore.config.gcp_accounts", "google-auth")
     key = self_signed(tmp_path).read_text().partition("-----BEGIN CERTIFICATE")[0]
     account = {"private_key": key, "client_email": "ann@example.com", "token_uri": "http://127.0.0.1:1/token"}
@@ -105,12 +105,12 @@ def test_a_service_account_of_google_is_read(tmp_path: Path, way: str) -> None:
 
 
 @pytest.mark.parametrize("way", WAYS)
-def test_an_export_has_the_same_records(tmp_path: Path, way: str) -> None:
+def test_an_export_has_the_same_records_in_any_saved_form(tmp_path: Path, way: str) -> None:
     with saved_as(way, EXPORT, tmp_path / "input") as path, open_checked(path) as file:
         assert [parse(line) for _, line in file.numbered()] == [parse(line) for line in EXPORT.encode().splitlines()]
 
 
-def test_a_compressed_export_may_be_utf_16_and_its_errors_count_empty_lines(tmp_path: Path) -> None:
+def test_errors_in_a_compressed_utf_16_export_count_empty_lines_in_the_line_number(tmp_path: Path) -> None:
     first, _, *rest = EXPORT.splitlines(keepends=True)
     (tmp_path / "input").write_bytes(gzip.compress(ENCODED["powershell"]("".join(["\n", first, '\n{"a" 1}\n', *rest]))))
     with (
@@ -138,21 +138,21 @@ def test_a_file_is_read_again_each_time(tmp_path: Path) -> None:
     [("\r\n \n", "is empty"), ("#" * (SECRET_MAX_BYTES + 1), f"is over {SECRET_MAX_BYTES} bytes")],
     ids=["empty", "long"],
 )
-def test_an_empty_or_oversized_secret_is_refused(tmp_path: Path, text: str, said: str) -> None:
+def test_an_empty_or_oversized_secret_is_rejected(tmp_path: Path, text: str, said: str) -> None:
     (tmp_path / "secret").write_text(text)
     for name in ("auth.secret_key_file", "encryption.keys_file"):
         with pytest.raises(ConfigError, match=said):
             load_config({name: str(tmp_path / "secret")}, {})
 
 
-def test_an_oversized_configuration_is_refused(tmp_path: Path) -> None:
+def test_an_oversized_configuration_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "big").touch()
     os.truncate(tmp_path / "big", TEXT_MAX_BYTES + 1)
     with pytest.raises(ConfigError, match=f"is over {TEXT_MAX_BYTES} bytes"):
         load_config({}, {}, str(tmp_path / "big"))
 
 
-def test_a_key_after_a_comma_in_a_comment_still_opens_what_it_has_encrypted() -> None:
+def test_a_master_key_after_a_comma_in_a_comment_is_still_loaded() -> None:
     keys = load_config({"encryption.keys": f"#old:{ONE},new:{TWO}"}, {}).encryption.keys
     assert [each.name for each in keys] == ["new"]
 
@@ -180,7 +180,7 @@ def test_a_key_after_a_comma_in_a_comment_still_opens_what_it_has_encrypted() ->
         ('\n\n{"Rules": hunter2}', rule_ids, "line 3 column 11"),
     ],
 )  # fmt: skip
-def test_a_syntax_error_names_its_place_and_no_secret(
+def test_a_syntax_error_reports_its_position_without_revealing_secrets(
     tmp_path: Path, text: str, read: Callable[[str], object], place: str
 ) -> None:
     with saved_as("plain", text, tmp_path / "input") as path, pytest.raises(ConfigError) as refused:

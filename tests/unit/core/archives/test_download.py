@@ -21,7 +21,7 @@ GIB = 1 << 30
 AT_S = 1_700_000_000
 
 
-def test_a_zip_of_files_above_4_gib(tmp_path: Path) -> None:
+def test_a_zip_with_members_of_4_gib_or_more_is_readable(tmp_path: Path) -> None:
     """The large members are holes in a sparse file. Only their headers and trailers are written."""
     writer, path = Zip(), tmp_path / "large.zip"
     members = [
@@ -46,7 +46,7 @@ def test_a_zip_of_files_above_4_gib(tmp_path: Path) -> None:
 
 
 @pytest.mark.full
-def test_a_zip_of_more_files_than_16_bits_count(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_zip_with_more_than_65535_members_is_readable(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """A central directory of this size is spooled to a temporary file."""
     monkeypatch.setattr(archives.tempfile, "tempdir", str(tmp_path))
     writer, packed = Zip(), io.BytesIO()
@@ -60,7 +60,7 @@ def test_a_zip_of_more_files_than_16_bits_count(monkeypatch: pytest.MonkeyPatch,
 
 
 @pytest.mark.skipif(shutil.which("unzip") is None, reason="needs unzip")
-def test_unzip_understands_a_crc_behind_the_bytes(tmp_path: Path) -> None:
+def test_unzip_accepts_a_crc_written_after_the_data(tmp_path: Path) -> None:
     writer, member, path = Zip(), ArchiveMember("dir/late", 4, AT_S), tmp_path / "late.zip"
     crc = zlib.crc32(b"late")
     path.write_bytes(writer.begin(member, None) + b"late" + writer.end(member, crc) + b"".join(writer.finish()))
@@ -69,7 +69,7 @@ def test_unzip_understands_a_crc_behind_the_bytes(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("size_bytes", [0, 1, 8 * GIB - 1, 8 * GIB, 50_000 * GIB])
 @pytest.mark.parametrize("name", ["a", "n" * 100, "n" * 101, "grüße", "a/" * 500 + "b"])
-def test_headers_of_a_tar(name: str, size_bytes: int) -> None:
+def test_tar_headers_preserve_long_names_and_large_sizes(name: str, size_bytes: int) -> None:
     header = Tar().begin(ArchiveMember(name, size_bytes, AT_S), None)
     with tarfile.open(fileobj=io.BytesIO(header), mode="r|") as archive:
         found = archive.next()

@@ -30,7 +30,7 @@ def names(packed: bytes, max_bytes: int = 100 * MIB) -> list[str]:
     return found
 
 
-def test_a_small_archive_may_not_hold_any_number_of_zeros() -> None:
+def test_the_size_limit_applies_to_decompressed_bytes() -> None:
     packed = gzip.compress(tar([("zeros", bytes(5 * MIB))]))
     assert len(packed) < 10_000
     assert names(packed, 6 * MIB) == ["zeros"]
@@ -49,7 +49,7 @@ def test_a_long_header_is_not_read_into_memory(kind: bytes) -> None:
 @pytest.mark.parametrize(
     "record", [b"9999 path=x\n", b"x path=x\n", b"10 path=xy", b"12 size=-1x\n", b"0 =\n", b"5 a=b\n"]
 )
-def test_wrong_extended_headers(record: bytes) -> None:
+def test_malformed_extended_headers_are_rejected(record: bytes) -> None:
     info = tarfile.TarInfo("x")
     info.type, info.size = tarfile.XHDTYPE, len(record)
     packed = info.tobuf(tarfile.USTAR_FORMAT) + record.ljust(512, b"\0") + tar([("1", b"1")])
@@ -68,7 +68,7 @@ def test_the_records_and_headers_of_one_file_are_limited() -> None:
         names(entry(tarfile.XGLTYPE) * (EXTENDED_HEADERS_MAX + 1) + file)
 
 
-def test_a_size_beyond_the_limit_is_refused_before_its_bytes() -> None:
+def test_an_oversized_file_is_rejected_before_its_data_is_read() -> None:
     """Fails if only the bytes already read count towards the limit."""
     with pytest.raises(EntityTooLarge):
         TarReader(entry(tarfile.REGTYPE, size_bytes=1 << 70), MIB).next_file()
@@ -76,7 +76,7 @@ def test_a_size_beyond_the_limit_is_refused_before_its_bytes() -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("compress", [gzip.compress, bz2.compress])
-def test_compressed_bytes_that_hold_nothing_are_limited(compress: Callable[[bytes], bytes]) -> None:
+def test_too_many_empty_compressed_streams_are_rejected(compress: Callable[[bytes], bytes]) -> None:
     """R-35. Fails without the limit in `_Raw`, because one read then consumes any number of empty streams."""
     empty, file = compress(b""), compress(tar([("1", b"")]))
     assert names(empty * 100 + file) == ["1"]
@@ -95,7 +95,7 @@ LONG = {
 
 @pytest.mark.parametrize("read", [_Groups.headers, _Groups.contents])
 @pytest.mark.parametrize("kind", LONG)
-def test_no_turn_holds_a_thread_for_long(kind: str, read: Callable[[_Groups], object]) -> None:
+def test_each_call_in_a_thread_reads_a_bounded_amount(kind: str, read: Callable[[_Groups], object]) -> None:
     """R-35: each call in a thread does a bounded amount of work.
 
     Fails if `skip` reads to the end, or if a call does not count headers or does not skip in steps.
@@ -108,7 +108,7 @@ def test_no_turn_holds_a_thread_for_long(kind: str, read: Callable[[_Groups], ob
     assert reader.read_bytes == before_bytes > 24 * MIB
 
 
-def test_a_large_file_is_given_up_when_the_client_has_left() -> None:
+def test_reading_a_large_file_stops_when_the_client_disconnects() -> None:
     """Fails if the client's connection is checked only between files."""
 
     def require_client() -> None:

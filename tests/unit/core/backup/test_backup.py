@@ -192,7 +192,7 @@ def test_a_restored_store_has_every_object(tmp_path: Path, make_storage: MakeSto
         site.close()
 
 
-def test_a_second_backup_copies_only_what_is_new(site: Site) -> None:
+def test_a_second_backup_copies_only_new_data(site: Site) -> None:
     """R-30. No blob is copied twice, and snapshots also share unchanged metadata chunks."""
     for number in range(20):
         site.world.put(f"k{number}", os.urandom(1_000))
@@ -224,7 +224,9 @@ def test_an_object_deleted_while_it_is_copied_is_in_the_backup(site: Site) -> No
 
 
 @pytest.mark.parametrize("why", ["slow target", "mutant"])
-def test_without_the_hold_another_round_is_made(site: Site, monkeypatch: pytest.MonkeyPatch, why: str) -> None:
+def test_a_backup_retries_when_its_gc_pin_expires_or_is_ignored(
+    site: Site, monkeypatch: pytest.MonkeyPatch, why: str
+) -> None:
     """R-30. The backup outlasts its GC pin, or the sweep ignores the pin.
 
     Either way, the result is a complete snapshot of a later point in time.
@@ -247,7 +249,7 @@ def test_without_the_hold_another_round_is_made(site: Site, monkeypatch: pytest.
     assert site.restored.keys() == {"k0"}
 
 
-def test_the_check_for_deleted_blobs_is_what_keeps_a_backup_whole(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_the_check_for_deleted_blobs_a_backup_is_damaged(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """R-30. A mutant that treats every outcome as a successful copy produces a backup that fails verification."""
     monkeypatch.setattr("bleepstore.core.gc.garbage.is_pinned", lambda *_: False)
     monkeypatch.setattr("bleepstore.core.backup.create.Backup._save", _careless)
@@ -274,7 +276,7 @@ def _careless(backup: Backup, blob: object) -> int:
         return 0
 
 
-def test_a_killed_backup_holds_garbage_back_for_two_minutes(site: Site) -> None:
+def test_a_killed_backup_blocks_garbage_collection_until_its_pin_expires(site: Site) -> None:
     site.world.put("k", b"bytes")
     site.world.delete("k")
     assert not pins.set_pin(site.metadata, "killed", site.world.now_ms())
@@ -283,12 +285,12 @@ def test_a_killed_backup_holds_garbage_back_for_two_minutes(site: Site) -> None:
     assert site.sweep() == 1
 
 
-def test_a_hold_by_a_clock_that_was_ahead_holds_nothing(site: Site) -> None:
+def test_a_gc_pin_dated_far_in_the_future_is_ignored(site: Site) -> None:
     pins.set_pin(site.metadata, "ahead", site.world.now_ms() + 86_400_000)
     assert not pins.is_pinned(site.metadata, site.world.now_ms())
 
 
-def test_holds_of_two_backups_are_kept_apart(site: Site) -> None:
+def test_gc_pins_of_two_backups_are_independent(site: Site) -> None:
     now_ms = site.world.now_ms()
     for name in ("one", "two"):
         pins.set_pin(site.metadata, name, now_ms)
@@ -317,7 +319,7 @@ def test_an_unreadable_object_is_named_and_older_backups_stay(site: Site) -> Non
     site.check()
 
 
-def test_a_backup_is_made_while_the_metadata_take_no_writes(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_backup_succeeds_while_the_metadata_store_rejects_writes(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """A backup is needed most when the disk is full."""
     site.world.put("k", b"bytes")
 
@@ -329,7 +331,7 @@ def test_a_backup_is_made_while_the_metadata_take_no_writes(site: Site, monkeypa
     site.check()
 
 
-def test_metadata_alone_hold_no_blobs_and_need_none(site: Site) -> None:
+def test_a_metadata_only_backup_has_no_blobs_and_restores_without_them(site: Site) -> None:
     blob = site.world.put("k", b"bytes")
     manifest = site.back_up(has_objects=False)
     assert (manifest.blobs, manifest.has_objects) == (0, False)
@@ -351,7 +353,7 @@ def test_metadata_alone_hold_no_blobs_and_need_none(site: Site) -> None:
 # -- several runs in one repository ----------------------------------------------------------------------------------
 
 
-def test_only_the_newest_are_kept_and_nothing_that_is_not_ours_is_touched(site: Site) -> None:
+def test_pruning_keeps_the_newest_snapshots_and_all_foreign_files(site: Site) -> None:
     for number in range(4):
         site.world.put("k", f"content {number}".encode())
         site.world.put(f"k{number}", f"object {number}".encode())
@@ -378,7 +380,7 @@ def test_only_the_newest_are_kept_and_nothing_that_is_not_ours_is_touched(site: 
     assert len(blobs) == 5  # k0 to k3, and the last content of k
 
 
-def test_metadata_alone_and_whole_backups_are_counted_apart(site: Site) -> None:
+def test_metadata_only_and_full_backups_are_pruned_separately(site: Site) -> None:
     """In addition, a snapshot with missing objects never causes an older, complete one to be pruned."""
     blob = site.world.put("k", b"bytes")
     first = site.back_up()
@@ -397,7 +399,7 @@ def test_metadata_alone_and_whole_backups_are_counted_apart(site: Site) -> None:
     site.check(first.id)
 
 
-def test_old_snapshots_stay_while_another_backup_is_at_work(site: Site) -> None:
+def test_pruning_is_deferred_while_another_backup_runs(site: Site) -> None:
     site.world.put("k", b"bytes")
     site.back_up()
     site.back_up()
@@ -408,7 +410,7 @@ def test_old_snapshots_stay_while_another_backup_is_at_work(site: Site) -> None:
     assert len(backup_format.complete(backup_format.snapshot_files(site.target()))) == 2
 
 
-def test_a_backup_waits_for_a_deletion_and_not_for_a_dead_one(site: Site) -> None:
+def test_a_backup_waits_for_a_pruning_run_until_its_lock_is_stale(site: Site) -> None:
     """The lock of a run that died while deleting is ignored once its file is stale."""
     deleting = RepositoryLock(site.target(), "0a-b")
     assert deleting.may_delete()
@@ -424,7 +426,7 @@ def test_a_backup_waits_for_a_deletion_and_not_for_a_dead_one(site: Site) -> Non
     assert len(waits) == 1
 
 
-def test_a_backup_that_stood_still_for_too_long_gives_up(site: Site) -> None:
+def test_a_backup_suspended_for_too_long_cannot_renew_its_lock(site: Site) -> None:
     clock = [0.0]
     repository_lock = RepositoryLock(site.target(), "0a-b", monotonic=lambda: 0.0, wall_s=lambda: clock[0])
     repository_lock.enter(list)
@@ -433,7 +435,7 @@ def test_a_backup_that_stood_still_for_too_long_gives_up(site: Site) -> None:
         repository_lock.renew()
 
 
-def test_two_backups_at_once_are_both_whole(site: Site) -> None:
+def test_two_concurrent_backups_are_both_complete(site: Site) -> None:
     """The runs' names have the same suffix, but their snapshot ids must differ.
 
     Fails if `RepositoryLock.enter` keeps the run's name.
@@ -454,7 +456,7 @@ def test_two_backups_at_once_are_both_whole(site: Site) -> None:
         site.check(manifest.id)
 
 
-def test_a_place_belongs_to_one_store(site: Site, tmp_path: Path) -> None:
+def test_a_repository_rejects_backups_of_another_store(site: Site, tmp_path: Path) -> None:
     site.back_up()
     other = Site(tmp_path / "other")
     try:
@@ -464,7 +466,7 @@ def test_a_place_belongs_to_one_store(site: Site, tmp_path: Path) -> None:
         other.close()
 
 
-def test_ids_are_in_order_whatever_the_clock_says() -> None:
+def test_snapshot_ids_stay_ordered_when_the_clock_goes_back() -> None:
     first = backup_format.new_id(1_800_000_000_000, (), "ffff")
     assert first == "2027-01-15T080000Z-ffff"
     assert backup_format.new_id(0, [first], "0000") == "2027-01-15T080001Z-0000"
@@ -499,7 +501,7 @@ def test_damage_is_found_and_not_restored(site: Site, pattern: str, harm: Callab
     assert not (site.root / "restored" / "metadata.db").exists()
 
 
-def test_what_is_whole_of_a_damaged_backup_can_be_restored(site: Site) -> None:
+def test_a_restore_that_skips_damage_leaves_the_missing_blob_for_fsck_to_report(site: Site) -> None:
     site.world.put("good", b"good")
     blob = site.world.put("bad", b"bad")
     site.back_up()
@@ -508,7 +510,9 @@ def test_what_is_whole_of_a_damaged_backup_can_be_restored(site: Site) -> None:
         site.restore("restored", skips_damaged=True)
 
 
-def test_a_full_target_ends_the_backup_and_harms_no_other(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_repository_fails_the_backup_and_leaves_older_snapshots_intact(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
     site.world.put("k", b"bytes")
     first = site.back_up()
     site.world.put("large", os.urandom(100_000))
@@ -527,7 +531,7 @@ def test_a_full_target_ends_the_backup_and_harms_no_other(site: Site, monkeypatc
     assert not [name for name in site.files() if name.endswith(".partial")]
 
 
-def test_wherever_a_backup_ends_there_is_a_whole_snapshot_or_none(site: Site) -> None:
+def test_an_interrupted_backup_leaves_a_complete_snapshot_or_none(site: Site) -> None:
     """R-30. The manifest is written last. A mutant that writes it earlier leaves an incomplete snapshot here."""
     for number in range(5):
         site.world.put(f"k{number}", os.urandom(100))
@@ -560,7 +564,7 @@ class Failing(DirectoryRepository):
         super().put(name, pieces, size_bytes)
 
 
-def test_a_target_that_is_gone_is_not_made_again(site: Site) -> None:
+def test_an_unmounted_repository_is_not_recreated(site: Site) -> None:
     """A disk that is unmounted during a backup leaves an empty directory behind."""
     site.world.put("k", b"bytes")
 
@@ -572,7 +576,7 @@ def test_a_target_that_is_gone_is_not_made_again(site: Site) -> None:
     assert list(site.place.iterdir()) == []
 
 
-def test_a_folder_is_made_but_none_above_it(tmp_path: Path) -> None:
+def test_a_missing_repository_or_parent_directory_is_reported(tmp_path: Path) -> None:
     with pytest.raises(RepositoryError, match="Is its disk mounted"):
         DirectoryRepository(str(tmp_path / "not mounted" / "backups"), makes=True)
     with pytest.raises(RepositoryError, match="does not exist"):
@@ -580,7 +584,7 @@ def test_a_folder_is_made_but_none_above_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.full
-def test_what_root_backs_up_and_restores_belongs_to_the_owner_of_the_place(site: Site) -> None:
+def test_files_that_root_backs_up_or_restores_belong_to_the_directorys_owner(site: Site) -> None:
     """A server or a backup that runs as the directory's owner must be able to use the files afterwards."""
     require_root()
     site.world.put("k", b"bytes")
@@ -593,7 +597,7 @@ def test_what_root_backs_up_and_restores_belongs_to_the_owner_of_the_place(site:
     assert not [path for path in made if (path.stat().st_uid, path.stat().st_mode & 0o077) != (1234, 0)]
 
 
-def test_an_interrupted_restore_goes_on(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interrupted_restore_can_be_resumed(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     for number in range(40):
         site.world.put(f"k{number}", os.urandom(1_000))
     manifest = site.back_up()
@@ -621,7 +625,7 @@ def test_an_interrupted_restore_goes_on(site: Site, monkeypatch: pytest.MonkeyPa
     assert not (site.root / "restored" / "restore.json").exists()
 
 
-def test_a_backend_with_objects_is_not_filled(site: Site) -> None:
+def test_restoring_into_a_non_empty_backend_is_rejected(site: Site) -> None:
     site.world.put("k", b"bytes")
     site.back_up()
     (site.root / "restored" / "objects").mkdir(parents=True)
@@ -636,7 +640,7 @@ def test_a_backend_with_objects_is_not_filled(site: Site) -> None:
     assert [path.name for path in (site.root / "restored").glob("objects/blobs/*/*/*")] == [blob]
 
 
-def test_a_backend_that_is_not_configured_is_named(site: Site, tmp_path: Path) -> None:
+def test_restore_names_a_required_backend_that_is_not_configured(site: Site, tmp_path: Path) -> None:
     several_site = Site(tmp_path / "several", several)
     try:
         several_site.metadata.remember_backend("cold")
@@ -653,7 +657,7 @@ def test_a_backend_that_is_not_configured_is_named(site: Site, tmp_path: Path) -
         several_site.close()
 
 
-def test_the_metadata_can_be_put_together_by_hand(site: Site) -> None:
+def test_the_metadata_can_be_reassembled_by_hand(site: Site) -> None:
     """This follows the procedure in specs/backup.md for recovery without BleepStore."""
     site.world.put("k", b"bytes")
     manifest = site.back_up()
@@ -664,7 +668,7 @@ def test_the_metadata_can_be_put_together_by_hand(site: Site) -> None:
     assert len(data) == manifest.metadata_bytes
 
 
-def test_a_backup_of_a_later_format_is_refused(site: Site) -> None:
+def test_a_backup_in_a_newer_format_is_rejected(site: Site) -> None:
     manifest = site.back_up()
     path = site.place / "snapshots" / manifest.id / "manifest.json"
     path.write_text(path.read_text().replace('"format": 1', '"format": 2'))
@@ -672,7 +676,7 @@ def test_a_backup_of_a_later_format_is_refused(site: Site) -> None:
         site.check()
 
 
-def test_a_metadata_engine_in_memory_is_refused_with_a_reason(tmp_path: Path) -> None:
+def test_backing_up_in_memory_metadata_is_rejected_with_a_reason(tmp_path: Path) -> None:
     target = DirectoryRepository(str(tmp_path / "backups"), makes=True)
     with pytest.raises(ServiceUnavailable, match="memory cannot be copied"):
         Backup(World().store, target, str(tmp_path), nothing).run()

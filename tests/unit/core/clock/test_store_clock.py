@@ -85,7 +85,7 @@ JUMPS = [
 
 
 @pytest.mark.parametrize("jump_s", JUMPS)
-def test_no_jump_ends_an_upload_before_its_time(jump_s: float) -> None:
+def test_a_clock_jump_does_not_expire_an_upload_early(jump_s: float) -> None:
     """R-20."""
     uploads_survive_a_jump(jump_s)
 
@@ -112,17 +112,17 @@ def tombstones_survive(passing: Callable[[World], None]) -> None:
 
 
 @pytest.mark.parametrize("jump_s", JUMPS)
-def test_no_jump_makes_the_store_forget_what_it_deleted(jump_s: float) -> None:
+def test_a_clock_jump_does_not_expire_records_of_condemned_blobs(jump_s: float) -> None:
     """R-20."""
     tombstones_survive(lambda world: world.jump(jump_s))
 
 
-def test_nor_does_a_pause_of_all_processes() -> None:
+def test_pausing_all_processes_does_not_expire_records_of_condemned_blobs() -> None:
     """When a container resumes after days, its unfinished copies resume together with its sweep."""
     tombstones_survive(lambda world: world.unwatched(5 * DAY_S))
 
 
-def test_what_was_deleted_is_forgotten_in_time(world: World) -> None:
+def test_records_of_condemned_blobs_expire_after_a_day(world: World) -> None:
     world.blob(b"nobody's")
     world.later(HOUR_S + 1)
     sweep(world)
@@ -132,7 +132,7 @@ def test_what_was_deleted_is_forgotten_in_time(world: World) -> None:
     assert sweep(world).report.condemned_expired == 1
 
 
-def test_a_month_without_a_server_leaves_the_owners_of_uploads_their_time(world: World) -> None:
+def test_a_month_of_downtime_does_not_expire_uploads(world: World) -> None:
     world.upload("k", [b"one"])
     world.later(6 * DAY_S)
     world.unwatched(30 * DAY_S)
@@ -141,7 +141,7 @@ def test_a_month_without_a_server_leaves_the_owners_of_uploads_their_time(world:
     assert sweep(world).report.uploads_expired == 1
 
 
-def test_garbage_has_its_grace_whatever_the_clock_does(world: World) -> None:
+def test_a_clock_jump_does_not_shorten_the_garbage_grace_period(world: World) -> None:
     for jump_s in (HOUR_S, -HOUR_S, 30 * DAY_S, -30 * DAY_S):
         world.put("k", b"old")
         world.delete("k")
@@ -152,7 +152,7 @@ def test_garbage_has_its_grace_whatever_the_clock_does(world: World) -> None:
 
 
 @pytest.mark.parametrize("jump_s", [HOUR_S, 365 * DAY_S])
-def test_what_was_made_while_the_clock_was_ahead_does_not_stay_for_ever(world: World, jump_s: int) -> None:
+def test_garbage_and_uploads_stamped_by_a_fast_clock_still_expire(world: World, jump_s: int) -> None:
     """R-20."""
     world.jump(jump_s)
     world.later(MINUTE_S)
@@ -174,7 +174,7 @@ def test_what_was_made_while_the_clock_was_ahead_does_not_stay_for_ever(world: W
     assert not is_open(world, upload_id)
 
 
-def test_a_time_to_come_that_nobody_knows_of_is_left_alone(world: World) -> None:
+def test_a_future_timestamp_expires_only_if_the_clock_history_explains_it(world: World) -> None:
     world.jump(DAY_S)
     world.later(MINUTE_S)
     world.jump(-DAY_S)
@@ -187,7 +187,7 @@ def test_a_time_to_come_that_nobody_knows_of_is_left_alone(world: World) -> None
     assert not moment.is_past(START_MS + 30_000, MINUTE_S)
 
 
-def test_no_grace_means_none(world: World) -> None:
+def test_a_zero_grace_period_applies_even_after_a_clock_jump(world: World) -> None:
     world.storage.garbage_grace_s = 0
     world.store = dataclasses.replace(world.store, limits=dataclasses.replace(world.store.limits, garbage_grace_s=0))
     for jump_s in (0, DAY_S):
@@ -199,7 +199,7 @@ def test_no_grace_means_none(world: World) -> None:
         assert sweep(world).report.blobs_deleted == 1
 
 
-def test_a_lease_that_a_wrong_clock_wrote_ends_in_time(world: World) -> None:
+def test_a_lease_taken_under_a_wrong_clock_expires_on_time(world: World) -> None:
     lease = world.metadata.lease
     world.jump(30 * DAY_S)
     assert lease(LEASE, "one", StoreClock(world.store).read().steady_ms, LEASE_TTL_MS)
@@ -257,7 +257,7 @@ def after(*readings: Reading) -> State:
     return state
 
 
-def test_without_jumps_an_age_is_what_the_wall_clock_says() -> None:
+def test_without_jumps_ages_follow_the_wall_clock() -> None:
     moment = after(reading(5, 1_000), reading(65, 1_060), reading(605, 1_600)).moment()
     assert (moment.steady_ms, moment.wall_ms) == (1_600_000, 1_600_000)
     assert moment.before(0) == 1_600_000
@@ -266,12 +266,12 @@ def test_without_jumps_an_age_is_what_the_wall_clock_says() -> None:
     assert moment.before(601) == 0  # unknown: earlier than the clock's history
 
 
-def test_small_corrections_delay_nothing() -> None:
+def test_a_small_clock_correction_is_not_treated_as_a_jump() -> None:
     assert after(reading(5, 1_000), reading(65, 1_060.9)).moment().before(0) == 1_060_900
 
 
 @pytest.mark.parametrize("jump_s", [500, -500])
-def test_what_may_have_been_stamped_by_either_clock_is_as_young_as_it_can_be(jump_s: int) -> None:
+def test_an_ambiguous_timestamp_around_a_jump_gets_the_youngest_possible_age(jump_s: int) -> None:
     moment = after(reading(0, 1_000), reading(60, 1_060 + jump_s), reading(160, 1_160 + jump_s)).moment()
     assert moment.steady_ms == 1_160_000
     assert moment.before(0) == (1_160 + jump_s) * 1_000
@@ -285,7 +285,7 @@ def test_a_restart_of_the_machine_counts_as_no_time(wall_s: int) -> None:
     assert (state.steady_ms, state.date_ms) == (1_000_000, 1_000_000)
 
 
-def test_a_thousand_jumps_take_bounded_room_and_make_nothing_older() -> None:
+def test_a_thousand_jumps_keep_the_state_bounded_and_overstate_no_age() -> None:
     readings = [reading(60 * number, 10**6 + 60 * number + (number % 2) * 10**5) for number in range(1_000)]
     state = after(*readings)
     assert len(state.spans) <= SPANS_MAX
@@ -295,7 +295,7 @@ def test_a_thousand_jumps_take_bounded_room_and_make_nothing_older() -> None:
     assert len(dumped(state)) < 4_096
 
 
-def test_what_was_noted_is_read_again_and_nonsense_is_not() -> None:
+def test_clock_state_round_trips_and_invalid_state_is_ignored() -> None:
     state = after(reading(0, 1_000), reading(60, 5_000))
     assert loaded(dumped(state)) == state
     for text in (None, "", "null", "[]", "{", '"clock"', "[1,[2],[]]", '[1,["a",2,3],[]]'):
@@ -314,7 +314,7 @@ def test_processes_of_one_machine_agree_without_writing_each_time(world: World) 
     assert world.metadata.note(NOTE) != noted
 
 
-def test_a_disk_that_takes_no_note_keeps_nobody_from_sweeping(world: World) -> None:
+def test_the_sweep_runs_when_a_full_disk_prevents_saving_the_clock(world: World) -> None:
     class Full:
         def __getattr__(self, name: str) -> object:
             return getattr(world.metadata, name)
@@ -329,7 +329,7 @@ def test_a_disk_that_takes_no_note_keeps_nobody_from_sweeping(world: World) -> N
     assert Sweeper(store, "test").run_once().blobs_deleted == 1
 
 
-def test_an_engine_without_notes_is_watched_by_each_process(world: World) -> None:
+def test_without_system_properties_each_process_keeps_its_own_clock(world: World) -> None:
     class Plain:
         keeps_notes = False
 

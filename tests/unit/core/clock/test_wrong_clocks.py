@@ -119,7 +119,7 @@ def site() -> Site:
 # -- objects ----------------------------------------------------------------------------------------------------------
 
 
-def test_a_server_that_is_ahead_expires_nothing(site: Site) -> None:
+def test_a_server_with_a_fast_clock_expires_nothing_early(site: Site) -> None:
     """Fails if a moment's date is the machine's wall clock."""
     site.boot().put("k")
     site.expire_after(14)
@@ -135,7 +135,7 @@ def test_a_server_that_is_ahead_expires_nothing(site: Site) -> None:
     assert not site.has("k")
 
 
-def test_a_server_that_is_ahead_leaves_the_rules_to_another(site: Site) -> None:
+def test_a_server_with_a_fast_clock_does_not_take_the_lifecycle_lease(site: Site) -> None:
     """Otherwise the garbage that it creates would stay for years. Fails if `Moment.is_ahead` is never true."""
     right = site.boot()
     right.put("k")
@@ -166,7 +166,7 @@ def test_many_jumps_and_restarts_expire_nothing(site: Site) -> None:
     assert site.has("k")
 
 
-def test_containers_of_one_machine_are_one_clock(site: Site) -> None:
+def test_containers_on_one_machine_count_as_one_clock(site: Site) -> None:
     """Fails if containers on one machine count as independent witnesses of the time."""
     site.boot(kernel="one").put("k")
     site.expire_after(14)
@@ -178,7 +178,7 @@ def test_containers_of_one_machine_are_one_clock(site: Site) -> None:
     assert site.has("k")
 
 
-def test_what_a_server_that_is_behind_writes_has_all_its_days(site: Site) -> None:
+def test_objects_written_under_a_slow_clock_do_not_expire_early(site: Site) -> None:
     """Fails if `stamp_ms` is the wall clock."""
     machine = site.boot()
     site.expire_after(14)
@@ -199,7 +199,7 @@ def test_what_a_server_that_is_behind_writes_has_all_its_days(site: Site) -> Non
 
 
 @pytest.mark.parametrize("has_looked", [False, True])
-def test_a_server_that_is_ahead_ends_no_lock(site: Site, has_looked: bool) -> None:
+def test_a_server_with_a_fast_clock_does_not_end_retention_early(site: Site, has_looked: bool) -> None:
     """Fails if `Store.date_ms` is `now_ms`."""
     machine = site.boot()
     site.metadata.set_versioning(BUCKET, Versioning.ENABLED, "enable")
@@ -216,7 +216,7 @@ def test_a_server_that_is_ahead_ends_no_lock(site: Site, has_looked: bool) -> No
     machine.delete("k", version.version_id)
 
 
-def test_a_server_that_is_behind_gives_the_whole_default_retention(site: Site) -> None:
+def test_a_server_with_a_slow_clock_applies_the_full_default_retention(site: Site) -> None:
     """Fails if `stamp_ms` is the wall clock."""
     right, wrong = site.boot(), site.boot(-2 * DAY_S)
     site.metadata.set_versioning(BUCKET, Versioning.ENABLED, "enable")
@@ -227,7 +227,7 @@ def test_a_server_that_is_behind_gives_the_whole_default_retention(site: Site) -
         right.delete("k", version.version_id)
 
 
-def test_a_process_that_has_not_read_the_stores_clock_ends_no_lock() -> None:
+def test_the_date_is_zero_until_the_store_clock_has_been_read() -> None:
     assert LocalClock(lambda: START_MS).date_ms() == 0
 
 
@@ -236,7 +236,7 @@ def test_a_process_that_has_not_read_the_stores_clock_ends_no_lock() -> None:
 
 @pytest.mark.parametrize("wrong_s", [600, -600, -15])
 @pytest.mark.parametrize("deleter", [0, 1])
-def test_skew_shortens_no_grace(site: Site, wrong_s: int, deleter: int) -> None:
+def test_clock_skew_does_not_shorten_the_grace_period(site: Site, wrong_s: int, deleter: int) -> None:
     """Fails if the difference between two machines' wall clocks counts as elapsed time.
 
     It also fails if `State.wall_ms` does not use LAG_MAX_MS.
@@ -254,7 +254,7 @@ def test_skew_shortens_no_grace(site: Site, wrong_s: int, deleter: int) -> None:
     assert site.running[0].sweep() == 1
 
 
-def test_a_restart_with_a_wrong_clock_shortens_no_grace(site: Site) -> None:
+def test_a_restart_with_a_wrong_clock_does_not_shorten_the_grace_period(site: Site) -> None:
     """Fails if the downtime of a restart is taken from the wall clock, even when capped at an hour."""
     machine = site.boot()
     machine.put("k")
@@ -280,7 +280,7 @@ def test_a_server_that_was_stopped_for_a_month_catches_up_at_once(site: Site) ->
     assert lag_s(site, machine) == 0
 
 
-def test_several_that_were_stopped_count_the_month_once(site: Site) -> None:
+def test_servers_stopped_together_count_the_elapsed_month_once(site: Site) -> None:
     one, two = site.boot(), site.boot()
     site.true_s += 30 * DAY_S
     assert [one.clock.peek().date_ms, one.clock.read().date_ms, two.clock.peek().date_ms] == [site.true_ms()] * 3
@@ -303,14 +303,16 @@ def test_two_machines_that_were_off_for_a_month_catch_up_by_themselves(site: Sit
     assert all(0 <= lag_s(site, machine) <= LAG_MAX_MS / 1_000 for machine in site.running)
 
 
-def test_two_machines_correct_a_date_that_began_wrong(site: Site) -> None:
+def test_two_machines_correct_an_initially_wrong_date(site: Site) -> None:
     site.boot(20 * DAY_S).wrong_s = 0
     machine = site.boot()
     site.later(CAUGHT_UP_S)
     assert machine.put("k").modified_ms <= site.true_ms() + 2 * LAG_MAX_MS
 
 
-def test_one_machine_that_was_off_for_a_month_asks_the_operator(site: Site, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_lone_machine_that_was_off_for_a_month_needs_its_clock_accepted(
+    site: Site, caplog: pytest.LogCaptureFixture
+) -> None:
     site.boot().put("k")
     site.expire_after(14)
     site.power_off(30 * DAY_S)
@@ -326,7 +328,7 @@ def test_one_machine_that_was_off_for_a_month_asks_the_operator(site: Site, capl
     assert not site.has("k")
 
 
-def test_the_clock_of_an_earlier_release_goes_on(site: Site) -> None:
+def test_the_clock_continues_from_the_state_of_an_earlier_release(site: Site) -> None:
     """The leases and condemned blobs of an earlier release are stamped with that release's steady time.
 
     Its system property is kept for servers that still use it.
@@ -342,7 +344,7 @@ def test_the_clock_of_an_earlier_release_goes_on(site: Site) -> None:
 
 
 @pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(2, 30))])
-def test_beside_a_right_clock_no_wrong_one_makes_time_pass(site: Site, seed: int) -> None:
+def test_a_wrong_clock_alongside_a_correct_one_never_puts_the_store_ahead(site: Site, seed: int) -> None:
     dice = random.Random(seed)
     site.boot()
     wrong = site.boot()

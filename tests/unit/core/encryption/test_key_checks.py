@@ -32,7 +32,7 @@ def written_with(key: bytes) -> Encryption:
     return Keys(KeyRing({"main": key})).make(EncryptionSpec(SSE_S3)).encryption
 
 
-def test_a_name_belongs_to_its_first_key_even_without_objects(scene: Scene) -> None:
+def test_a_key_name_is_bound_to_its_first_key_even_without_objects(scene: Scene) -> None:
     """Two servers may start with different keys before any object exists. Fails if check values are not recorded."""
     check(scene.store, KeyRing({"main": ONE}))
     check(scene.store, KeyRing({"other": TWO}))
@@ -50,7 +50,7 @@ def test_a_wrong_key_is_not_recorded_for_objects_without_check_values(scene: Sce
     check(scene.store, KeyRing({"main": ONE}))
 
 
-def test_objects_beyond_the_sample_prove_their_key(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_key_mismatch_extends_the_search_beyond_the_sample(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     """Fails if the search stops after the sample even though a sampled object contradicts a key."""
     monkeypatch.setattr(key_checks, "SAMPLE_ROWS", 2)
     monkeypatch.setattr(key_checks, "PAGE", 2)
@@ -64,7 +64,7 @@ def test_objects_beyond_the_sample_prove_their_key(scene: Scene, monkeypatch: py
         check(scene.store, KeyRing({"main": TWO}))
 
 
-def test_two_keys_of_one_name_are_reported_and_both_can_be_given(
+def test_two_keys_used_under_one_name_are_reported_and_both_can_be_configured(
     scene: Scene, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Fails if the key ring tries only the key that an object names."""
@@ -79,7 +79,7 @@ def test_two_keys_of_one_name_are_reported_and_both_can_be_given(
     assert not capsys.readouterr().err
 
 
-def test_a_key_of_a_service_may_have_the_same_name(scene: Scene) -> None:
+def test_a_kms_key_may_share_a_name_with_a_master_key(scene: Scene) -> None:
     put(scene, Encryption(SSE_KMS, "vault:v1:AAAA", "main"))
     check(scene.store, KeyRing({"main": ONE}))
 

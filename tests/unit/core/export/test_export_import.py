@@ -21,7 +21,7 @@ class OlderPlugIn(MemoryStore):
 
 
 @pytest.mark.parametrize("engine", [MemoryStore, OlderPlugIn])
-def test_an_export_has_the_buckets_of_all_owners_by_name(engine) -> None:
+def test_an_export_includes_the_buckets_of_all_owners_in_name_order(engine) -> None:
     store = engine()
     store.migrate()
     store.open()

@@ -92,7 +92,7 @@ def nothing_goes_where_it_is_refused(metadata: MetadataStore) -> None:
     assert town.garbage_count() == 0
 
 
-def test_nothing_is_condemned_or_deleted_where_it_is_refused_and_the_rest_goes_on(metadata: MetadataStore) -> None:
+def test_the_sweep_skips_a_backend_with_suspended_deletes_and_sweeps_the_rest(metadata: MetadataStore) -> None:
     nothing_goes_where_it_is_refused(metadata)
 
 
@@ -123,7 +123,7 @@ def asks_nobody_about_uploads(patch: pytest.MonkeyPatch) -> None:
     [asks_nobody_about_garbage, condemns_before_it_asks, asks_nobody_about_orphans, asks_nobody_about_uploads],
     ids=lambda seed: seed.__name__,
 )
-def test_it_is_the_question_that_saves_them(
+def test_without_the_delete_gate_checks_a_blocked_backend_is_swept(
     seed: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     seed(monkeypatch)
@@ -131,7 +131,7 @@ def test_it_is_the_question_that_saves_them(
         nothing_goes_where_it_is_refused(MemoryStore())
 
 
-def test_parts_of_a_deleted_bucket_wait_while_anything_is_refused(metadata: MetadataStore) -> None:
+def test_parts_of_a_deleted_bucket_are_kept_while_any_backend_is_blocked(metadata: MetadataStore) -> None:
     town = Town(metadata)
     town.upload("k", [b"one", b"two"])
     town.metadata.delete_bucket(BUCKET, town.op(), town.clock_ms)
@@ -145,7 +145,7 @@ def test_parts_of_a_deleted_bucket_wait_while_anything_is_refused(metadata: Meta
 
 
 @pytest.mark.full
-def test_much_garbage_that_must_wait_keeps_none_waiting(metadata: MetadataStore) -> None:
+def test_a_backlog_on_a_blocked_backend_does_not_delay_other_garbage(metadata: MetadataStore) -> None:
     town = Town(metadata)
     for name, count in (("cold", 250), (MAIN, 5)):
         for number in range(count):
@@ -164,7 +164,7 @@ def test_much_garbage_that_must_wait_keeps_none_waiting(metadata: MetadataStore)
     assert counts(town) == (0, 0)
 
 
-def test_a_backend_that_cannot_be_asked_keeps_its_blobs(metadata: MetadataStore) -> None:
+def test_a_backend_keeps_its_blobs_when_the_delete_gate_check_fails(metadata: MetadataStore) -> None:
     town = Town(metadata)
     fill(town)
     before = counts(town)
@@ -175,7 +175,7 @@ def test_a_backend_that_cannot_be_asked_keeps_its_blobs(metadata: MetadataStore)
     assert counts(town)[0] < before[0]
 
 
-def test_temporary_files_stay_where_it_is_refused(tmp_path: Path) -> None:
+def test_temporary_files_are_kept_while_deletes_are_suspended(tmp_path: Path) -> None:
     world = World(storage=LocalStorage(str(tmp_path), reserve_bytes=0))
     dead = tmp_path / "tmp" / f"1-{'d' * 16}"
     dead.mkdir()
@@ -190,7 +190,7 @@ def test_temporary_files_stay_where_it_is_refused(tmp_path: Path) -> None:
     world.storage.close()
 
 
-def test_a_reason_is_logged_when_it_appears_then_hourly_and_when_it_ends(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_suspension_is_logged_when_it_starts_hourly_and_when_it_ends(caplog: pytest.LogCaptureFixture) -> None:
     town = Town(MemoryStore())
     delete_gate = doubtful(town, "cold")
     loop = Loop(town, storage=town.store.storage)
@@ -207,7 +207,7 @@ def test_a_reason_is_logged_when_it_appears_then_hourly_and_when_it_ends(caplog:
     assert [each.message for each in caplog.records] == ["sweep.refused"] * 3 + ["sweep.allowed"]
 
 
-def test_a_reason_of_the_first_seconds_is_not_logged(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_brief_suspension_at_start_up_is_not_logged(caplog: pytest.LogCaptureFixture) -> None:
     town = Town(MemoryStore())
     delete_gate = doubtful(town, "cold")
     loop = Loop(town, storage=town.store.storage)
@@ -218,7 +218,7 @@ def test_a_reason_of_the_first_seconds_is_not_logged(caplog: pytest.LogCaptureFi
     assert caplog.records == []
 
 
-def test_the_report_counts_what_was_done_elsewhere(metadata: MetadataStore) -> None:
+def test_the_report_counts_deletions_on_unblocked_backends(metadata: MetadataStore) -> None:
     town = Town(metadata)
     doubtful(town, "cold")
     town.put_at(MAIN, "k")
@@ -271,17 +271,17 @@ def orphans_stay_in_damaged_metadata(metadata: MetadataStore) -> Damaged:
     return damaged
 
 
-def test_no_orphan_is_deleted_while_the_metadata_are_damaged(metadata: MetadataStore) -> None:
+def test_no_orphan_is_deleted_while_the_metadata_is_damaged(metadata: MetadataStore) -> None:
     assert orphans_stay_in_damaged_metadata(metadata).checks == 2
 
 
-def test_it_is_the_check_of_the_metadata_that_saves_them(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_the_integrity_check_damaged_metadata_does_not_stop_the_sweep(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(DeleteGuard, "may_scan_orphans", lambda self: True)
     with pytest.raises((AssertionError, pytest.fail.Exception)):
         orphans_stay_in_damaged_metadata(MemoryStore())
 
 
-def test_the_lease_is_kept_while_the_metadata_are_checked(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_lease_is_renewed_during_the_metadata_integrity_check(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise every worker would start its own check, and all checks would run at once."""
     monkeypatch.setattr("bleepstore.core.background.LEASE_EVERY_S", 0.005)
     world = World()

@@ -54,7 +54,7 @@ def miscount(world: World, content: bytes, count: int, bucket: str = BUCKET) -> 
 
 
 @pytest.mark.parametrize("key", ["k", "copy"])
-def test_parts_that_complete_left_out_stay_if_a_version_has_them(
+def test_parts_omitted_at_completion_are_kept_if_a_version_refers_to_them(
     metadata: MetadataStore, check: Check, key: str
 ) -> None:
     world = World(metadata)
@@ -64,7 +64,7 @@ def test_parts_that_complete_left_out_stay_if_a_version_has_them(
     check(world)
 
 
-def test_a_blob_stays_if_its_hold_has_missed_a_copy(check: Check) -> None:
+def test_a_blob_is_kept_if_its_reference_count_omits_a_copy(check: Check) -> None:
     world = World()
     blob = world.put("k", b"shared")
     world.copy("k", "copy")
@@ -73,7 +73,7 @@ def test_a_blob_stays_if_its_hold_has_missed_a_copy(check: Check) -> None:
     check(world)
 
 
-def test_parts_stay_if_another_bucket_has_missed_a_copy(check: Check) -> None:
+def test_parts_are_kept_if_another_buckets_reference_count_omits_a_copy(check: Check) -> None:
     world = World()
     upload_id = world.upload("k", [b"one", b"two"])
     world.complete("k", upload_id)
@@ -85,7 +85,7 @@ def test_parts_stay_if_another_bucket_has_missed_a_copy(check: Check) -> None:
     check(world)
 
 
-def test_a_blob_stays_if_its_hold_counts_only_the_part_that_shares_it(check: Check) -> None:
+def test_a_blob_shared_with_a_part_is_kept_if_its_reference_count_is_too_low(check: Check) -> None:
     world = World()
     blob = world.put("k", b"shared")
     upload_id = world.upload("k", [])

@@ -52,7 +52,7 @@ def assert_suspended(store: Store) -> None:
 # -- seven days ------------------------------------------------------------------------------------------------------
 
 
-def test_each_orphan_stays_for_a_week_after_it_was_found_however_old_it_is(town: Town) -> None:
+def test_each_orphan_is_kept_for_a_week_after_discovery_regardless_of_age(town: Town) -> None:
     """Fails if `Census.conclude` returns all orphans as due."""
     orphans(town, 1)
     town.later(8 * DAY_S)
@@ -84,7 +84,7 @@ def test_a_clock_that_jumps_does_not_end_a_quarantine(town: Town, loses_clock: b
     assert census.conclude(store_clock.StoreClock(town.store).read())[2] == []
 
 
-def test_an_orphan_whose_row_returns_is_safe_again(town: Town) -> None:
+def test_an_orphan_leaves_quarantine_when_a_row_refers_to_it_again(town: Town) -> None:
     (blob,) = orphans(town, 1)
     sweep(town.store)
     town.later(6 * DAY_S)
@@ -95,7 +95,7 @@ def test_an_orphan_whose_row_returns_is_safe_again(town: Town) -> None:
     assert quarantine.read(town.metadata, MAIN).orphans == 0
 
 
-def test_orphans_beyond_the_list_wait_for_room_and_then_for_their_week(
+def test_orphans_beyond_the_list_limit_start_their_quarantine_once_listed(
     town: Town, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(quarantine, "LISTED_MAX", 110)
@@ -110,7 +110,7 @@ def test_orphans_beyond_the_list_wait_for_room_and_then_for_their_week(
     assert sweep(town.store).orphans_deleted == 20
 
 
-def test_a_deletion_that_failed_is_repeated_and_raises_no_alarm(town: Town) -> None:
+def test_a_failed_deletion_is_retried_without_suspending_deletes(town: Town) -> None:
     """Fails if the orphan scan keeps its census after concluding it."""
     orphans(town, 120)
     assert_suspended(town.store)
@@ -133,7 +133,9 @@ def test_a_deletion_that_failed_is_repeated_and_raises_no_alarm(town: Town) -> N
         ({"storage.orphan_grace_s": "3600", "storage.orphan_keep_s": "5"}, 5),
     ],
 )
-def test_an_explicit_grace_by_itself_means_no_quarantine(given: dict[str, str], keep_s: int, tmp_path: Path) -> None:
+def test_setting_only_the_orphan_grace_period_disables_the_quarantine(
+    given: dict[str, str], keep_s: int, tmp_path: Path
+) -> None:
     storage = load_config(given, {}, current=str(tmp_path)).storage
     assert (storage.orphan_grace_s, storage.orphan_keep_s) == (3_600, keep_s)
 
@@ -144,11 +146,11 @@ def test_an_explicit_grace_by_itself_means_no_quarantine(given: dict[str, str], 
 @pytest.mark.parametrize(
     ("blobs", "most"), [(1, 1), (2, 1), (8, 4), (20, 10), (1_000, 10), (20_000, 200), (50_000, 500), (10**9, 500)]
 )
-def test_the_threshold_is_the_documented_one(blobs: int, most: int) -> None:
+def test_the_suspension_threshold_matches_the_documentation(blobs: int, most: int) -> None:
     assert quarantine.suspension_threshold(blobs) == most
 
 
-def test_what_kills_leave_now_and_then_suspends_nothing(town: Town) -> None:
+def test_occasional_orphans_within_the_threshold_do_not_suspend_deletes(town: Town) -> None:
     for number in range(20):
         town.put(f"k{number}", b"kept")
     for _ in range(3):
@@ -173,7 +175,7 @@ def test_many_orphans_suspend_all_backends_until_they_are_confirmed(town: Town) 
     assert sweep(town.store).orphans_deleted == 3
 
 
-def test_a_confirmation_covers_neither_the_week_nor_later_orphans(town: Town) -> None:
+def test_a_confirmation_neither_skips_the_quarantine_nor_covers_later_orphans(town: Town) -> None:
     orphans(town, 5)
     assert_suspended(town.store)
     quarantine.confirm(town.store)
@@ -190,7 +192,7 @@ def test_a_suspension_ends_when_all_rows_have_returned(town: Town) -> None:
     sweep(town.store)
 
 
-def test_fsck_shows_the_quarantine_and_brings_its_blobs_back(town: Town) -> None:
+def test_fsck_reports_quarantined_orphans_and_can_adopt_them(town: Town) -> None:
     orphans(town, 3)
     assert_suspended(town.store)
     findings = fsck(town.store).findings
@@ -205,7 +207,7 @@ def test_fsck_shows_the_quarantine_and_brings_its_blobs_back(town: Town) -> None
     assert [read_all(town.storage.read(row.content.blob or BlobRef(""))) for row in rows] == [b"orphan"] * 3
 
 
-def test_garbage_of_a_backend_that_was_absent_is_expected_once(town: Town) -> None:
+def test_garbage_left_on_an_unconfigured_backend_is_exempt_from_the_threshold_once(town: Town) -> None:
     """Fails if the collector does not call `quarantine.expect`."""
     for number in range(30):
         town.put_at("cold", f"k{number}")

@@ -50,7 +50,7 @@ def sweep(world: World, store: Store | None = None) -> SweepReport:
 # -- garbage ---------------------------------------------------------------------------------------------------------
 
 
-def test_an_overwritten_blob_goes_after_the_grace_and_not_before(world: World) -> None:
+def test_an_overwritten_blob_is_deleted_only_after_the_grace_period(world: World) -> None:
     old = world.put("k", b"old")
     new = world.put("k", b"new")
     world.later(60)
@@ -63,7 +63,7 @@ def test_an_overwritten_blob_goes_after_the_grace_and_not_before(world: World) -
     assert world.read("k") == b"new"
 
 
-def test_the_longer_of_the_two_graces_counts(world: World) -> None:
+def test_the_longer_of_the_store_and_backend_grace_periods_applies(world: World) -> None:
     world.storage.garbage_grace_s = 3_600
     world.put("k", b"old")
     world.delete("k")
@@ -90,7 +90,7 @@ def test_shared_bytes_stay_until_the_last_copy_is_gone(world: World) -> None:
     assert world.blobs() == set()
 
 
-def test_a_copy_of_what_is_being_swept_is_refused_or_keeps_its_bytes(world: World) -> None:
+def test_a_copy_that_races_the_sweep_is_rejected_or_keeps_its_data(world: World) -> None:
     """I3: a copy from the source's old row is attempted at every step of the sweep. No row may end up without bytes."""
     outcomes = set()
     for step in range(1, 8):
@@ -119,7 +119,7 @@ def test_a_copy_of_what_is_being_swept_is_refused_or_keeps_its_bytes(world: Worl
     assert outcomes == {"kept", "refused"}
 
 
-def test_many_parts_go_in_slices(world: World) -> None:
+def test_many_parts_are_deleted_in_batches(world: World) -> None:
     world.complete("k", world.upload("k", [b"part %d" % number for number in range(250)]), range(1, 241))
     world.delete("k")
     world.later(100)
@@ -131,7 +131,7 @@ def test_many_parts_go_in_slices(world: World) -> None:
     assert world.blobs() == set()
 
 
-def test_pending_uploads_of_a_deleted_bucket_go(world: World) -> None:
+def test_pending_uploads_of_a_deleted_bucket_are_swept(world: World) -> None:
     world.upload("k", [b"one", b"two"])
     world.metadata.delete_bucket(BUCKET, world.op(), world.clock_ms)
     world.later(100)
@@ -175,7 +175,7 @@ def test_garbage_that_cannot_be_deleted_does_not_hold_up_the_rest(world: World) 
 
 
 @pytest.mark.parametrize("after", [False, True], ids=["before the call", "after the call"])
-def test_week_old_uploads_are_reaped_whatever_call_the_sweep_dies_in(world: World, after: bool) -> None:
+def test_week_old_uploads_are_removed_wherever_the_sweep_crashes(world: World, after: bool) -> None:
     """R-29."""
     crashes = 0
     for fail_at in range(1, 100):
@@ -212,7 +212,7 @@ def test_week_old_uploads_are_reaped_whatever_call_the_sweep_dies_in(world: Worl
     assert crashes >= 8
 
 
-def test_an_upload_that_a_client_ends_meanwhile_is_no_error(world: World) -> None:
+def test_a_stale_upload_completed_during_the_sweep_causes_no_error(world: World) -> None:
     upload_id = world.upload("k", [b"one"])
     world.upload("k2", [b"two"])
     world.later(8 * DAY_S)
@@ -234,7 +234,7 @@ def test_an_upload_that_a_client_ends_meanwhile_is_no_error(world: World) -> Non
 # -- orphans ---------------------------------------------------------------------------------------------------------
 
 
-def test_a_thousand_orphans_go_and_a_hundred_slow_writers_lose_nothing(metadata: MetadataStore, tmp_path: Path) -> None:
+def test_orphans_are_deleted_while_slow_writers_lose_nothing(metadata: MetadataStore, tmp_path: Path) -> None:
     """R-27. Each writer pauses twice: when its blob is half written, and when it is written but not published."""
     storage = LocalStorage(str(tmp_path / "objects"), reserve_bytes=0)
     world = World(metadata, storage)
@@ -284,7 +284,7 @@ def test_a_thousand_orphans_go_and_a_hundred_slow_writers_lose_nothing(metadata:
     storage.close()
 
 
-def test_a_writer_that_was_too_slow_is_refused_and_not_robbed(world: World) -> None:
+def test_publishing_a_blob_already_swept_as_an_orphan_is_rejected(world: World) -> None:
     """I3: deleting a blob as an orphan and publishing it never both succeed, in either order."""
     late = world.blob(b"too slow")
     in_time = world.blob(b"just in time")
@@ -296,7 +296,7 @@ def test_a_writer_that_was_too_slow_is_refused_and_not_robbed(world: World) -> N
     assert world.read("in time") == b"just in time"
 
 
-def test_an_orphan_that_was_condemned_and_not_deleted_goes_at_the_next_sweep(world: World) -> None:
+def test_a_condemned_orphan_left_by_a_crash_is_deleted_by_the_next_sweep(world: World) -> None:
     world.blob(b"nobody's")
     world.later(3_601)
     broken = faulty(world.storage, Countdown(1), ["delete"])
@@ -313,7 +313,7 @@ def test_young_blobs_without_a_row_are_left_alone(world: World) -> None:
     assert sweep(world).orphans_deleted == 0
 
 
-def test_two_sweepers_at_once_do_no_harm(world: World) -> None:
+def test_concurrent_sweeps_delete_only_garbage_and_orphans(world: World) -> None:
     for number in range(30):
         world.put(f"k{number}", b"x%d" % number)
         world.blob(b"orphan")
@@ -338,7 +338,7 @@ def test_two_sweepers_at_once_do_no_harm(world: World) -> None:
     assert [world.read(f"k{number}") for number in range(0, 30, 2)] == [b"x%d" % number for number in range(0, 30, 2)]
 
 
-def test_temporary_files_of_the_dead_go(metadata: MetadataStore, tmp_path: Path) -> None:
+def test_temporary_files_of_dead_processes_are_removed(metadata: MetadataStore, tmp_path: Path) -> None:
     world = World(metadata, LocalStorage(str(tmp_path), reserve_bytes=0))
     dead = tmp_path / "tmp" / f"1-{'d' * 16}"
     dead.mkdir()

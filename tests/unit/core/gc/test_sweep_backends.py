@@ -91,7 +91,7 @@ def test_each_backend_is_swept(town: Town) -> None:
     assert town.blobs() == kept
 
 
-def test_one_that_is_away_keeps_no_garbage_waiting_and_is_asked_once(town: Town) -> None:
+def test_an_unavailable_backend_is_tried_once_per_step_and_delays_no_other(town: Town) -> None:
     for number in range(250):
         town.put_at("cold", f"c{number}")
         town.delete(f"c{number}")
@@ -114,7 +114,7 @@ def test_one_that_is_away_keeps_no_garbage_waiting_and_is_asked_once(town: Town)
     assert town.garbage_count() == 0
 
 
-def test_when_the_main_one_is_away_named_ones_do_not_wait(town: Town) -> None:
+def test_named_backends_are_swept_while_the_main_backend_is_unavailable(town: Town) -> None:
     town.put_at(MAIN, "m")
     town.put_at("cold", "c")
     for key in ("m", "c"):
@@ -129,7 +129,9 @@ def test_when_the_main_one_is_away_named_ones_do_not_wait(town: Town) -> None:
     assert town.blobs() == set()
 
 
-def test_in_the_loop_the_others_go_on_at_their_pace(town: Town, caplog: pytest.LogCaptureFixture) -> None:
+def test_the_loop_keeps_sweeping_other_backends_while_one_is_unavailable(
+    town: Town, caplog: pytest.LogCaptureFixture
+) -> None:
     town.cold.is_away = True
     loop = Loop(town, storage=town.store.storage)
     town.put_at("cold", "c")
@@ -145,7 +147,7 @@ def test_in_the_loop_the_others_go_on_at_their_pace(town: Town, caplog: pytest.L
 
 
 @pytest.mark.parametrize("engine", ["renamed", "main now", "exchanged"])
-def test_a_backend_that_was_renamed_is_not_taken_for_orphans(town: Town, engine: str) -> None:
+def test_blobs_of_a_renamed_backend_are_not_mistaken_for_orphans(town: Town, engine: str) -> None:
     """Otherwise an operator who moves everything to "cold" and makes it the main backend would lose all data."""
     town.put_at("cold", "c")
     town.put_at(MAIN, "m")
@@ -167,7 +169,7 @@ def test_a_backend_that_was_renamed_is_not_taken_for_orphans(town: Town, engine:
     assert fsck(town.store).exit_code == 0
 
 
-def test_orphans_go_where_names_are_as_they_were(town: Town) -> None:
+def test_orphans_are_deleted_when_backend_names_are_unchanged(town: Town) -> None:
     town.put_at("cold", "c")
     orphan = put(town.storage.members()["cold"], b"orphan")
     sweep(town.store)
@@ -176,7 +178,7 @@ def test_orphans_go_where_names_are_as_they_were(town: Town) -> None:
     assert orphan not in town.blobs()
 
 
-def test_fsck_names_what_is_on_a_backend_that_is_away_or_not_configured(town: Town) -> None:
+def test_fsck_reports_objects_on_an_unavailable_or_unconfigured_backend(town: Town) -> None:
     town.put_at("cold", "c")
     town.put_at(MAIN, "m")
     town.cold.is_away = True

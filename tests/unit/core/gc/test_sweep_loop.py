@@ -52,7 +52,7 @@ def world(metadata: MetadataStore) -> World:
     return World(metadata)
 
 
-def test_garbage_goes_soon_after_its_grace_and_orphans_within_two_hours(world: World) -> None:
+def test_garbage_is_deleted_soon_after_its_grace_period_and_orphans_in_two_hours(world: World) -> None:
     loop = Loop(world)
     loop.run(10)
     world.put("k", b"old")
@@ -111,7 +111,7 @@ def test_the_lease_is_renewed_well_before_it_expires(world: World) -> None:
         assert not world.metadata.lease("sweep", "two", world.clock_ms, LEASE_TTL_MS)
 
 
-def test_a_failing_step_is_an_event_and_is_tried_again_ever_more_slowly(
+def test_a_failing_step_is_logged_and_retried_with_exponential_backoff(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:
     world.put("k", b"old")
@@ -139,7 +139,7 @@ def test_a_failing_step_is_an_event_and_is_tried_again_ever_more_slowly(
     assert vars(events[0])["error"] == "ServiceUnavailable"
 
 
-def test_a_step_that_works_again_goes_on_and_says_what_it_did(world: World, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_step_that_recovers_resumes_and_logs_its_result(world: World, caplog: pytest.LogCaptureFixture) -> None:
     world.put("k", b"old")
     world.delete("k")
     world.later(100)
@@ -152,7 +152,7 @@ def test_a_step_that_works_again_goes_on_and_says_what_it_did(world: World, capl
     assert world.blobs() == set()
 
 
-def test_an_engine_that_does_not_answer_for_the_lease_is_asked_again(world: World) -> None:
+def test_a_failed_lease_request_is_retried(world: World) -> None:
     broken = faulty(world.metadata, Countdown(1, error=ServiceUnavailable), ["lease"])
     loop = Loop(world, metadata=broken)
     world.put("k", b"old")

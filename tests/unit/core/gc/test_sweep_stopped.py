@@ -71,12 +71,14 @@ def what_an_older_backup_needs_stays(kind: str, patch: pytest.MonkeyPatch) -> No
 
 
 @pytest.mark.parametrize("kind", ["garbage", "orphans"])
-def test_a_sweep_that_was_stopped_asks_again_before_it_deletes_more(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_resumed_sweep_rechecks_the_delete_gate_before_deleting_more(
+    kind: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     what_an_older_backup_needs_stays(kind, monkeypatch)
 
 
 @pytest.mark.parametrize("kind", ["garbage", "orphans"])
-def test_it_is_the_time_limit_that_saves_them(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_the_time_limit_a_resumed_sweep_keeps_deleting(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
     for module in ("garbage", "orphans"):
         monkeypatch.setattr(f"bleepstore.core.gc.{module}.DELETE_WITHIN_S", 1e9)
     with pytest.raises((AssertionError, pytest.fail.Exception)):

@@ -22,7 +22,7 @@ class Counting(MemoryStore):
         return super().identity(kind, name)
 
 
-def test_an_unknown_key_costs_one_read_and_is_known_as_soon_as_somebody_makes_it() -> None:
+def test_an_unknown_key_is_cached_until_the_key_is_created() -> None:
     """S-22: unknown keys are cached, so response times do not reveal them and a client with an old key costs little."""
     metadata = Counting()
     identities = Identities(metadata, IdentityKey(metadata, "text"), Principal("r" * 64, "root", "root-key"), {}, {})
@@ -39,7 +39,7 @@ def test_an_unknown_key_costs_one_read_and_is_known_as_soon_as_somebody_makes_it
     assert identities.credential("ann-key", 1.0) is None
 
 
-def test_no_more_unknown_keys_are_remembered_than_the_limit() -> None:
+def test_the_cache_of_unknown_keys_is_bounded() -> None:
     metadata = Counting()
     identities = Identities(metadata, IdentityKey(metadata, "text"), Principal("r" * 64, "root", "root-key"), {}, {})
     for _ in range(2):

@@ -25,7 +25,7 @@ def started(metadata: MetadataStore, secret: str, former: str = "") -> IdentityK
     return IdentityKey(metadata, secret, former)
 
 
-def test_with_the_former_secret_old_and_new_servers_read_each_other(shared: MetadataStore) -> None:
+def test_with_the_former_secret_old_and_new_servers_decrypt_each_others_data(shared: MetadataStore) -> None:
     """Fails if a process mistakes a re-encrypted key for a different key."""
     old = started(shared, "old")
     before = old.seal("before", "")
@@ -38,7 +38,7 @@ def test_with_the_former_secret_old_and_new_servers_read_each_other(shared: Meta
         IdentityKey(shared, "old").open()
 
 
-def test_a_server_whose_key_was_replaced_encrypts_nothing_more(shared: MetadataStore) -> None:
+def test_a_server_whose_key_was_replaced_can_decrypt_but_not_encrypt(shared: MetadataStore) -> None:
     """Fails if `seal` uses the key in memory without reading the system property."""
     old = started(shared, "old")
     session = old.seal("session", "")
@@ -48,7 +48,7 @@ def test_a_server_whose_key_was_replaced_encrypts_nothing_more(shared: MetadataS
     assert old.unseal(session, "") == "session"
 
 
-def test_the_former_secret_brings_back_what_a_replaced_key_encrypted(shared: MetadataStore) -> None:
+def test_the_former_secret_recovers_data_encrypted_with_a_replaced_key(shared: MetadataStore) -> None:
     """This also applies to servers that are already running. Fails if `check` discards the key that it replaces."""
     early = started(shared, "old").seal("early", "")
     running = started(shared, "new")

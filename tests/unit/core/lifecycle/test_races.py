@@ -45,7 +45,9 @@ def run_with(world: World, patch: pytest.MonkeyPatch, change: Callable[[], objec
     run(world)
 
 
-def test_a_rule_for_markers_deletes_no_object(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_delete_marker_rule_keeps_an_object_that_replaces_the_marker(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     world.metadata.set_versioning(BUCKET, Versioning.SUSPENDED, world.op())
     rules(world, Rule("tidy", True, deletes_lone_markers=True))
     world.delete("k")
@@ -53,7 +55,7 @@ def test_a_rule_for_markers_deletes_no_object(world: World, monkeypatch: pytest.
     assert keys(world) == ["k"]
 
 
-def test_an_object_whose_tag_was_taken_away_stays(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_object_whose_tag_is_removed_concurrently_is_kept(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     rules(world, Rule("tagged", True, Filter(tags=TEMPORARY), expiration_days=1))
     for key in ("kept", "gone"):
         world.put_inline(key, b"x")
@@ -62,7 +64,9 @@ def test_an_object_whose_tag_was_taken_away_stays(world: World, monkeypatch: pyt
     assert keys(world) == ["kept"]
 
 
-def test_as_many_noncurrent_versions_stay_as_the_rule_says(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_configured_number_of_noncurrent_versions_survives_a_concurrent_delete(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     world.metadata.set_versioning(BUCKET, Versioning.ENABLED, world.op())
     rules(world, Rule("two", True, noncurrent_days=1, newer_noncurrent=2))
     for _ in range(4):
@@ -71,14 +75,14 @@ def test_as_many_noncurrent_versions_stay_as_the_rule_says(world: World, monkeyp
     assert len(rows(world)) == 3
 
 
-def test_rules_that_are_deleted_delete_nothing_more(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_deleting_the_rules_cancels_a_pending_expiry(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     rules(world, expire(1))
     world.put_inline("k", b"x")
     run_with(world, monkeypatch, lambda: lifecycle.delete_configuration(world.store, world.metadata.bucket(BUCKET)))
     assert keys(world) == ["k"]
 
 
-def test_what_was_refused_and_is_still_due_goes_in_the_next_round(
+def test_a_rejected_expiry_that_is_still_due_is_retried_in_the_next_run(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Fails if a key is not evaluated again after its deletion was rejected."""
@@ -92,7 +96,7 @@ def test_what_was_refused_and_is_still_due_goes_in_the_next_round(
 
 
 @pytest.mark.parametrize("body", [b"in a blob", None])
-def test_an_object_that_changed_since_its_verdict_is_not_moved(body: bytes | None) -> None:
+def test_an_object_that_changed_since_evaluation_is_not_transitioned(body: bytes | None) -> None:
     """Fails if a transition does not check that the object is unchanged since the rule was evaluated."""
     cold = MemoryStorage()
     places = MultiBackend(MemoryStorage(), {"cold": cold})

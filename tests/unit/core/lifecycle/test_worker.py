@@ -63,7 +63,7 @@ def remove(world: World, key: str, version_id: str | None = None) -> None:
     world.metadata.remove(Removal(BUCKET, key, version_id, world.op(), OWNER, world.clock_ms), None, world.op())
 
 
-def test_objects_go_at_the_midnight_after_their_days(world: World) -> None:
+def test_objects_expire_at_the_first_midnight_after_reaching_their_age(world: World) -> None:
     rules(world, expire(2, "logs/"))
     world.put_inline("logs/a", b"a")
     world.put_inline("other", b"o")
@@ -80,7 +80,7 @@ def test_objects_go_at_the_midnight_after_their_days(world: World) -> None:
     assert runner.report.objects_expired == 2
 
 
-def test_each_version_is_looked_at_once(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_version_is_scanned_once_until_the_rules_change(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     rules(world, expire(1, "due/"))
     for number in range(30):
         world.put_inline(f"other/{number}", b"o")
@@ -105,7 +105,7 @@ def test_each_version_is_looked_at_once(world: World, monkeypatch: pytest.Monkey
     assert keys(world) == []
 
 
-def test_what_is_written_again_stays(world: World) -> None:
+def test_an_object_overwritten_during_its_expiry_is_kept(world: World) -> None:
     rules(world, expire(1))
     world.put_inline("k", b"old")
     world.later(2 * DAY_S)
@@ -121,7 +121,7 @@ def test_what_is_written_again_stays(world: World) -> None:
     assert runner.report.objects_expired == 0
 
 
-def test_rules_that_are_taken_back_stop_at_once(world: World) -> None:
+def test_deleting_the_rules_stops_expiry_immediately(world: World) -> None:
     rules(world, expire(1))
     for number in range(250):
         world.put_inline(f"{number:03}", b"x")
@@ -143,7 +143,7 @@ def test_rules_that_cannot_be_read_delete_nothing(world: World) -> None:
     assert keys(world) == ["k"]
 
 
-def test_a_clock_that_leaps_deletes_nothing(world: World) -> None:
+def test_a_clock_jump_expires_nothing(world: World) -> None:
     rules(world, expire(365))
     world.put_inline("k", b"k")
     runner = run(world)
@@ -156,7 +156,7 @@ def test_a_clock_that_leaps_deletes_nothing(world: World) -> None:
     assert keys(world) == ["k"]
 
 
-def test_objects_of_a_clock_that_was_ahead_expire_in_their_time(world: World) -> None:
+def test_objects_stamped_by_a_fast_clock_expire_according_to_their_timestamp(world: World) -> None:
     rules(world, expire(1))
     world.jump(20 * DAY_S)
     world.put_inline("ahead", b"a")
@@ -182,7 +182,7 @@ def test_unfinished_uploads_are_aborted(world: World) -> None:
     assert [each.key for each in world.metadata.stale_uploads(world.clock_ms + 1, 10)] == ["b"]
 
 
-def test_without_days_versions_go_as_soon_as_there_are_too_many(world: World) -> None:
+def test_a_rule_without_days_expires_excess_noncurrent_versions_immediately(world: World) -> None:
     """This follows MinIO's documentation of `mc ilm rule add --noncurrent-expire-newer`.
 
     The current version does not count towards the number.
@@ -226,7 +226,9 @@ ALL_RULES = (
 
 @pytest.mark.parametrize("versioning", Versioning)
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.full) for seed in (1, 2, 3))])
-def test_all_that_is_due_goes_and_nothing_else(world: World, versioning: Versioning, seed: int) -> None:
+def test_every_due_version_expires_and_other_keys_are_untouched(
+    world: World, versioning: Versioning, seed: int
+) -> None:
     dice = random.Random(seed)
     if versioning is not Versioning.UNVERSIONED:
         world.metadata.set_versioning(BUCKET, versioning, world.op())

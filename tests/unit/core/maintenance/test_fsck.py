@@ -67,7 +67,7 @@ def found(report: FsckReport, severity: Severity = Severity.ERROR) -> list[tuple
     )
 
 
-def test_a_whole_store_has_no_findings_and_everything_was_looked_at(world: World) -> None:
+def test_an_intact_store_is_fully_checked_and_has_no_findings(world: World) -> None:
     calls: list[int] = []
     report = fsck(world.store, lambda now: calls.append(now.versions))
     assert report.findings == []
@@ -125,7 +125,7 @@ def test_a_missing_part_is_an_error_for_its_objects_and_its_row(world: World, tm
     assert found(report)[:2] == [("missing", f"{BUCKET}/multipart"), ("missing", f"{BUCKET}/multipart copy")]
 
 
-def test_an_unreadable_blob_is_an_error_and_ends_nothing(world: World, tmp_path: Path) -> None:
+def test_an_unreadable_blob_is_an_error_and_the_check_continues(world: World, tmp_path: Path) -> None:
     path = path_of(tmp_path, blob_of(world, "plain"))
     path.unlink()
     path.mkdir()
@@ -155,7 +155,7 @@ def test_a_row_that_contradicts_its_parts_is_an_error(world: World) -> None:
     }
 
 
-def test_inline_bytes_are_compared_too(world: World) -> None:
+def test_inline_data_is_verified(world: World) -> None:
     world.publish("length", Content(is_inline=True, inline=b"short"), 6, md5(b"short"))
     world.publish("digest", Content(is_inline=True, inline=b"short"), 5, md5(b"other"))
     world.publish("sum", Content(is_inline=True, inline=b"short"), 5, md5(b"short"), Checksum("CRC32", "AAAAAA=="))
@@ -168,7 +168,7 @@ def test_inline_bytes_are_compared_too(world: World) -> None:
     ]
 
 
-def test_what_no_row_names_is_work_for_the_sweep_once_it_is_old(world: World) -> None:
+def test_an_unreferenced_blob_is_reported_as_an_orphan_once_it_is_old(world: World) -> None:
     world.blob(b"nobody's")
     young = fsck(world.store)
     assert (young.young_orphans, young.orphans, young.errors, young.exit_code) == (1, 0, 0, 0)
@@ -178,14 +178,14 @@ def test_what_no_row_names_is_work_for_the_sweep_once_it_is_old(world: World) ->
     assert [(each.severity, each.kind) for each in old.findings] == [(Severity.WARNING, "orphan")]
 
 
-def test_garbage_is_no_orphan(world: World) -> None:
+def test_garbage_is_not_reported_as_orphaned(world: World) -> None:
     world.delete("plain")
     world.delete("copy")
     world.later(4_000)
     assert fsck(world.store).findings == []
 
 
-def test_parts_that_are_deleted_and_not_yet_forgotten_are_no_errors(world: World, tmp_path: Path) -> None:
+def test_a_condemned_part_whose_blob_is_deleted_is_not_an_error(world: World, tmp_path: Path) -> None:
     """Some engines keep part rows until `forget` is called. The garbage record explains the missing blobs."""
     blob = part_blob(world, "multipart", 2)
     for key in ("multipart", "multipart copy"):
@@ -219,7 +219,7 @@ def test_wherever_a_sweep_is_killed_fsck_finds_no_error(world: World, after: boo
     assert world.blobs() < before
 
 
-def test_objects_that_go_while_fsck_looks_are_no_errors(world: World) -> None:
+def test_objects_deleted_while_fsck_runs_are_not_errors(world: World) -> None:
     """The object is deleted and swept after fsck has read its row."""
 
     def going(call: Callable[..., Any], key: str) -> Callable[..., Any]:
@@ -247,7 +247,7 @@ def test_objects_that_go_while_fsck_looks_are_no_errors(world: World) -> None:
     assert world.metadata.look_up(BUCKET, "multipart copy").version is None
 
 
-def test_a_run_goes_on_where_another_ended(world: World) -> None:
+def test_a_run_can_resume_where_another_ended(world: World) -> None:
     marks: list[tuple[int, tuple[str, int]]] = []
     whole = fsck(world.store, lambda report: marks.append((report.sequence, report.part)))
     assert marks[-1] == (whole.sequence, whole.part)
@@ -257,7 +257,7 @@ def test_a_run_goes_on_where_another_ended(world: World) -> None:
     assert fsck(world.store, after_sequence=whole.sequence, after_part=whole.part).versions == 1
 
 
-def test_what_the_engine_finds_in_its_own_data_is_an_error(world: World) -> None:
+def test_a_failed_engine_integrity_check_is_an_error(world: World) -> None:
     class Damaged:
         def __getattr__(self, name: str) -> Any:
             return getattr(world.metadata, name)

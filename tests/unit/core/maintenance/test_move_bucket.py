@@ -120,7 +120,7 @@ def test_everything_is_moved_and_reads_as_before(town: Town) -> None:
     assert fsck(town.store).exit_code == 0
 
 
-def test_new_bytes_go_there_at_once_and_older_versions_later(town: Town) -> None:
+def test_a_move_redirects_new_writes_and_includes_noncurrent_versions(town: Town) -> None:
     town.metadata.set_versioning(BUCKET, Versioning.ENABLED, town.op())
     for data in (b"1", b"22", b"333"):
         town.put("k", data)
@@ -134,14 +134,14 @@ def test_new_bytes_go_there_at_once_and_older_versions_later(town: Town) -> None
     assert town.places() == {"cold"}
 
 
-def test_running_it_again_passes_over_what_is_there(town: Town) -> None:
+def test_a_second_run_skips_blobs_that_are_already_moved(town: Town) -> None:
     fill(town)
     town.move()
     report = town.move()
     assert (report.moved, report.shared, report.there, report.bytes_moved) == (0, 0, 5, 0)
 
 
-def test_it_goes_back_to_the_main_one(town: Town) -> None:
+def test_a_bucket_can_be_moved_back_to_the_main_backend(town: Town) -> None:
     contents = fill(town)
     town.move()
     town.sweep()
@@ -152,7 +152,7 @@ def test_it_goes_back_to_the_main_one(town: Town) -> None:
     check(town, contents)
 
 
-def test_a_dry_run_says_what_it_would_do_and_does_nothing(town: Town) -> None:
+def test_a_dry_run_reports_totals_and_changes_nothing(town: Town) -> None:
     fill(town)
     report = town.move(is_dry=True)
     assert (report.moved, report.shared) == (4, 1)
@@ -162,7 +162,7 @@ def test_a_dry_run_says_what_it_would_do_and_does_nothing(town: Town) -> None:
     assert (town.move().moved, town.garbage_count() > 0) == (4, True)
 
 
-def test_other_buckets_keep_what_they_share_but_for_parts(town: Town) -> None:
+def test_other_buckets_keep_their_shared_blobs_but_shared_parts_move(town: Town) -> None:
     """Parts belong to their upload, so moving them for one object moves them for every object that shares them."""
     fill(town)
     for key in ("blob", "parts"):
@@ -179,7 +179,7 @@ def test_other_buckets_keep_what_they_share_but_for_parts(town: Town) -> None:
 
 
 @pytest.mark.parametrize("key", ["blob", "parts"])
-def test_wrong_bytes_are_reported_and_left_where_they_are(town: Town, key: str) -> None:
+def test_a_corrupt_blob_is_reported_and_not_moved(town: Town, key: str) -> None:
     contents = fill(town)
     version = town.version(key)
     blob = version.content.blob
@@ -199,7 +199,7 @@ def test_wrong_bytes_are_reported_and_left_where_they_are(town: Town, key: str) 
     check(town, contents)
 
 
-def test_bytes_that_are_missing_are_reported(town: Town) -> None:
+def test_a_missing_blob_is_reported(town: Town) -> None:
     fill(town)
     town.main.delete(town.version("blob").content.blob or BlobRef(""))
     report = town.move()
@@ -207,7 +207,7 @@ def test_bytes_that_are_missing_are_reported(town: Town) -> None:
     assert report.problems[0].startswith("missing bucket/blob version null")
 
 
-def test_a_row_that_goes_meanwhile_is_no_loss_and_leaves_nothing(town: Town) -> None:
+def test_an_overwrite_during_the_move_is_kept_and_leaks_no_blob(town: Town) -> None:
     fill(town)
 
     class Overwriting(MemoryStorage):
@@ -231,7 +231,7 @@ def test_a_row_that_goes_meanwhile_is_no_loss_and_leaves_nothing(town: Town) -> 
     assert town.counts() == (0, 4)
 
 
-def test_a_backend_that_is_away_for_a_moment_is_waited_for(town: Town) -> None:
+def test_a_briefly_unavailable_backend_is_retried(town: Town) -> None:
     contents = fill(town)
     away = faulty(town.cold, Countdown(2, error=ServiceUnavailable), ["create"])
     assert town.move(store=town.use(MultiBackend(town.main, {"cold": away}))).moved == 4
@@ -240,7 +240,7 @@ def test_a_backend_that_is_away_for_a_moment_is_waited_for(town: Town) -> None:
     check(town, contents)
 
 
-def test_a_backend_that_is_away_ends_the_run_and_the_next_one_goes_on(town: Town) -> None:
+def test_an_unavailable_backend_fails_the_move_and_the_next_run_completes_it(town: Town) -> None:
     contents = fill(town)
 
     class Away(MemoryStorage):
@@ -266,7 +266,7 @@ def test_a_backend_that_is_away_ends_the_run_and_the_next_one_goes_on(town: Town
     check(town, contents)
 
 
-def test_a_bucket_stays_where_it_is_when_the_target_takes_no_blobs(town: Town) -> None:
+def test_a_bucket_keeps_its_backend_when_the_target_rejects_writes(town: Town) -> None:
     away = faulty(town.cold, Countdown(1, error=ServiceUnavailable), ["create"])
     with pytest.raises(ServiceUnavailable):
         town.move(store=town.use(MultiBackend(town.main, {"cold": away})))
@@ -275,7 +275,7 @@ def test_a_bucket_stays_where_it_is_when_the_target_takes_no_blobs(town: Town) -
 
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize("number", range(1, 6))
-def test_killed_anywhere_nothing_is_lost_and_the_next_run_ends_it(town: Town, number: int, after: bool) -> None:
+def test_a_killed_move_loses_nothing_and_the_next_run_completes_it(town: Town, number: int, after: bool) -> None:
     contents = fill(town)
     countdown = Countdown(number, after=after)
     broken = faulty(town.metadata, countdown, ["move_blob", "move_part", "put_document"])
@@ -291,7 +291,7 @@ def test_killed_anywhere_nothing_is_lost_and_the_next_run_ends_it(town: Town, nu
     check(town, contents)
 
 
-def test_progress_is_told_with_every_row(town: Town) -> None:
+def test_progress_is_reported_for_every_row(town: Town) -> None:
     fill(town)
     seen: list[int] = []
     Mover(town.store, BUCKET, "cold").run(lambda report: seen.append(report.moved))
@@ -299,12 +299,12 @@ def test_progress_is_told_with_every_row(town: Town) -> None:
     assert len(seen) >= 5
 
 
-def test_a_bucket_that_is_not_there(town: Town) -> None:
+def test_moving_a_missing_bucket_raises_no_such_bucket(town: Town) -> None:
     with pytest.raises(NoSuchBucket):
         Mover(town.store, "nowhere", "cold").run()
 
 
-def test_a_reader_who_comes_late_to_a_moved_part_finds_it(town: Town) -> None:
+def test_a_read_in_progress_finds_parts_that_were_moved(town: Town) -> None:
     town.complete("k", town.upload("k", [b"first", b"second", b"third"]))
     version = town.version("k")
     body = open_content(town.store, version, 0, version.size_bytes)
@@ -341,12 +341,12 @@ def second_object_survives_the_first(town: Town) -> None:
     check(town, {"z": b"precious"})
 
 
-def test_a_copy_that_was_made_for_another_object_is_taken_only_while_that_one_lives(town: Town) -> None:
+def test_a_copy_made_for_another_object_is_not_reused_after_being_swept(town: Town) -> None:
     """R-27."""
     second_object_survives_the_first(town)
 
 
-def test_a_command_that_stood_still_for_days_copies_once_more(town: Town, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_move_suspended_for_days_copies_the_blob_again(town: Town, monkeypatch: pytest.MonkeyPatch) -> None:
     """The command is suspended between copying a blob and switching to the copy: Ctrl-Z on Friday, `fg` on Monday."""
     town.put("k", b"precious")
     clock = [-SURE_S - 1]  # the real clock is never negative
@@ -376,7 +376,9 @@ def test_a_command_that_stood_still_for_days_copies_once_more(town: Town, monkey
 
 
 @pytest.mark.parametrize("engine", [MemoryStore, None], ids=["memory", "one that cannot doubt copies"])
-def test_it_is_the_doubt_that_saves_them(engine: type[MemoryStore] | None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reusing_a_swept_copy_loses_data_unless_rechecked_or_disabled(
+    engine: type[MemoryStore] | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
     if engine is None:
         monkeypatch.setattr(MemoryStore, "doubts_copies", False)
         second_object_survives_the_first(Town(MemoryStore()))  # the second object gets its own copy
@@ -397,7 +399,7 @@ def copy(town: Town, source: str, bucket: str = OTHER) -> Version:
     return made
 
 
-def test_a_copy_within_a_place_shares_and_between_places_streams(town: Town) -> None:
+def test_a_copy_shares_blobs_within_a_backend_and_streams_between_backends(town: Town) -> None:
     fill(town)
     assert copy(town, "parts").content.manifest is not None
     assert town.counts()[1] == 0
@@ -414,7 +416,7 @@ def test_a_copy_within_a_place_shares_and_between_places_streams(town: Town) -> 
         assert (name_in(made.content.blob or BlobRef("")), made.etag) == (place, md5(b"herethere"))
 
 
-def test_a_copy_of_bytes_that_are_wrong_is_refused_and_leaves_nothing(town: Town) -> None:
+def test_copying_a_corrupt_blob_fails_and_leaves_no_blob(town: Town) -> None:
     fill(town)
     Mover(town.store, OTHER, "cold").run()
     blob = town.version("blob").content.blob or BlobRef("")

@@ -101,7 +101,9 @@ PIECES: dict[str, Callable[[int], list[int]]] = {
 @pytest.mark.parametrize("declares", [True, False])
 @pytest.mark.parametrize("pieces", PIECES)
 @pytest.mark.parametrize("size", [1_001, MIB, len(DATA)])
-def test_what_arrives_is_stored_whole(world: World, size: int, pieces: str, declares: bool) -> None:
+def test_a_body_is_stored_intact_regardless_of_chunk_sizes(
+    world: World, size: int, pieces: str, declares: bool
+) -> None:
     data = DATA[:size]
     value = checksum_of("CRC32C", data)
     payload = arriving(
@@ -119,7 +121,7 @@ def blobs(world: World) -> list[str]:
 
 
 @pytest.mark.parametrize("size", [5_000, len(DATA)])
-def test_a_body_that_fails_leaves_nothing(world: World, size: int) -> None:
+def test_a_rejected_body_leaves_no_blob(world: World, size: int) -> None:
     data = DATA[:size]
     value = checksum_of("CRC32C", data)
     with pytest.raises(IncompleteBody):
@@ -132,7 +134,7 @@ def test_a_body_that_fails_leaves_nothing(world: World, size: int) -> None:
     assert blobs(world) == []
 
 
-def test_a_client_that_asks_first_is_refused_before_it_sends() -> None:
+def test_a_full_backend_rejects_an_expect_continue_request_before_its_body() -> None:
     world = World(storage=MemoryStorage(size_max_bytes=MIB))
     payload = arriving(DATA, [len(DATA)])
     payload.is_held_back = True
@@ -142,7 +144,7 @@ def test_a_client_that_asks_first_is_refused_before_it_sends() -> None:
 
 
 @pytest.mark.parametrize("fail_at", range(1, 4))
-def test_a_writer_that_fails_leaves_nothing(world: World, fail_at: int, tmp_path: Path) -> None:
+def test_a_failing_writer_leaves_no_blob_or_temporary_file(world: World, fail_at: int, tmp_path: Path) -> None:
     """The blob is created, written and committed in a thread. A failure in any step must reach the client."""
     countdown = Countdown(fail_at, error=SlowDown)
     create = world.storage.create
@@ -162,7 +164,7 @@ def test_a_writer_that_fails_leaves_nothing(world: World, fail_at: int, tmp_path
     assert [each for each in tmp_path.glob("objects/tmp/*/*") if each.name != "lock"] == []
 
 
-def test_whoever_gave_up_before_a_thread_was_free_is_not_read_for() -> None:
+def test_the_body_of_a_request_killed_while_waiting_for_a_thread_is_not_read() -> None:
     """By then the client's socket is closed, and its file descriptor may belong to another client."""
     printed = in_gevent("""
 from bleepstore.core.objects.ingest import receive_body
@@ -188,7 +190,7 @@ print(waits, payload.receive(MIB) == bytes(MIB), blobs(world))
     assert printed == "1 True []"
 
 
-def test_a_helper_does_its_jobs_in_order() -> None:
+def test_a_helper_thread_runs_its_jobs_in_order() -> None:
     helper = Helper()
     done: list[object] = []
     for number in range(100):
@@ -198,7 +200,7 @@ def test_a_helper_does_its_jobs_in_order() -> None:
     helper.join()
 
 
-def test_what_a_helper_raises_is_raised_at_the_join() -> None:
+def test_an_exception_in_a_helper_thread_is_raised_by_join() -> None:
     helper = Helper()
     done: list[object] = []
     for job in (done.append, lambda _: 1 / 0, done.append):
@@ -211,7 +213,7 @@ def test_what_a_helper_raises_is_raised_at_the_join() -> None:
     assert done[-1] == b"y"
 
 
-def test_where_no_thread_can_be_had_a_body_is_hashed_without(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_body_is_still_hashed_when_no_helper_thread_can_start(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(function: Callable[[], object]) -> None:
         raise RuntimeError("can't start new thread")
 
@@ -223,7 +225,7 @@ def test_where_no_thread_can_be_had_a_body_is_hashed_without(monkeypatch: pytest
     assert world.store.helpers.borrow() is not None
 
 
-def test_there_are_only_so_many_helpers() -> None:
+def test_the_number_of_helper_threads_is_bounded() -> None:
     helpers = Helpers()
     borrowed = [helpers.borrow() for _ in range(HELPERS_MAX)]
     assert None not in borrowed

@@ -55,7 +55,7 @@ def flipped(data: bytes, at: int) -> bytes:
 
 @pytest.mark.parametrize("algorithm", ["CRC64NVME", "CRC32", "SHA256", "MD5", None])
 @pytest.mark.parametrize("data", [DATA, DATA[:100], DATA[:CHUNK_MAX_BYTES], b""], ids=["long", "short", "one", "empty"])
-def test_right_bytes_come_through(algorithm: str | None, data: bytes) -> None:
+def test_intact_data_is_returned_unchanged(algorithm: str | None, data: bytes) -> None:
     upstream = Upstream(data)
     body = read_whole(upstream, REF, len(data), md5(data), checksum(algorithm, data) if algorithm else None)
     pieces = content.chunks(body)
@@ -65,7 +65,7 @@ def test_right_bytes_come_through(algorithm: str | None, data: bytes) -> None:
 
 @pytest.mark.parametrize("algorithm", ["CRC64NVME", "SHA256", None])
 @pytest.mark.parametrize("at", [0, CHUNK_MAX_BYTES, len(DATA) - 1])
-def test_of_wrong_bytes_the_last_piece_is_never_given(algorithm: str | None, at: int) -> None:
+def test_the_last_chunk_of_corrupt_data_is_withheld(algorithm: str | None, at: int) -> None:
     upstream = Upstream(flipped(DATA, at))
     body = read_whole(upstream, REF, len(DATA), md5(DATA), checksum(algorithm, DATA) if algorithm else None)
     given = bytearray()
@@ -75,31 +75,31 @@ def test_of_wrong_bytes_the_last_piece_is_never_given(algorithm: str | None, at:
     assert len(given) < len(DATA)
 
 
-def test_wrong_bytes_that_fit_in_a_chunk_are_found_before_anything_is_answered() -> None:
+def test_corrupt_data_within_one_chunk_is_detected_before_the_response_starts() -> None:
     with pytest.raises(InternalError):
         read_whole(Upstream(b"wrong"), REF, 5, md5(b"right"), None)
 
 
-def test_a_composite_checksum_says_nothing_of_the_bytes_and_the_etag_does() -> None:
+def test_data_with_a_composite_checksum_is_verified_by_its_etag() -> None:
     composite = Checksum("SHA256", "abc=-3", digests.COMPOSITE)
     with pytest.raises(InternalError):
         read_whole(Upstream(b"wrong"), REF, 5, md5(b"right"), composite)
     assert read_whole(Upstream(b"right"), REF, 5, md5(b"right"), composite) == b"right"
 
 
-def test_without_anything_to_compare_with_the_body_is_passed_on() -> None:
+def test_a_body_without_a_usable_digest_is_returned_unverified() -> None:
     body = read_whole(Upstream(DATA), REF, len(DATA), f"{md5(DATA)}-2", None)
     assert not isinstance(body, VerifyingReader)
     assert b"".join(content.chunks(body)) == DATA
 
 
-def test_a_backend_of_our_own_is_not_asked_twice() -> None:
+def test_reads_from_a_trusted_backend_are_not_verified() -> None:
     upstream = Upstream(b"wrong")
     upstream.verifies_reads = False
     assert b"".join(content.chunks(read_whole(upstream, REF, 5, md5(b"right"), None))) == b"wrong"
 
 
-def test_closing_early_closes_the_body_below() -> None:
+def test_closing_early_closes_the_underlying_body() -> None:
     upstream = Upstream(DATA)
     pieces = content.chunks(read_whole(upstream, REF, len(DATA), md5(DATA), None))
     next(pieces)

@@ -22,7 +22,7 @@ def write(world: World) -> Version:
     return current(world)
 
 
-def test_an_acl_meant_for_the_object_before_does_not_open_its_successor() -> None:
+def test_an_acl_for_an_overwritten_object_is_not_applied_to_its_successor() -> None:
     world = World()
     meant = write(world)
     write(world)
@@ -32,7 +32,7 @@ def test_an_acl_meant_for_the_object_before_does_not_open_its_successor() -> Non
     assert current(world).acl is None
 
 
-def test_tags_meant_for_the_object_before_do_not_stick_to_its_successor() -> None:
+def test_tags_for_an_overwritten_object_are_not_applied_to_its_successor() -> None:
     world = World()
     meant = write(world)
     write(world)
@@ -40,7 +40,7 @@ def test_tags_meant_for_the_object_before_do_not_stick_to_its_successor() -> Non
     assert current(world).tags == ()
 
 
-def test_a_version_that_is_no_longer_current_is_still_the_one_meant() -> None:
+def test_tags_are_applied_to_the_intended_version_after_it_becomes_noncurrent() -> None:
     world = World()
     world.metadata.set_versioning(BUCKET, Versioning.ENABLED, world.op())
     meant = write(world)
@@ -52,7 +52,7 @@ def test_a_version_that_is_no_longer_current_is_still_the_one_meant() -> None:
     assert changed.tags == (("a", "b"),)
 
 
-def test_a_version_that_is_gone_took_the_change_with_it() -> None:
+def test_tagging_a_deleted_version_has_no_effect() -> None:
     world = World()
     meant = write(world)
     world.delete("k")
@@ -61,7 +61,7 @@ def test_a_version_that_is_gone_took_the_change_with_it() -> None:
 
 
 @pytest.mark.parametrize("stranger", ["b" * 64, ""])
-def test_nobody_gives_an_object_away(stranger: str) -> None:
+def test_an_acl_cannot_change_an_objects_owner(stranger: str) -> None:
     world = World()
     version = write(world)
     with pytest.raises(AccessDenied):

@@ -108,7 +108,7 @@ def blobs(tmp_path: Path) -> Path:
     return tmp_path / "objects"
 
 
-def test_a_fresh_place_is_taken_and_may_be_swept(databases, blobs: Path) -> None:
+def test_a_new_storage_location_is_claimed_and_may_be_swept(databases, blobs: Path) -> None:
     server = Server(databases("a.db"), blobs)
     assert "no record of this storage location" in str(server.rejection())
     assert server.start() is None
@@ -119,7 +119,7 @@ def test_a_fresh_place_is_taken_and_may_be_swept(databases, blobs: Path) -> None
 
 
 @pytest.mark.parametrize("make", [lambda databases: databases("b.db"), lambda databases: MemoryStore()])
-def test_empty_metadata_over_a_filled_place_are_refused(databases, blobs: Path, make) -> None:
+def test_empty_metadata_is_rejected_for_a_location_with_blobs(databases, blobs: Path, make) -> None:
     first = Server(databases("a.db"), blobs)
     first.start()
     first.put()
@@ -135,7 +135,7 @@ def test_empty_metadata_over_a_filled_place_are_refused(databases, blobs: Path, 
     assert (first.start(), first.rejection()) == (None, None)
 
 
-def test_a_token_takes_a_place_over_and_another_one_lets_its_blobs_go(databases, blobs: Path) -> None:
+def test_one_token_adopts_a_location_and_a_second_allows_deletes(databases, blobs: Path) -> None:
     first = Server(databases("a.db"), blobs)
     first.start()
     first.put()
@@ -158,14 +158,14 @@ def test_a_token_takes_a_place_over_and_another_one_lets_its_blobs_go(databases,
     assert "other metadata has used the location" in str(former.rejection())
 
 
-def test_a_place_of_an_older_version_is_ours_where_its_blobs_are_known(databases, blobs: Path) -> None:
+def test_a_location_without_a_marker_is_claimed_if_a_blob_is_known(databases, blobs: Path) -> None:
     server = Server(databases("a.db"), blobs)
     server.put()
     server.put(is_known=False)
     assert (server.start(), server.rejection()) == (None, None)
 
 
-def test_a_place_of_an_older_version_with_unknown_blobs_only_is_refused(databases, blobs: Path) -> None:
+def test_a_location_without_a_marker_is_rejected_if_no_blob_is_known(databases, blobs: Path) -> None:
     server = Server(databases("a.db"), blobs)
     server.put(is_known=False)
     rejection = server.start()
@@ -174,7 +174,7 @@ def test_a_place_of_an_older_version_with_unknown_blobs_only_is_refused(database
     assert Server(databases("a.db"), blobs, adopt=token_in(rejection)).start() is None
 
 
-def test_a_store_of_small_objects_only_is_served_and_not_swept(databases, blobs: Path) -> None:
+def test_a_store_with_only_inline_objects_and_unknown_blobs_starts_without_deletes(databases, blobs: Path) -> None:
     metadata = databases("a.db")
     server = Server(metadata, blobs)
     server.put(is_known=False)
@@ -183,7 +183,7 @@ def test_a_store_of_small_objects_only_is_served_and_not_swept(databases, blobs:
     assert "refers to none of the blobs" in str(server.rejection())
 
 
-def test_a_missing_place_is_not_an_empty_one(databases, blobs: Path, tmp_path: Path) -> None:
+def test_a_missing_location_is_not_mistaken_for_an_empty_one(databases, blobs: Path, tmp_path: Path) -> None:
     server = Server(databases("a.db"), blobs)
     server.start()
     server.put()
@@ -208,14 +208,14 @@ def test_a_missing_place_is_not_an_empty_one(databases, blobs: Path, tmp_path: P
     assert (fresh.start(), fresh.rejection()) == (None, None)
 
 
-def test_a_place_without_blobs_is_missing_too_unless_the_configuration_names_another(databases, blobs: Path) -> None:
+def test_a_removed_location_without_blobs_is_missing_unless_the_path_changed(databases, blobs: Path) -> None:
     Server(databases("a.db"), blobs).start()
     shutil.rmtree(blobs)
     assert isinstance(Server(databases("a.db"), blobs).start(), PlaceMissing)
     assert Server(databases("a.db"), blobs.with_name("other")).start() is None
 
 
-def test_a_mark_that_was_deleted_is_put_back(databases, blobs: Path) -> None:
+def test_a_deleted_ownership_marker_is_restored(databases, blobs: Path) -> None:
     server = Server(databases("a.db"), blobs)
     server.start()
     server.put()
@@ -229,7 +229,7 @@ def test_a_mark_that_was_deleted_is_put_back(databases, blobs: Path) -> None:
 @pytest.mark.parametrize(
     "text", ["", "{", "[]", '{"place": 1}', '{"place": "a", "store": "b", "session": "c", "format": 2}']
 )
-def test_a_mark_that_cannot_be_read_is_named(databases, blobs: Path, text: str) -> None:
+def test_an_unreadable_ownership_marker_is_named_in_the_advice(databases, blobs: Path, text: str) -> None:
     server = Server(databases("a.db"), blobs)
     server.start()
     server.put()
@@ -239,7 +239,7 @@ def test_a_mark_that_cannot_be_read_is_named(databases, blobs: Path, text: str) 
     assert "identity.json" in rejection.advice
 
 
-def test_a_place_that_was_filled_from_a_backup_is_ours_whoever_had_it_before(databases, blobs: Path) -> None:
+def test_a_location_filled_from_a_backup_is_claimed_despite_a_foreign_marker(databases, blobs: Path) -> None:
     server = Server(databases("a.db"), blobs)
     server.start()
     server.put()
@@ -254,7 +254,9 @@ def test_a_place_that_was_filled_from_a_backup_is_ours_whoever_had_it_before(dat
 
 
 @pytest.mark.parametrize("restarts", [0, 1])
-def test_metadata_restored_from_a_backup_delete_nothing(databases, blobs: Path, tmp_path: Path, restarts: int) -> None:
+def test_metadata_restored_from_a_backup_suspends_deletes(
+    databases, blobs: Path, tmp_path: Path, restarts: int
+) -> None:
     server = Server(databases("a.db"), blobs)
     server.start()
     server.put()
@@ -276,7 +278,9 @@ def test_metadata_restored_from_a_backup_delete_nothing(databases, blobs: Path, 
     assert (settled.start(), settled.rejection()) == (None, None)
 
 
-def test_metadata_from_before_the_first_mark_delete_nothing(databases, blobs: Path, tmp_path: Path) -> None:
+def test_metadata_older_than_the_first_ownership_marker_suspends_deletes(
+    databases, blobs: Path, tmp_path: Path
+) -> None:
     """The server is upgraded, rolled back together with its metadata, and upgraded again."""
     server = Server(databases("a.db"), blobs)
     server.put()
@@ -297,7 +301,7 @@ def test_metadata_from_before_the_first_mark_delete_nothing(databases, blobs: Pa
 # -- two servers -------------------------------------------------------------------------------------------------------
 
 
-def test_two_copies_of_one_database_find_each_other_before_either_deletes(
+def test_two_copies_of_one_database_detect_each_other_before_either_deletes(
     databases, blobs: Path, tmp_path: Path
 ) -> None:
     first = Server(databases("a.db"), blobs, home="one")
@@ -319,7 +323,7 @@ def test_two_copies_of_one_database_find_each_other_before_either_deletes(
     assert "another server" in str(second.rejection())
 
 
-def test_two_fresh_servers_in_one_empty_place_find_each_other(databases, blobs: Path) -> None:
+def test_two_new_servers_on_one_empty_location_detect_each_other(databases, blobs: Path) -> None:
     first, second = Server(databases("a.db"), blobs, home="one"), Server(databases("b.db"), blobs, home="two")
     first.start()
     second.start()
@@ -331,7 +335,7 @@ def test_two_fresh_servers_in_one_empty_place_find_each_other(databases, blobs: 
     assert "another server" in str(second.rejection())
 
 
-def test_a_server_that_moved_to_another_machine_sweeps_after_some_beats(databases, blobs: Path) -> None:
+def test_a_server_moved_to_another_machine_may_delete_after_enough_heartbeats(databases, blobs: Path) -> None:
     Server(databases("a.db"), blobs, home="one").start()
     moved = Server(databases("a.db"), blobs, home="two")
     moved.start()
@@ -340,7 +344,7 @@ def test_a_server_that_moved_to_another_machine_sweeps_after_some_beats(database
     assert moved.rejection() is None
 
 
-def test_what_metadata_in_memory_left_may_go(databases, blobs: Path) -> None:
+def test_blobs_left_by_in_memory_metadata_may_be_deleted(databases, blobs: Path) -> None:
     first = Server(MemoryStore(), blobs)
     first.start()
     first.put()
@@ -386,7 +390,9 @@ SCENES = (over_a_foreign_place, with_metadata_in_memory, with_older_metadata, be
 
 @pytest.mark.parametrize("scene", SCENES)
 @pytest.mark.parametrize("is_trusting", [False, True])
-def test_the_custodian_is_what_saves_the_blob(databases, blobs: Path, tmp_path: Path, scene, is_trusting: bool) -> None:
+def test_a_foreign_blob_survives_the_sweep_only_with_the_ownership_monitor(
+    databases, blobs: Path, tmp_path: Path, scene, is_trusting: bool
+) -> None:
     """The mutant trusts every storage location, so its sweep mistakes the blob for an orphan."""
     server, blob = scene(databases, blobs, tmp_path)
     server.start()
@@ -401,7 +407,7 @@ def test_the_custodian_is_what_saves_the_blob(databases, blobs: Path, tmp_path: 
     assert [each.ref for each in server.storage.scan(1 << 60)] == ([] if is_trusting else [blob])
 
 
-def test_a_backend_under_another_name_is_refused(databases, blobs: Path) -> None:
+def test_a_renamed_backend_is_rejected(databases, blobs: Path) -> None:
     metadata = databases("a.db")
     metadata.remember_backend("cold")
     cold = Server(metadata, blobs, name="cold")

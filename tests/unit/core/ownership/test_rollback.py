@@ -79,7 +79,7 @@ def started(database: Database, blobs: Path, **options: str) -> Server:
     return server
 
 
-def test_a_start_notices_a_restored_dump_until_the_operator_decides(database: Database, blobs: Path) -> None:
+def test_a_restored_dump_suspends_deletes_across_restarts_until_adopted(database: Database, blobs: Path) -> None:
     """Fails if ownership markers carry no counter."""
     server = started(database, blobs)
     server.later(HEARTBEATS_MIN + 1)
@@ -93,7 +93,7 @@ def test_a_start_notices_a_restored_dump_until_the_operator_decides(database: Da
     assert started(database, blobs, adopt=reason.rpartition(" ")[2]).rejection() is None
 
 
-def test_restored_metadata_do_not_catch_up_with_a_place_that_was_away(database: Database, blobs: Path) -> None:
+def test_a_restore_is_detected_when_an_unavailable_location_returns(database: Database, blobs: Path) -> None:
     """Fails if all sessions share one counter."""
     server = started(database, blobs)
     server.put()
@@ -111,7 +111,7 @@ def test_restored_metadata_do_not_catch_up_with_a_place_that_was_away(database: 
     assert "an older copy was restored" in str(server.rejection())
 
 
-def test_running_servers_notice_a_loss_that_no_mark_has_seen(database: Database, blobs: Path) -> None:
+def test_running_servers_detect_a_rollback_that_no_ownership_marker_reveals(database: Database, blobs: Path) -> None:
     """Fails if a permission to delete survives the restore, or if processes do not keep the counter in memory."""
     servers = [started(database, blobs) for _ in range(2)]
     database.dump("replica")
@@ -126,7 +126,7 @@ def test_running_servers_notice_a_loss_that_no_mark_has_seen(database: Database,
     assert WENT_BACK in str(Server(database.connect(), blobs).rejection())
 
 
-def test_a_new_worker_notices_a_restore_by_the_mark(database: Database, blobs: Path) -> None:
+def test_a_new_worker_detects_a_restore_from_the_ownership_marker(database: Database, blobs: Path) -> None:
     """Fails if a heartbeat overwrites the ownership marker without comparing it."""
     server = started(database, blobs)
     database.dump("night")
@@ -152,7 +152,7 @@ def test_a_second_restore_is_noticed_although_its_dump_is_newer(database: Databa
         assert WENT_BACK in str(server.rejection())
 
 
-def test_servers_that_come_and_go_raise_no_alarm(database: Database, blobs: Path) -> None:
+def test_many_server_sessions_cause_no_false_rollback_alarm(database: Database, blobs: Path) -> None:
     """Fails if a session that was evicted to make room for others is mistaken for a lost one."""
     first = started(database, blobs)
     first.monitor.tick()
@@ -166,7 +166,7 @@ def test_servers_that_come_and_go_raise_no_alarm(database: Database, blobs: Path
     assert (first.monitor.is_outdated, first.rejection(), last.rejection()) == (False, None, None)
 
 
-def test_all_processes_together_count_once_a_round(database: Database, blobs: Path) -> None:
+def test_the_counter_advances_once_per_round_across_all_processes(database: Database, blobs: Path) -> None:
     workers = [started(database, blobs).monitor for _ in range(4)]
     counts = []
     for _ in range(5):
@@ -177,7 +177,7 @@ def test_all_processes_together_count_once_a_round(database: Database, blobs: Pa
 
 
 @pytest.mark.parametrize("is_complete", [True, False])
-def test_imported_metadata_may_delete_if_they_know_every_blob(
+def test_imported_metadata_allows_deletes_only_if_it_refers_to_every_blob(
     database: Database, blobs: Path, is_complete: bool
 ) -> None:
     old = started(database, blobs)
@@ -205,7 +205,7 @@ def put(store: MetadataStore, bucket: str, key: str) -> None:
 @pytest.mark.parametrize(
     "use", [lambda store: store.bucket("scratch"), lambda store: put(store, "scratch", "k")], ids=["read", "change"]
 )
-def test_a_remembered_id_does_not_lead_into_another_bucket(database: Database, use) -> None:
+def test_a_cached_bucket_id_does_not_resolve_to_another_bucket_after_a_restore(database: Database, use) -> None:
     """Fails if the name in the bucket's row is not compared."""
     one, other = database.connect(), database.connect()
     scratch = one.create_bucket(NewBucket("scratch", OWNER, "", 0), "1")
@@ -248,7 +248,7 @@ def beside(
 
 @pytest.mark.parametrize("has_blobs", [False, True])
 @pytest.mark.parametrize("is_same_path", [False, True])
-def test_a_disk_of_its_own_is_refused_beside_a_running_server(
+def test_a_separate_disk_is_rejected_while_another_server_is_running(
     database: Database, blobs: Path, has_blobs: bool, is_same_path: bool
 ) -> None:
     """Fails if a starting server does not check for running servers."""
@@ -262,20 +262,18 @@ def test_a_disk_of_its_own_is_refused_beside_a_running_server(
     assert first.rejection() is None
 
 
-def test_a_shared_folder_may_have_another_path_on_each_server(database: Database, blobs: Path) -> None:
+def test_a_shared_directory_may_have_a_different_path_on_each_server(database: Database, blobs: Path) -> None:
     first = started(database, blobs)
     first.put()
     assert beside(first, database, blobs, blobs.with_name("mount")).start() == {}
 
 
-def test_a_server_that_is_alone_may_move_to_another_folder(database: Database, blobs: Path) -> None:
+def test_a_lone_server_may_move_to_another_directory(database: Database, blobs: Path) -> None:
     started(database, blobs)
     assert beside(None, database, blobs.with_name("new"), blobs.with_name("new")).start() == {}
 
 
-def test_a_lost_folder_is_replaced_with_the_token_while_other_servers_wait_for_it(
-    database: Database, blobs: Path
-) -> None:
+def test_the_token_replaces_a_lost_directory_while_another_server_is_running(database: Database, blobs: Path) -> None:
     first = started(database, blobs)
     first.put()
     shutil.rmtree(blobs)

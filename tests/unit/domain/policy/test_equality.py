@@ -37,7 +37,7 @@ class Asked(dict[str, tuple[str, ...]]):
 
 
 @some_policies
-def test_a_policy_says_what_its_text_says(policies: int) -> None:
+def test_compiled_policies_agree_with_the_reference_evaluator(policies: int) -> None:
     random, seen = Random(35), set()
     for _ in range(policies):
         document = random_policies.document(random)
@@ -53,7 +53,7 @@ def test_a_policy_says_what_its_text_says(policies: int) -> None:
 
 
 @some_policies
-def test_many_keys_are_permitted_as_each_is(policies: int) -> None:
+def test_batch_authorisation_agrees_with_authorising_each_key(policies: int) -> None:
     random = Random(35)
     for _ in range(policies):
         documents = {access.POLICY_DOCUMENT: json.dumps(random_policies.document(random))}

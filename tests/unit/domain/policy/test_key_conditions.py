@@ -27,7 +27,7 @@ def spellings(name: str) -> list[str]:
         ("EqualsIgnoreCase", "ARN:AWS:KMS:Payroll"),
     ],
 )
-def test_no_spelling_gets_past_a_condition(test: str, wanted: str) -> None:
+def test_a_condition_gives_the_same_result_for_every_spelling_of_a_key_id(test: str, wanted: str) -> None:
     for name, is_meant in (("payroll", True), ("other", False)):
         for key_id in spellings(name):
             assert holds(f"String{test}", wanted, key_id) is is_meant
@@ -35,11 +35,11 @@ def test_no_spelling_gets_past_a_condition(test: str, wanted: str) -> None:
 
 
 @pytest.mark.parametrize("wanted", ["a*", "t*", "*kms*", "arn:aws:kms:*:*:key/*", "mount/*"])
-def test_a_wildcard_does_not_take_a_prefix_for_the_name(wanted: str) -> None:
+def test_a_wildcard_does_not_match_a_key_ids_prefix_as_its_name(wanted: str) -> None:
     assert not any(holds("StringLike", wanted, key_id) for key_id in spellings("payroll"))
 
 
-def test_arns_of_aws_are_compared_as_they_are() -> None:
+def test_aws_arns_are_compared_without_normalisation() -> None:
     assert holds("StringEquals", AT_AWS, AT_AWS)
     assert holds("ArnLike", "arn:aws:kms:eu-*", AT_AWS)
     assert not holds("StringEquals", "payroll", AT_AWS)

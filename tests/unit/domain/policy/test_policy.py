@@ -117,12 +117,12 @@ def without(name: str) -> dict[str, Any]:
         (document({**ALLOW, "Sid": "x" * POLICY_MAX_BYTES}), "maximum allowed document size"),
     ],
 )
-def test_what_is_not_understood_is_refused(text: str, said: str) -> None:
+def test_an_invalid_policy_is_rejected_with_the_reason(text: str, said: str) -> None:
     with pytest.raises(Malformed, match=said):
         parse(text.encode(), "b", USERS.__contains__)
 
 
-def test_text_that_is_no_utf_8_is_refused() -> None:
+def test_invalid_utf_8_is_rejected() -> None:
     with pytest.raises(Malformed, match="valid JSON"):
         parse(document(ALLOW).encode()[:-1] + b"\xff}", "b", USERS.__contains__)
 
@@ -142,7 +142,7 @@ def test_text_that_is_no_utf_8_is_refused() -> None:
         {"Sid": "one", "Condition": {}},
     ],
 )
-def test_what_is_understood_is_kept_as_it_was_written(changes: dict[str, Any]) -> None:
+def test_a_valid_policy_is_kept_verbatim(changes: dict[str, Any]) -> None:
     text = document({**ALLOW, **changes})
     assert parse(text.encode(), "b", USERS.__contains__) == text
 
@@ -164,7 +164,7 @@ def test_every_action_of_the_server_can_be_named() -> None:
 # -- verdicts ----------------------------------------------------------------------------------------------------
 
 
-def test_a_statement_that_denies_wins_in_any_order() -> None:
+def test_an_explicit_deny_wins_in_any_order() -> None:
     deny = {**ALLOW, "Effect": "Deny", "Resource": "arn:aws:s3:::b/secret/*"}
     for statements in itertools.permutations((ALLOW, deny, ALLOW)):
         assert verdict(*statements, resource="b/k") is Verdict.ALLOWED
@@ -185,7 +185,7 @@ def test_a_statement_that_denies_wins_in_any_order() -> None:
         ({"Service": "logging.s3.amazonaws.com"}, set()),
     ],
 )
-def test_who_is_meant(principal: Any, covered: set[Principal]) -> None:
+def test_each_principal_form_matches_the_expected_callers(principal: Any, covered: set[Principal]) -> None:
     asked = {who: allowed(Principal=principal, who=who) is Verdict.ALLOWED for who in (ANONYMOUS, ALICE, BOB, ROOT)}
     assert {who for who, is_covered in asked.items() if is_covered} == covered
 
@@ -193,7 +193,7 @@ def test_who_is_meant(principal: Any, covered: set[Principal]) -> None:
 @pytest.mark.parametrize(
     "arn", ["arn:aws:iam::123456789012:role/bob", "arn:aws:sts::123456789012:assumed-role/Admin/bob"]
 )
-def test_a_role_in_a_stored_policy_is_nobody(arn: str) -> None:
+def test_a_role_in_a_stored_policy_matches_no_caller(arn: str) -> None:
     """New policies that name a role are rejected."""
     stored = load(document({**ALLOW, "Principal": {"AWS": arn}}))
     assert {stored.verdict(who, "s3:GetObject", "b/k", no_values) for who in (BOB, ROOT, ANONYMOUS)} == {Verdict.SILENT}
@@ -205,7 +205,7 @@ def test_not_principal_denies_everybody_else() -> None:
     assert said == {"alice": Verdict.SILENT, "bob": Verdict.DENIED, "": Verdict.DENIED}
 
 
-def test_not_action_and_not_resource() -> None:
+def test_not_action_and_not_resource_match_everything_except_those_listed() -> None:
     deny = {**without("Action"), "Effect": "Deny", "NotAction": "s3:Get*"}
     assert verdict(deny, action="s3:GetObject") is Verdict.SILENT
     assert verdict(deny, action="s3:PutObject") is Verdict.DENIED
@@ -214,13 +214,13 @@ def test_not_action_and_not_resource() -> None:
     assert verdict(deny, resource="b/k") is Verdict.DENIED
 
 
-def test_actions_in_any_case_and_keys_in_theirs() -> None:
+def test_actions_are_case_insensitive_and_resources_are_case_sensitive() -> None:
     assert allowed(Action="S3:GETOBJECT") is Verdict.ALLOWED
     assert allowed(Resource="arn:aws:s3:::b/K") is Verdict.SILENT
     assert allowed(Action="s3:GetObject?*") is Verdict.SILENT
 
 
-def test_variables_are_values_and_no_wildcards() -> None:
+def test_policy_variables_expand_to_literals_rather_than_wildcards() -> None:
     home = {"Resource": "arn:aws:s3:::b/home/${aws:username}/*"}
     assert allowed(**home, resource="b/home/bob/k", values={"aws:username": "bob"}) is Verdict.ALLOWED
     assert allowed(**home, resource="b/home/alice/k", values={"aws:username": "bob"}) is Verdict.SILENT
@@ -272,7 +272,7 @@ def verdict_on_a_long_request(text: str) -> Verdict:
 
 
 @pytest.mark.parametrize("changes", COSTLY)
-def test_the_longest_policies_answer_a_long_key_and_a_long_header(changes: dict[str, Any]) -> None:
+def test_the_largest_policies_can_be_evaluated_for_a_long_key_and_header(changes: dict[str, Any]) -> None:
     """R-35"""
     text = costly_policy(changes)
     parse(text.encode(), "b", USERS.__contains__)
@@ -280,7 +280,7 @@ def test_the_longest_policies_answer_a_long_key_and_a_long_header(changes: dict[
     assert verdict_on_a_long_request(text) is Verdict.SILENT
 
 
-def test_policies_are_kept_by_their_length(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_policy_cache_evicts_the_least_recently_used_by_total_size(monkeypatch: pytest.MonkeyPatch) -> None:
     """The cache keeps as many of the most recently used policies as fit."""
     texts = [document({**ALLOW, "Sid": f"{number}" * 4_000}) for number in range(6)]
     monkeypatch.setattr(policy_reading, "LOADED_MAX_BYTES", 3 * len(texts[0]))
@@ -317,7 +317,9 @@ def test_policies_are_kept_by_their_length(monkeypatch: pytest.MonkeyPatch) -> N
         ({"Bool": {"aws:Referer": True}}, "true", "false"),
     ],
 )
-def test_operators(condition: dict[str, Any], fits: str, misses: str) -> None:
+def test_condition_operators_handle_matching_other_and_absent_values(
+    condition: dict[str, Any], fits: str, misses: str
+) -> None:
     negates = "Not" in next(iter(condition))
     assert holds(condition, aws__referer=fits)
     assert not holds(condition, aws__referer=misses)
@@ -327,13 +329,13 @@ def test_operators(condition: dict[str, Any], fits: str, misses: str) -> None:
     assert not holds({f"{operator}IfExists": keys}, aws__referer=misses)
 
 
-def test_null_asks_whether_the_key_is_there() -> None:
+def test_the_null_operator_checks_whether_the_key_is_absent() -> None:
     assert holds({"Null": {"s3:x-amz-acl": "true"}})
     assert not holds({"Null": {"s3:x-amz-acl": "true"}}, s3__x_amz_acl="private")
     assert holds({"Null": {"s3:x-amz-acl": False}}, s3__x_amz_acl="private")
 
 
-def test_keys_of_several_values() -> None:
+def test_for_all_values_and_for_any_value_evaluate_multivalued_keys() -> None:
     every = {"ForAllValues:StringEquals": {"s3:RequestObjectTagKeys": ["a", "b"]}}
     some = {"ForAnyValue:StringLike": {"s3:RequestObjectTagKeys": ["a*"]}}
     assert holds(every, s3__requestobjecttagkeys=("a", "b"))
@@ -351,7 +353,7 @@ def test_all_conditions_must_hold() -> None:
         assert not holds(both, **{**values, name: "other"})
 
 
-def test_a_tags_own_name_keeps_its_case() -> None:
+def test_a_tag_name_in_a_condition_key_is_case_sensitive() -> None:
     condition = {"StringEquals": {"S3:ExistingObjectTag/Security": "public"}}
     assert allowed(Condition=condition, values={"s3:existingobjecttag/Security": "public"}) is Verdict.ALLOWED
     assert allowed(Condition=condition, values={"s3:existingobjecttag/security": "public"}) is Verdict.SILENT
@@ -387,5 +389,5 @@ def test_a_tags_own_name_keeps_its_case() -> None:
         ({"Condition": {"StringEquals": {"aws:userid": "x"}}}, False),
     ],
 )
-def test_public_is_what_everybody_may(changes: dict[str, Any], is_public: bool) -> None:
+def test_a_policy_is_public_if_it_allows_unrestricted_principals(changes: dict[str, Any], is_public: bool) -> None:
     assert load(document({**ALLOW, **changes})).is_public == is_public

@@ -73,7 +73,7 @@ def test_keys_that_are_only_checked_stay_as_they_are(service: tuple[Keyspace, Co
 
 
 @pytest.mark.parametrize("fault", ["throw/3/409", "throw/3/412", "throw/3/449", "throw/3/429", "decline/3"])
-def test_a_procedure_that_fails_for_the_moment_is_retried(service: tuple[Keyspace, Control], fault: str) -> None:
+def test_a_transient_procedure_failure_is_retried(service: tuple[Keyspace, Control], fault: str) -> None:
     keyspace, control = service
     scene = Scene(KeyValueStore(keyspace, inline_max_bytes=1))
     bucket = scene.bucket()
@@ -82,7 +82,7 @@ def test_a_procedure_that_fails_for_the_moment_is_retried(service: tuple[Keyspac
     assert scene.current(bucket, "k") is not None
 
 
-def test_a_throttled_request_is_repeated_after_the_pause_that_was_asked_for(service: tuple[Keyspace, Control]) -> None:
+def test_a_throttled_request_is_retried_after_the_requested_delay(service: tuple[Keyspace, Control]) -> None:
     keyspace, control = service
     for call in (
         partial(keyspace.commit, S, Batch({}, {b"key": b"1"})),
@@ -95,13 +95,13 @@ def test_a_throttled_request_is_repeated_after_the_pause_that_was_asked_for(serv
 
 
 @pytest.mark.parametrize("fault", ["throttle/1000/1", "throw/1000/429", "decline/1000"])
-def test_throttling_without_end_is_slow_down(service: tuple[Keyspace, Control], fault: str) -> None:
+def test_persistent_throttling_raises_slow_down(service: tuple[Keyspace, Control], fault: str) -> None:
     keyspace, control = service
     control(fault)
     with pytest.raises(SlowDown):
         keyspace.commit(S, Batch({}, {b"never": b"1"}))
 
 
-def test_a_change_above_the_limit_of_a_request_is_the_clients_error(service: tuple[Keyspace, Control]) -> None:
+def test_a_commit_above_the_request_size_limit_raises_metadata_too_large(service: tuple[Keyspace, Control]) -> None:
     with pytest.raises(MetadataTooLarge):
         service[0].commit(S, Batch({}, {b"large": bytes(1_600_000)}))

@@ -89,7 +89,7 @@ def test_each_commit_happens_once_while_the_database_is_killed(server: Database)
 
 
 @pytest.mark.usefixtures("patient")
-def test_a_database_that_is_away_is_said_at_once_and_used_again(server: Database) -> None:
+def test_an_unavailable_database_is_reported_and_used_again_after_a_restart(server: Database) -> None:
     keyspace = keyspace_of(server)
     keyspace.prepare()
     keyspace.commit(S, Batch({}, {b"a": b"1"}))
@@ -113,7 +113,7 @@ def test_a_database_that_is_away_is_said_at_once_and_used_again(server: Database
 
 @pytest.mark.full
 @pytest.mark.parametrize("server", [Redis, Postgres], indirect=True)
-def test_a_frozen_database_is_not_waited_for_without_end(server: Database) -> None:
+def test_calls_to_a_frozen_database_time_out(server: Database) -> None:
     """The commit is in the database's socket and may still be applied, so it must not be reported as rejected (I9)."""
     with closing(keyspace_of(server)) as writer, closing(keyspace_of(server)) as reader, ThreadPoolExecutor(3) as pool:
         writer.prepare()
@@ -134,7 +134,7 @@ def test_a_frozen_database_is_not_waited_for_without_end(server: Database) -> No
 
 @pytest.mark.parametrize("server", [POSTGRES], indirect=True)
 @pytest.mark.usefixtures("patient")
-def test_requests_one_after_the_other_share_a_connection(server: Database) -> None:
+def test_sequential_requests_share_a_connection(server: Database) -> None:
     with closing(keyspace_of(server)) as keyspace, require_python("psycopg").connect(server.url) as observer:
         keyspace.prepare()
         for number in range(20):
@@ -167,7 +167,7 @@ def test_a_server_starts_while_pg_dump_reads_the_table(server: Database) -> None
 
 @pytest.mark.parametrize("server", [POSTGRES], indirect=True)
 @pytest.mark.usefixtures("patient")
-def test_a_bucket_that_the_statistics_do_not_know_is_not_scanned_for_a_key(server: Database) -> None:
+def test_key_lookups_do_not_scan_a_bucket_missing_from_planner_statistics(server: Database) -> None:
     """The planner assumes that such a bucket is empty until a tenth of the whole table has changed."""
     from bleepstore.metadata.engines.postgres import PostgresKeyspace
 
@@ -192,7 +192,7 @@ def test_a_bucket_that_the_statistics_do_not_know_is_not_scanned_for_a_key(serve
 
 @pytest.mark.parametrize("server", [POSTGRES], indirect=True)
 @pytest.mark.usefixtures("patient")
-def test_a_database_of_any_encoding_works_or_is_refused_by_name(server: Database) -> None:
+def test_a_database_encoding_either_works_or_is_named_in_the_error(server: Database) -> None:
     from bleepstore.metadata.engines.postgres import PostgresKeyspace
 
     def in_database(encoding: str) -> closing[PostgresKeyspace]:
@@ -230,7 +230,7 @@ def test_a_database_of_any_encoding_works_or_is_refused_by_name(server: Database
     indirect=["server"],
 )
 @pytest.mark.usefixtures("patient")
-def test_a_database_that_may_lose_writes_is_refused(
+def test_a_database_that_may_lose_writes_is_rejected(
     server: Database, flags: Sequence[str], why: str, advice: str
 ) -> None:
     server.kill9()
@@ -253,7 +253,7 @@ def test_a_database_that_may_lose_writes_is_refused(
     [("--maxmemory 1gb --maxmemory-policy allkeys-lru", "noeviction"), ("--replicaof 127.0.0.1 {port}", "the primary")],
 )
 @pytest.mark.usefixtures("patient")
-def test_a_redis_that_evicts_or_only_reads_is_refused(server: Database, flags: str, advice: str) -> None:
+def test_an_evicting_or_read_only_redis_is_rejected(server: Database, flags: str, advice: str) -> None:
     server.kill9()
     server.start(*flags.format(port=server.port).split())
     keyspace = keyspace_of(server, requires_persistence=False)

@@ -112,7 +112,7 @@ def test_puts_with_different_counters_do_not_cancel_each_other(table: Table, mon
 
 
 @pytest.mark.parametrize("record", [b"changed", None])
-def test_a_change_of_the_record_fails_the_commits_that_have_read_it(table: Table, record: bytes | None) -> None:
+def test_changing_the_bucket_record_fails_the_commits_that_read_it(table: Table, record: bytes | None) -> None:
     """I3: this applies whichever guard item a commit checks."""
     table.begun(BUCKET).commit()
     late = [table.begun(b"k%d" % number) for number in range(len(guards.GUARDS))]
@@ -133,14 +133,14 @@ def test_a_commit_is_not_acknowledged_if_an_earlier_release_has_changed_the_reco
         late.commit()
 
 
-def test_a_record_of_an_earlier_release_gets_guards_when_two_commits_meet(table: Table) -> None:
+def test_an_earlier_releases_bucket_record_gets_guards_after_a_transaction_conflict(table: Table) -> None:
     table.write_as_earlier_release()
     table.clash()
     assert table.runs_two_at_once()
     assert Transaction(table.keyspace, S).get(BUCKET) == b"old"
 
 
-def test_a_change_of_the_record_pauses_the_guards_that_keep_it_out(table: Table) -> None:
+def test_a_blocked_change_of_the_bucket_record_pauses_the_guards(table: Table) -> None:
     table.begun(BUCKET).commit()
     with table.running(table.begun(b"a").commit), pytest.raises(Conflict):
         table.begun(BUCKET).commit()
@@ -150,7 +150,7 @@ def test_a_change_of_the_record_pauses_the_guards_that_keep_it_out(table: Table)
     assert table.runs_two_at_once()
 
 
-def test_a_pause_whose_writer_has_given_up_ends(table: Table, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_abandoned_guard_pause_expires(table: Table, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(guards, "PAUSE_S", 0)
     table.begun(BUCKET).commit()
     with table.running(table.begun(b"a").commit), pytest.raises(Conflict):
@@ -159,13 +159,13 @@ def test_a_pause_whose_writer_has_given_up_ends(table: Table, monkeypatch: pytes
     assert table.runs_two_at_once()
 
 
-def test_guards_that_a_backup_has_torn_from_their_record_are_written_again(table: Table) -> None:
+def test_a_put_succeeds_when_a_restored_bucket_has_no_guard_items(table: Table) -> None:
     bucket = table.scene.bucket()
     table.keyspace.commit(S, Batch({}, dict.fromkeys(guards.GUARDS)))
     table.scene.put(bucket, "k", inline(b""))
 
 
-def test_settings_that_outgrow_an_item_are_the_clients_error(table: Table) -> None:
+def test_bucket_configuration_over_the_item_size_limit_is_metadata_too_large(table: Table) -> None:
     scene = table.scene
     bucket = scene.bucket()
     scene.store.put_document(bucket, "lifecycle", "x" * 300_000, scene.op())
@@ -175,7 +175,7 @@ def test_settings_that_outgrow_an_item_are_the_clients_error(table: Table) -> No
 
 
 @pytest.mark.parametrize(("keys", "size_bytes"), [(12, 380_000), (101, 1)])
-def test_a_change_that_outgrows_a_transaction_is_the_clients_error(table: Table, keys: int, size_bytes: int) -> None:
+def test_a_commit_over_the_transaction_limits_is_metadata_too_large(table: Table, keys: int, size_bytes: int) -> None:
     with pytest.raises(MetadataTooLarge, match="4 MB in 100 records"):
         table.keyspace.commit(S, Batch({}, {b"k%d" % number: bytes(size_bytes) for number in range(keys)}))
 
@@ -189,7 +189,7 @@ def test_an_import_of_large_policies_stays_within_a_transaction(table: Table) ->
     assert table.scene.store.identity("policy", "p9") == text
 
 
-def test_an_import_names_the_line_that_outgrows_an_item(table: Table) -> None:
+def test_an_import_reports_the_line_that_exceeds_the_item_size_limit(table: Table) -> None:
     source = Scene(MemoryStore())
     source.store.open()
     source.store.put_document(source.bucket(), "lifecycle", "x" * 410_000, source.op())
@@ -206,7 +206,9 @@ def test_a_table_that_is_being_updated_is_used(table: Table) -> None:
 
 
 @pytest.mark.parametrize("status", ["CREATING", "DELETING", "ARCHIVED"])
-def test_a_table_that_is_not_usable_is_named(table: Table, monkeypatch: pytest.MonkeyPatch, status: str) -> None:
+def test_an_unusable_table_is_reported_with_its_status(
+    table: Table, monkeypatch: pytest.MonkeyPatch, status: str
+) -> None:
     monkeypatch.setattr(engine, "CREATION_MAX_S", 0)
     table.control(f"status/{status}")
     with pytest.raises(MetadataUnavailable) as refused:

@@ -39,7 +39,9 @@ ONE = Batch({}, {b"key": b"value"})
 @pytest.mark.parametrize("server", [Postgres], indirect=True)
 class TestPostgres:
     @pytest.mark.parametrize("error", ["EIO", "ENOSPC"])
-    def test_a_commit_that_recovery_replays_is_not_refused(self, server: Database, error: str) -> None:  # noqa: F811
+    def test_a_commit_replayed_by_crash_recovery_is_not_reported_as_rejected(
+        self, server: Database, error: str
+    ) -> None:  # noqa: F811
         """A failed fsync of the log causes a PANIC with code 58030 or 53100, after the commit was written to the log.
 
         Fails if every error other than a lost connection counts as a rejection. The ENOSPC case also fails if the
@@ -78,7 +80,7 @@ class TestPostgres:
 @pytest.mark.full
 @pytest.mark.parametrize("server", [Redis], indirect=True)
 class TestRedis:
-    def test_a_script_that_fails_after_a_write_is_unknown(self, server: Database) -> None:  # noqa: F811
+    def test_a_script_that_fails_after_a_write_has_an_unknown_outcome(self, server: Database) -> None:  # noqa: F811
         """Redis does not roll back the script's earlier writes.
 
         Fails if every error from Redis counts as a rejection, or if the "begun" marker is removed.
@@ -90,7 +92,7 @@ class TestRedis:
             assert keyspace.get(S, b"written") is not None
 
     @pytest.mark.parametrize("setting", ["maxmemory", "min-replicas-to-write"])
-    def test_a_redis_that_takes_no_writes_refuses(self, server: Database, setting: str) -> None:  # noqa: F811
+    def test_commits_are_rejected_when_redis_accepts_no_writes(self, server: Database, setting: str) -> None:  # noqa: F811
         with closing(keyspace_of(server)) as keyspace, require_python(Redis.package).from_url(server.url) as admin:
             admin.config_set(setting, 1)
             with pytest.raises(MetadataUnavailable):
@@ -111,7 +113,9 @@ class TestRqlite:
                 store.migrate()
                 yield Scene(store), proxy
 
-    def test_a_refusal_after_an_attempt_without_answer_is_unknown(self, behind: tuple[Scene, FaultProxy]) -> None:
+    def test_a_rejection_after_a_timed_out_attempt_has_an_unknown_outcome(
+        self, behind: tuple[Scene, FaultProxy]
+    ) -> None:
         """The first attempt may arrive later, when its condition is true. Fails if `is_in_doubt` is ignored."""
         scene, proxy = behind
         bucket, if_absent = scene.bucket(), Condition(if_none_match_any=True)
@@ -122,7 +126,9 @@ class TestRqlite:
         with pytest.raises(PreconditionFailed):
             scene.put(bucket, "k", condition=if_absent)
 
-    def test_an_error_that_proves_no_rollback_is_unknown(self, behind: tuple[Scene, FaultProxy]) -> None:
+    def test_an_error_that_does_not_prove_a_rollback_has_an_unknown_outcome(
+        self, behind: tuple[Scene, FaultProxy]
+    ) -> None:
         """Fails if every error from a statement counts as a rejection."""
         scene, proxy = behind
         bucket = scene.bucket()
@@ -134,7 +140,9 @@ class TestRqlite:
                 scene.put(bucket, "k")
 
 
-def test_a_line_that_cannot_be_taken_back_for_good_is_unknown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_jsonl_append_has_an_unknown_outcome_if_its_rollback_cannot_be_synced(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Fails if the file is truncated without a sync."""
 
     def fail(*_: object) -> None:

@@ -48,7 +48,7 @@ def folder(tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("cut_bytes", [2, 20, 40])
-def test_a_torn_last_line_is_cut_off_and_writing_goes_on(folder: Path, cut_bytes: int) -> None:
+def test_a_torn_last_line_is_truncated_and_writes_continue(folder: Path, cut_bytes: int) -> None:
     """R-02: an incomplete line belongs to a commit that was never acknowledged."""
     (file,) = files(folder)
     os.truncate(file, file.stat().st_size - cut_bytes)
@@ -77,7 +77,7 @@ def test_a_file_that_an_editor_has_saved_loses_nothing(folder: Path, saved: Call
     again.close()
 
 
-def test_damage_before_the_end_is_refused_and_named(folder: Path) -> None:
+def test_a_damaged_line_in_mid_file_prevents_opening_and_is_reported_by_number(folder: Path) -> None:
     (file,) = files(folder)
     lines = file.read_bytes().splitlines(keepends=True)
     lines[1] = lines[1].replace(b"b", b"x", 1)
@@ -89,7 +89,7 @@ def test_damage_before_the_end_is_refused_and_named(folder: Path) -> None:
     assert file.read_bytes() == b"".join(lines)
 
 
-def test_a_second_process_is_refused(folder: Path) -> None:
+def test_a_second_process_cannot_open_the_keyspace(folder: Path) -> None:
     first = opened(folder)
     with pytest.raises(MetadataUnavailable) as refused:
         opened(folder)
@@ -98,7 +98,7 @@ def test_a_second_process_is_refused(folder: Path) -> None:
     opened(folder).close()
 
 
-def test_compaction_keeps_what_is_there_and_drops_the_rest(tmp_path: Path) -> None:
+def test_compaction_keeps_live_values_and_drops_obsolete_ones(tmp_path: Path) -> None:
     keyspace, expected = opened(tmp_path, compact_min_bytes=20_000), {}
     for number in range(600):
         name, value = f"k{number % 7}", os.urandom(100)
@@ -133,7 +133,7 @@ def test_files_stay_in_order_when_the_newest_commits_were_deletions(tmp_path: Pa
 
 
 @pytest.mark.parametrize("left", ["commits-00000000000000000009.jsonl.new", "commits-00000000000000000009.jsonl"])
-def test_what_a_crash_during_a_compaction_leaves_does_no_harm(folder: Path, left: str) -> None:
+def test_files_left_by_an_interrupted_compaction_are_harmless(folder: Path, left: str) -> None:
     (file,) = files(folder)
     os.truncate(file, file.stat().st_size - 2)
     (folder / left).write_bytes(b"" if left.endswith("l") else b'"compacted"\n[1')
@@ -146,7 +146,7 @@ def test_what_a_crash_during_a_compaction_leaves_does_no_harm(folder: Path, left
     keyspace.close()
 
 
-def test_a_check_that_fails_writes_nothing(folder: Path) -> None:
+def test_a_commit_with_a_failed_check_writes_nothing(folder: Path) -> None:
     keyspace = opened(folder)
     before = files(folder)[-1].stat().st_size
     with pytest.raises(Conflict):
@@ -175,7 +175,7 @@ def fill(keyspace: LinesKeyspace) -> set[bytes]:
 
 
 @pytest.mark.full
-def test_a_full_disk_refuses_writes_until_there_is_room(small_disk: Path) -> None:
+def test_writes_are_rejected_on_a_full_disk_until_space_is_freed(small_disk: Path) -> None:
     """R-11: acknowledged writes survive, reads continue, and no restart is needed."""
     keyspace = opened(small_disk / "lines")
     (small_disk / "others").write_bytes(bytes(300_000))

@@ -93,7 +93,7 @@ def behind(service: tuple[str, str]) -> Iterator[tuple[Keyspace, FaultProxy]]:
         keyspace.close()
 
 
-def test_each_commit_happens_once(behind: tuple[Keyspace, FaultProxy]) -> None:
+def test_each_commit_is_applied_exactly_once_despite_lost_replies(behind: tuple[Keyspace, FaultProxy]) -> None:
     keyspace, proxy = behind
     fault = Fault(sometimes(0.2, (swallow, answer(500)), random.Random(1)), method="POST", times=ALWAYS)
     proxy.add(fault)
@@ -109,13 +109,15 @@ def test_each_commit_happens_once(behind: tuple[Keyspace, FaultProxy]) -> None:
     assert fault.met > COMMITS
 
 
-def test_a_service_that_does_not_answer_is_reported(behind: tuple[Keyspace, FaultProxy]) -> None:
+def test_an_unresponsive_service_fails_the_health_check(behind: tuple[Keyspace, FaultProxy]) -> None:
     keyspace, proxy = behind
     proxy.add(Fault(hang, times=ALWAYS))
     assert not keyspace.check().ok
 
 
-def test_a_refusal_after_a_lost_answer_is_not_taken_for_the_outcome(behind: tuple[Keyspace, FaultProxy]) -> None:
+def test_a_commit_succeeds_when_its_reply_is_lost_and_its_retries_are_throttled(
+    behind: tuple[Keyspace, FaultProxy],
+) -> None:
     """I9: the blob of a rejected write is deleted, but this write was applied."""
     keyspace, proxy = behind
     proxy.add(Fault(swallow, method="POST"))
@@ -125,7 +127,7 @@ def test_a_refusal_after_a_lost_answer_is_not_taken_for_the_outcome(behind: tupl
     assert keyspace.get(S, b"once") is not None
 
 
-def test_an_error_that_is_not_listed_is_no_refusal(behind: tuple[Keyspace, FaultProxy]) -> None:
+def test_an_unlisted_error_is_not_treated_as_a_rejection(behind: tuple[Keyspace, FaultProxy]) -> None:
     """I9. Fails on DynamoDB and Firestore if every status below 500 counts as a rejection."""
     keyspace, proxy = behind
     proxy.add(Fault(done_but(*UNLISTED[keyspace.name]), method="POST"))
@@ -133,7 +135,9 @@ def test_an_error_that_is_not_listed_is_no_refusal(behind: tuple[Keyspace, Fault
     assert keyspace.get(S, b"unlisted") is not None
 
 
-def test_a_refusal_of_the_drivers_own_retry_is_not_the_outcome(behind: tuple[Keyspace, FaultProxy]) -> None:
+def test_an_applied_commit_succeeds_even_if_the_drivers_own_retry_is_rejected(
+    behind: tuple[Keyspace, FaultProxy],
+) -> None:
     """I9: the Cosmos DB SDK resends a write after a 503. Fails on Cosmos DB if `_Attempts` is not consulted."""
     keyspace, proxy = behind
     proxy.add(Fault(done_but(503, b"{}"), method="POST"))
@@ -167,7 +171,7 @@ def test_a_throttled_commit_asks_the_client_to_slow_down(behind: tuple[Keyspace,
 
 
 @pytest.mark.full
-def test_a_stream_of_firestore_that_ends_with_an_error_is_not_taken_for_complete() -> None:
+def test_a_firestore_stream_that_ends_with_an_error_is_not_treated_as_complete() -> None:
     broken = b'[{"readTime": "2026-01-01T00:00:00Z"}, {"error": {"code": 503, "status": "UNAVAILABLE"}}]'
     with FaultProxy(f"http://127.0.0.1:{free_port()}") as proxy, closing(firestore(proxy.url)) as keyspace:
         proxy.add(Fault(answer(200, broken, JSON), times=ALWAYS))
@@ -180,7 +184,7 @@ def test_a_stream_of_firestore_that_ends_with_an_error_is_not_taken_for_complete
 
 @pytest.mark.parametrize("refused", ["/db/execute", "/db/query"])
 @pytest.mark.ci
-def test_rqlite_never_calls_a_commit_refused_whose_answer_was_lost(tmp_path: Path, refused: str) -> None:
+def test_rqlite_reports_an_unknown_outcome_when_a_rejection_follows_a_lost_reply(tmp_path: Path, refused: str) -> None:
     with Rqlite.running(tmp_path) as node, FaultProxy(node.url) as proxy:
         scene = Scene(RqliteStore(RqliteClient([proxy.url])))
         scene.store.migrate()

@@ -9,7 +9,7 @@ from tests.contract.metadata.annotations import annotate
 from tests.contract.metadata.scene import Scene, inline
 
 
-def test_a_deleted_bucket_leaves_nothing() -> None:
+def test_annotations_of_a_deleted_bucket_are_cleaned_up() -> None:
     store = MemoryStore()
     store.open()
     scene = Scene(store)

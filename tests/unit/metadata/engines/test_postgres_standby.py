@@ -85,7 +85,7 @@ def cut(port: int) -> None:
                         found.shutdown(socket.SHUT_RDWR)
 
 
-def test_abandoned_commits_count_as_connections_and_reads_go_on(
+def test_abandoned_commits_count_towards_the_connection_limit_and_reads_continue(
     admin: Admin, keyspace: Keyspace, threads: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The second round fails if the first round's PostgreSQL processes still count after they have exited."""
@@ -113,7 +113,7 @@ def test_abandoned_commits_count_as_connections_and_reads_go_on(
         assert keyspace.trouble() == ""
 
 
-def test_another_server_adds_no_commit_to_those_that_wait(
+def test_another_server_rejects_commits_while_one_is_stuck_waiting_for_the_standby(
     server: Database,  # noqa: F811
     admin: Admin,
     keyspace: Keyspace,
@@ -134,7 +134,7 @@ def test_another_server_adds_no_commit_to_those_that_wait(
 
 
 @pytest.mark.parametrize("function", ["pg_cancel_backend", "pg_terminate_backend"])
-def test_a_commit_whose_wait_was_ended_is_acknowledged_only_with_the_standby(
+def test_a_commit_whose_wait_is_interrupted_is_not_acknowledged_without_the_standby(
     admin: Admin, keyspace: Keyspace, threads: ThreadPoolExecutor, function: str
 ) -> None:
     """I9: such a commit is visible on the primary at once, but a failover would lose it."""
@@ -149,7 +149,7 @@ def test_a_commit_whose_wait_was_ended_is_acknowledged_only_with_the_standby(
     assert keyspace.get(S, b"key") is not None
 
 
-def test_a_user_who_may_not_see_the_backends_can_write(admin: Admin) -> None:
+def test_a_user_without_access_to_pg_stat_activity_can_write(admin: Admin) -> None:
     from bleepstore.metadata.engines.postgres import PostgresKeyspace
 
     admin.run("CREATE USER plain; CREATE SCHEMA bleepstore AUTHORIZATION plain")

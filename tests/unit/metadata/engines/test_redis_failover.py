@@ -78,7 +78,7 @@ def keyspace(pair: Pair) -> Iterator[Keyspace]:
 
 @pytest.mark.parametrize("serves_stale", ["yes", "no"])
 @pytest.mark.parametrize("read", ["get", "get_many", "scan"])
-def test_a_read_sees_what_another_server_wrote_to_the_new_primary(
+def test_reads_see_another_servers_writes_to_the_new_primary(
     pair: Pair, keyspace: Keyspace, read: str, serves_stale: str
 ) -> None:
     pair.old.config_set("replica-serve-stale-data", serves_stale)
@@ -89,7 +89,7 @@ def test_a_read_sees_what_another_server_wrote_to_the_new_primary(
         assert getattr(keyspace, read)(S, *arguments) == getattr(other, read)(S, *arguments)
 
 
-def test_the_commit_after_a_refused_one_goes_to_the_new_primary(pair: Pair, keyspace: Keyspace) -> None:
+def test_the_commit_after_a_rejected_one_goes_to_the_new_primary(pair: Pair, keyspace: Keyspace) -> None:
     pair.point_to("new")
     with pytest.raises(MetadataUnavailable):
         keyspace.commit(S, Batch({b"next": None}, {b"next": b"1"}))
@@ -97,12 +97,12 @@ def test_the_commit_after_a_refused_one_goes_to_the_new_primary(pair: Pair, keys
     assert keyspace.check().ok
 
 
-def test_a_server_without_requests_becomes_ready_again(pair: Pair, keyspace: Keyspace) -> None:
+def test_an_idle_server_becomes_ready_again_after_a_failover(pair: Pair, keyspace: Keyspace) -> None:
     pair.point_to("new")
     assert [keyspace.check().ok for _ in range(2)] == [False, True]
 
 
-def test_nothing_is_read_until_the_address_has_moved(pair: Pair, keyspace: Keyspace) -> None:
+def test_reads_fail_until_the_address_points_to_the_new_primary(pair: Pair, keyspace: Keyspace) -> None:
     with pytest.raises(MetadataUnavailable) as refused:
         keyspace.get(S, b"key")
     assert "name the primary" in refused.value.advice

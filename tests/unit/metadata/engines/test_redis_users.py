@@ -46,7 +46,7 @@ def keys_of(keyspace: Keyspace) -> list[bytes]:
     return [key for key, _ in keyspace.scan(S, b"a", b"z", 10)]
 
 
-def test_the_listed_commands_are_enough_also_when_redis_forgets_its_scripts(admin: Any) -> None:
+def test_the_documented_acl_is_sufficient_even_after_a_script_flush(admin: Any) -> None:
     with closing(as_user(admin)) as keyspace:
         keyspace.prepare()
         keyspace.commit(S, Batch({b"a": None}, {b"a": b"1", b"b": b"2"}))
@@ -58,7 +58,7 @@ def test_the_listed_commands_are_enough_also_when_redis_forgets_its_scripts(admi
         assert keyspace.check().ok
 
 
-def test_a_user_that_may_not_write_reads_from_a_replica(admin: Any) -> None:
+def test_a_read_only_user_can_read_from_a_replica(admin: Any) -> None:
     with closing(as_user(admin)) as keyspace:
         keyspace.commit(S, Batch({}, {b"a": b"1"}))
     admin.replicaof("127.0.0.1", free_port())

@@ -49,14 +49,14 @@ def damage(path: Path) -> None:
     path.write_bytes(data)
 
 
-def test_a_commit_that_was_cut_off_is_dropped(crashed: Path) -> None:
+def test_a_truncated_last_commit_is_dropped(crashed: Path) -> None:
     (log,) = crashed.glob("*.log")
     os.truncate(log, log.stat().st_size - 100)
     with closing(opened(crashed)) as keyspace:
         assert [key for key, _ in keyspace.scan(S, b"k", b"l", 1_000)] == KEYS[:-1]
 
 
-def test_a_damaged_log_is_refused_and_left_as_it_is(crashed: Path) -> None:
+def test_a_damaged_log_prevents_opening_and_is_left_unchanged(crashed: Path) -> None:
     (log,) = crashed.glob("*.log")
     damage(log)
     before = log.read_bytes()
@@ -92,7 +92,9 @@ def syncs_with(fault: str) -> Iterator[IO[bytes]]:
 
 
 @pytest.mark.full
-def test_only_reads_of_its_keys_wait_for_a_sync(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_pending_sync_blocks_only_reads_of_the_keys_being_committed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """I8: if the sync held the GIL, this thread could not continue. I9: no reader sees data that is not durable."""
     with closing(opened(tmp_path)) as keyspace, ThreadPoolExecutor(2) as threads:
         keyspace.commit(S, Batch({}, {b"changed": b"old", b"deleted": b"old", b"other": b"old"}))
@@ -117,7 +119,7 @@ def test_only_reads_of_its_keys_wait_for_a_sync(tmp_path: Path, monkeypatch: pyt
 
 
 @pytest.mark.full
-def test_a_commit_whose_sync_failed_is_unknown_and_never_read(tmp_path: Path) -> None:
+def test_a_commit_whose_sync_failed_has_an_unknown_outcome_and_cannot_be_read(tmp_path: Path) -> None:
     keyspace = opened(tmp_path)
     with syncs_with("error=EIO"), pytest.raises(OutcomeUnknown):
         keyspace.commit(S, Batch({}, {b"key": b"value"}))
@@ -127,7 +129,7 @@ def test_a_commit_whose_sync_failed_is_unknown_and_never_read(tmp_path: Path) ->
         keyspace.close()
 
 
-def test_a_write_that_rocksdb_holds_back_is_refused_in_the_end(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_stalled_write_times_out_with_slow_down(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """RocksDB's own write stall would hold the GIL.
 
     The test configures a single table to stop all writes without triggering a compaction.
@@ -146,7 +148,7 @@ def test_a_write_that_rocksdb_holds_back_is_refused_in_the_end(tmp_path: Path, m
 
 
 @pytest.mark.full
-def test_a_command_beside_the_server_is_told_to_stop_it(start_server: StartServer) -> None:
+def test_a_command_run_alongside_the_server_fails_with_advice_to_stop_the_server(start_server: StartServer) -> None:
     require_python("rocksdict")
     server = start_server(environ={"BLEEPSTORE_METADATA_ENGINE": "rocksdb"})
     command = [*server.command()[:3], "sweep", "--data-dir", str(server.data_dir)]

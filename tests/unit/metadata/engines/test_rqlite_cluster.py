@@ -50,7 +50,7 @@ def from_a_follower(cluster: RqliteCluster) -> list[str]:
 
 
 @pytest.mark.parametrize("consistency", ["session", "leader", "linearizable", "strong"])
-def test_a_read_sees_the_write_before_it(cluster: RqliteCluster, consistency: str) -> None:
+def test_a_read_sees_the_preceding_write(cluster: RqliteCluster, consistency: str) -> None:
     store = RqliteStore(RqliteClient(from_a_follower(cluster)), consistency)
     scene = Scene(store)
     scene._numbers = count(secrets.randbits(64))  # the cluster still has the op ids of other scenes
@@ -63,7 +63,7 @@ def test_a_read_sees_the_write_before_it(cluster: RqliteCluster, consistency: st
     store.close()
 
 
-def test_each_commit_happens_once_while_leaders_are_killed(cluster: RqliteCluster) -> None:
+def test_each_commit_is_applied_exactly_once_while_leaders_are_killed(cluster: RqliteCluster) -> None:
     store = RqliteStore(RqliteClient(cluster.urls))
     done, unknown, is_over = [0], [0], threading.Event()
     assert store.put_note("n", "0", None)
@@ -116,7 +116,7 @@ def test_a_commit_goes_to_the_new_leader_if_the_old_one_is_frozen(cluster: Rqlit
         assert store.note("frozen") == "meanwhile"
 
 
-def test_reads_go_on_without_a_write_after_a_node_has_joined_or_left(tmp_path: Path) -> None:
+def test_reads_work_after_a_membership_change_without_an_intervening_write(tmp_path: Path) -> None:
     raft = f"127.0.0.1:{free_port()}"
     first, second = Rqlite(tmp_path, "first", raft), Rqlite(tmp_path, "second")
     with closing(RqliteClient([first.url])) as client:
@@ -143,7 +143,7 @@ def read_past_a_frozen_node(cluster: RqliteCluster, urls: list[str]) -> None:
             assert client.query_nearby([("SELECT 1", {})], is_fresh=False) == [[[1]]]
 
 
-def test_reads_from_the_nearest_node_wait_once_for_one_that_is_frozen(
+def test_reads_wait_only_once_for_a_frozen_nearest_node(
     cluster: RqliteCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     urls, waits_s, send = from_a_follower(cluster), list[float](), RqliteClient._send
@@ -160,7 +160,9 @@ def test_reads_from_the_nearest_node_wait_once_for_one_that_is_frozen(
     assert waits_s == [rqlite_client.NEARBY_MAX_S]
 
 
-def test_one_node_of_three_serves_only_those_who_take_old_rows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_a_quorum_only_eventually_consistent_reads_succeed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(rqlite_client, "NEARBY_MAX_S", PATIENCE_S)
     with RqliteCluster.running(tmp_path) as cluster:
         first = RqliteStore(RqliteClient(cluster.urls))

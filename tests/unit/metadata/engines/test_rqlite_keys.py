@@ -42,7 +42,9 @@ def store_as_released(client: RqliteClient, key: str, sent: str) -> None:
     client.execute([(f"UPDATE {table} SET key = :sent WHERE key = :key", named) for table in ("versions", "uploads")])
 
 
-def test_a_start_makes_such_keys_readable(scene: Scene, client: RqliteClient, caplog: pytest.LogCaptureFixture) -> None:
+def test_migration_recovers_keys_that_were_stored_as_blobs(
+    scene: Scene, client: RqliteClient, caplog: pytest.LogCaptureFixture
+) -> None:
     """Fails if `migrate` does not call `recover_keys`."""
     bucket = scene.bucket(Versioning.ENABLED)
     ids = [scene.put(bucket, "object").version_id for _ in range(2)]
@@ -63,7 +65,7 @@ def test_a_start_makes_such_keys_readable(scene: Scene, client: RqliteClient, ca
     assert {vars(record)["key"] for record in caplog.records} == {"x'ab'", "x''", "x'00'"}
 
 
-def test_an_object_that_has_the_key_already_is_kept(scene: Scene, client: RqliteClient) -> None:
+def test_key_recovery_does_not_overwrite_an_existing_object(scene: Scene, client: RqliteClient) -> None:
     """Servers of both releases write during a rolling upgrade. Fails without the statement's NOT EXISTS."""
     bucket = scene.bucket()
     older, newer = scene.put_blob(bucket, "older"), scene.put_blob(bucket, "x'ab'")
@@ -77,7 +79,7 @@ def test_an_object_that_has_the_key_already_is_kept(scene: Scene, client: Rqlite
     assert not scene.store.verify()
 
 
-def test_a_start_ends_although_such_a_key_comes_back(scene: Scene, client: RqliteClient) -> None:
+def test_key_recovery_terminates_even_if_a_blob_key_keeps_reappearing(scene: Scene, client: RqliteClient) -> None:
     """The trigger simulates a server of the earlier release that keeps writing the key."""
     bucket = scene.bucket()
     scene.put(bucket, "older")

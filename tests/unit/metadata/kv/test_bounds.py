@@ -65,7 +65,7 @@ def test_a_put_needs_one_reservation_however_slow_the_database_is(distant: Dista
     assert distant.reservations == 1
 
 
-def test_an_old_block_is_given_up(distant: Distant) -> None:
+def test_an_expired_block_of_sequence_numbers_is_discarded(distant: Distant) -> None:
     """Otherwise a version could appear at a sequence number that the lifecycle scan cursor has already passed."""
     one, other = process(distant), process(distant)
     bucket = one.bucket()
@@ -75,7 +75,7 @@ def test_an_old_block_is_given_up(distant: Distant) -> None:
     assert one.put(bucket, "third", inline(b"")).sequence > overtaking.sequence
 
 
-def test_a_thread_that_loses_the_race_for_a_block_uses_the_winners(distant: Distant) -> None:
+def test_a_thread_that_loses_the_reservation_race_uses_the_winners_block(distant: Distant) -> None:
     scene = process(distant)
     bucket = scene.bucket()
     distant.meanwhile.append(lambda: scene.put(bucket, "winner", inline(b"")))
@@ -83,7 +83,7 @@ def test_a_thread_that_loses_the_race_for_a_block_uses_the_winners(distant: Dist
     assert distant.reservations == 1
 
 
-def test_a_new_version_follows_the_last_although_a_restore_has_lost_its_reservation(distant: Distant) -> None:
+def test_sequence_numbers_keep_increasing_after_a_restore_loses_the_reservation(distant: Distant) -> None:
     scene = process(distant)
     bucket = scene.bucket()
     old = scene.put(bucket, "k", inline(b""))
@@ -118,7 +118,9 @@ class Raced(MemoryKeyspace):
         ("ticks", lambda store: Ticks(store).count("session")),
     ],
 )
-def test_a_note_that_others_keep_changing_is_slow_down(note: str, change: Callable[[MetadataStore], object]) -> None:
+def test_endless_contention_on_a_system_property_ends_with_slow_down(
+    note: str, change: Callable[[MetadataStore], object]
+) -> None:
     keyspace = Raced(layout.NOTE + note.encode())
     store = process(keyspace).store
     keyspace.rival = lambda: store.put_note(note, f'{{"rival": {keyspace.races}}}', store.note(note))
@@ -126,7 +128,7 @@ def test_a_note_that_others_keep_changing_is_slow_down(note: str, change: Callab
         change(store)
 
 
-def test_an_annotation_that_others_keep_replacing_is_slow_down() -> None:
+def test_reading_a_constantly_replaced_annotation_ends_with_slow_down() -> None:
     keyspace = Raced(layout.PAYLOAD)
     scene = process(keyspace)
     version = put(scene, scene.bucket(), "k")

@@ -80,7 +80,7 @@ def story(scene: Scene) -> Iterator[Action]:
 
 
 @pytest.mark.parametrize("is_applied", [False, True], ids=["before the commit", "after the commit"])
-def test_a_death_at_any_commit_leaves_a_sound_store(is_applied: bool) -> None:
+def test_a_crash_at_any_commit_leaves_the_store_consistent(is_applied: bool) -> None:
     """R-04: the next process repeats the step, and the scenario ends as if no process had died."""
 
     class Mortal(MemoryKeyspace):
@@ -120,7 +120,7 @@ def test_a_death_at_any_commit_leaves_a_sound_store(is_applied: bool) -> None:
             return
 
 
-def test_the_fences_of_a_dead_sweep_are_lifted_when_a_row_has_turned_up_since() -> None:
+def test_a_crashed_sweeps_fences_are_lifted_if_the_blob_is_referenced_again() -> None:
     class Mortal(MemoryKeyspace):
         refuses = b"?"
 
@@ -147,7 +147,7 @@ def test_the_fences_of_a_dead_sweep_are_lifted_when_a_row_has_turned_up_since() 
     assert list(scene.store.verify()) == []
 
 
-def test_an_unknown_outcome_reaches_the_caller_and_nothing_is_taken_back() -> None:
+def test_an_unknown_outcome_reaches_the_caller_and_leaves_the_store_consistent() -> None:
     """I9."""
 
     class Silent(MemoryKeyspace):

@@ -110,7 +110,7 @@ def cuts(run: Callable[[Case], None]) -> None:
 
 @pytest.mark.parametrize("place", ["same bucket", "holder", "new bucket"])
 @pytest.mark.parametrize("kind", ["blob", "manifest"])
-def test_a_copy_within_condemn(place: str, kind: str) -> None:
+def test_content_copied_during_condemn_is_either_published_or_swept(place: str, kind: str) -> None:
     """I3: the content is either published or condemned, never both. Condemned content is swept to completion."""
 
     def run(case: Case) -> None:
@@ -150,7 +150,7 @@ def test_a_copy_within_condemn(place: str, kind: str) -> None:
     cuts(run)
 
 
-def test_a_publish_within_condemn_orphans() -> None:
+def test_a_blob_published_during_condemn_orphans_is_either_published_or_condemned() -> None:
     def run(case: Case) -> None:
         scene, blob = case.scene, case.scene.blob()
         new = scene.new(scene.bucket(), "k", Content(blob=blob))
@@ -164,7 +164,7 @@ def test_a_publish_within_condemn_orphans() -> None:
     cuts(run)
 
 
-def test_condemn_orphans_within_a_publish() -> None:
+def test_condemn_orphans_during_a_publish_condemns_the_blob_only_if_the_publish_fails() -> None:
     def run(case: Case) -> None:
         scene, blob = case.scene, case.scene.blob()
         new = scene.new(scene.bucket(), "k", Content(blob=blob))
@@ -178,7 +178,7 @@ def test_condemn_orphans_within_a_publish() -> None:
     cuts(run)
 
 
-def test_a_part_uploaded_again_within_its_move() -> None:
+def test_uploading_a_part_again_during_its_move_cancels_the_move() -> None:
     """Reads from before and after the upload are inconsistent, so the move is retried and finds a different part."""
 
     def run(case: Case) -> None:
@@ -201,7 +201,7 @@ def test_a_part_uploaded_again_within_its_move() -> None:
     cuts(run)
 
 
-def test_a_publish_within_delete_bucket() -> None:
+def test_a_publish_during_delete_bucket_either_fails_or_prevents_the_deletion() -> None:
     def run(case: Case) -> None:
         scene = case.scene
         bucket = scene.bucket()
@@ -216,7 +216,7 @@ def test_a_publish_within_delete_bucket() -> None:
     cuts(run)
 
 
-def test_delete_bucket_within_a_publish() -> None:
+def test_delete_bucket_during_a_publish_either_fails_or_prevents_the_publish() -> None:
     def run(case: Case) -> None:
         scene = case.scene
         bucket = scene.bucket()
@@ -234,7 +234,7 @@ def test_delete_bucket_within_a_publish() -> None:
 
 
 @pytest.mark.parametrize("was_there", [True, False])
-def test_two_creators_of_one_bucket(was_there: bool) -> None:
+def test_only_one_of_two_concurrent_creations_of_a_bucket_succeeds(was_there: bool) -> None:
     def run(case: Case) -> None:
         scene = case.scene
         if was_there:
@@ -251,7 +251,7 @@ def test_two_creators_of_one_bucket(was_there: bool) -> None:
     cuts(run)
 
 
-def test_two_removals_in_one_history() -> None:
+def test_concurrent_removals_of_two_versions_leave_the_right_current_version() -> None:
     def run(case: Case) -> None:
         scene = case.scene
         bucket = scene.bucket(Versioning.ENABLED)
@@ -271,7 +271,7 @@ def test_two_removals_in_one_history() -> None:
     cuts(run)
 
 
-def test_a_part_within_complete() -> None:
+def test_a_part_uploaded_during_completion_either_fails_or_makes_the_completion_conflict() -> None:
     def run(case: Case) -> None:
         scene = case.scene
         bucket = scene.bucket()
@@ -293,7 +293,7 @@ def test_a_part_within_complete() -> None:
 
 
 @pytest.mark.parametrize("second", ["changes", "publish", "register", "unregister"])
-def test_the_feed_loses_and_repeats_nothing(second: str) -> None:
+def test_the_change_feed_has_no_gaps_or_duplicates_under_concurrent_operations(second: str) -> None:
     def run(case: Case) -> None:
         scene = case.scene
         buckets = [scene.bucket(), scene.bucket()]
@@ -321,7 +321,7 @@ def test_the_feed_loses_and_repeats_nothing(second: str) -> None:
     cuts(run)
 
 
-def test_a_publish_within_register_consumer_is_kept_when_it_came_after() -> None:
+def test_the_feed_has_every_publish_that_follows_a_consumers_registration() -> None:
     def run(case: Case) -> None:
         scene = case.scene
         bucket = scene.bucket()
@@ -338,7 +338,9 @@ def test_a_publish_within_register_consumer_is_kept_when_it_came_after() -> None
 
 @pytest.mark.parametrize("is_patient", [True, False], ids=["at once", "after a long pause"])
 @pytest.mark.parametrize("has_claims", [True, False], ids=["with claims", "first writes"])
-def test_two_buckets_do_not_share_the_last_byte_of_a_user(has_claims: bool, is_patient: bool) -> None:
+def test_only_one_of_two_concurrent_writes_gets_the_last_byte_of_a_users_quota(
+    has_claims: bool, is_patient: bool
+) -> None:
     def run(case: Case) -> None:
         scene, store = case.scene, case.scene.store
         if not is_patient:
@@ -362,7 +364,7 @@ def test_two_buckets_do_not_share_the_last_byte_of_a_user(has_claims: bool, is_p
     cuts(run)
 
 
-def test_a_copy_with_annotations_is_refused_only_if_it_was_not_published() -> None:
+def test_a_copy_with_annotations_is_rejected_only_if_it_was_not_published() -> None:
     """I9: the engine becomes unavailable at each point in turn. The blob of a rejected copy is deleted."""
 
     def go_away() -> None:

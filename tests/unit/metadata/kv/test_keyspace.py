@@ -25,7 +25,7 @@ S = b"scope"
 
 
 @given(TEXTS, TEXTS)
-def test_escaped_texts_keep_order_and_prefixes(one: str, two: str) -> None:
+def test_escaped_strings_preserve_order_and_prefixes(one: str, two: str) -> None:
     """I6."""
     assert (layout.ended(one) < layout.ended(two)) == (one.encode() < two.encode())
     assert layout.ended(one).startswith(layout.text(two)) == one.startswith(two)
@@ -33,7 +33,7 @@ def test_escaped_texts_keep_order_and_prefixes(one: str, two: str) -> None:
 
 
 @given(TEXTS, TEXTS)
-def test_behind_a_prefix_lies_everything_that_does_not_begin_with_it(prefix: str, key: str) -> None:
+def test_a_prefix_range_contains_exactly_the_keys_with_that_prefix(prefix: str, key: str) -> None:
     start = b"c" + layout.text(prefix)
     within = start <= b"c" + layout.ended(key) < layout.prefix_end(start)
     assert within == key.startswith(prefix)
@@ -51,7 +51,7 @@ def test_a_commit_with_a_failed_check_writes_nothing() -> None:
     assert keyspace.get(S, b"c") is None
 
 
-def test_a_token_never_comes_back() -> None:
+def test_tokens_are_never_reused() -> None:
     keyspace, tokens = MemoryKeyspace(), []
     for _ in range(3):
         keyspace.commit(S, Batch({}, {b"a": b"same"}))
@@ -62,7 +62,7 @@ def test_a_token_never_comes_back() -> None:
     assert len(set(tokens)) == 3
 
 
-def test_scopes_are_apart_and_scans_are_bounded() -> None:
+def test_scopes_are_isolated_and_scans_are_bounded() -> None:
     keyspace = MemoryKeyspace()
     for number in range(5):
         keyspace.commit(S, Batch({}, {b"k%d" % number: b""}))
@@ -89,7 +89,7 @@ def test_sorted_keys_stay_sorted_over_many_chunks() -> None:
     assert list(keys.from_(b"")) == []
 
 
-def test_a_change_that_meets_conflicts_without_end_is_slow_down() -> None:
+def test_endless_conflicts_end_with_slow_down() -> None:
     class Contended(MemoryKeyspace):
         commits = 0
 
@@ -127,7 +127,7 @@ def test_a_listing_with_a_delimiter_seeks_over_whole_prefixes(keys: int) -> None
     assert keyspace.rows <= 20 * 8
 
 
-def test_a_new_bucket_does_not_read_the_others() -> None:
+def test_creating_a_bucket_takes_a_constant_number_of_reads() -> None:
     class Watched(MemoryKeyspace):
         reads = 0
 

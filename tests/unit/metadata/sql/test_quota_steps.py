@@ -55,7 +55,7 @@ def test_the_sql_condition_is_the_negation_of_the_python_rule() -> None:
     ],
     ids=["bucket bytes", "bucket objects", "user bytes", "user objects", "both"],
 )
-def test_a_rejected_write_raises_the_error_that_the_python_rule_names(
+def test_a_rejected_write_raises_the_same_error_as_the_python_rule(
     store: SqliteStore, bucket_limits: Limits, user_limits: Limits, blamed: str | None, is_simple: bool
 ) -> None:
     store.put_document(BUCKET, quotas.DOCUMENT, quotas.dump(bucket_limits), "op")

@@ -60,7 +60,7 @@ def test_copies_share_a_payload(store: SqliteStore) -> None:
         ("INSERT INTO annotation_payloads (id, bytes) VALUES (77, 'x')", "the text 77 belongs to no annotation"),
     ],
 )
-def test_fsck_notices_what_is_missing_and_what_is_left(store: SqliteStore, damage: str, problem: str) -> None:
+def test_fsck_reports_missing_and_orphaned_annotation_payloads(store: SqliteStore, damage: str, problem: str) -> None:
     scene = Scene(store)
     bucket = scene.bucket()
     scene.put(bucket, "k")

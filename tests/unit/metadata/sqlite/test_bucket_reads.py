@@ -15,7 +15,7 @@ from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite.scenarios import BUCKET, OWNER
 
 
-def test_a_bucket_that_changes_between_the_two_reads_is_read_with_the_version_again(tmp_path: Path) -> None:
+def test_a_lookup_is_repeated_in_a_transaction_if_the_bucket_changes_between_its_reads(tmp_path: Path) -> None:
     store = SqliteStore.from_path(tmp_path / "metadata.db")
     store.migrate()
     store.open()
@@ -39,7 +39,7 @@ def test_a_bucket_that_changes_between_the_two_reads_is_read_with_the_version_ag
         store.close()
 
 
-def test_a_bucket_not_seen_before_costs_one_statement_more(tmp_path: Path) -> None:
+def test_an_uncached_bucket_costs_one_extra_statement(tmp_path: Path) -> None:
     store = SqliteStore.from_path(tmp_path / "metadata.db")
     store.migrate()
     store.open()

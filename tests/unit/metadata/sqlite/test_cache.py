@@ -62,7 +62,7 @@ def change(generations: GenerationCounters, counter: int) -> None:
     generations.end([counter])
 
 
-def test_what_was_kept_is_found_until_its_key_or_its_bucket_changes(generations: GenerationCounters) -> None:
+def test_an_entry_is_served_until_its_key_or_bucket_changes(generations: GenerationCounters) -> None:
     cache = PointCache(generations, 1 << 20)
     for counter in (counter_of_key(BUCKET, "k"), counter_of_bucket(BUCKET)):
         keep(cache, "k", b"bytes")
@@ -73,7 +73,7 @@ def test_what_was_kept_is_found_until_its_key_or_its_bucket_changes(generations:
     assert cache.size_bytes == 0
 
 
-def test_nothing_counts_while_somebody_commits(generations: GenerationCounters) -> None:
+def test_the_cache_is_bypassed_while_a_commit_to_the_key_is_in_progress(generations: GenerationCounters) -> None:
     cache, counter = PointCache(generations, 1 << 20), counter_of_key(BUCKET, "k")
     keep(cache, "k")
     generations.begin([counter])
@@ -86,7 +86,7 @@ def test_nothing_counts_while_somebody_commits(generations: GenerationCounters) 
     assert cache.get(BUCKET, "k", inline=True) is not None
 
 
-def test_a_read_that_began_before_a_change_is_not_kept_behind_it(generations: GenerationCounters) -> None:
+def test_a_read_that_began_before_a_change_is_not_cached(generations: GenerationCounters) -> None:
     cache = PointCache(generations, 1 << 20)
     stamp = cache.stamp(BUCKET, "k")
     change(generations, counter_of_key(BUCKET, "k"))
@@ -94,7 +94,7 @@ def test_a_read_that_began_before_a_change_is_not_kept_behind_it(generations: Ge
     assert cache.get(BUCKET, "k", inline=True) is None
 
 
-def test_the_next_change_mends_the_slot_that_a_dead_writer_left(generations: GenerationCounters) -> None:
+def test_the_next_change_repairs_a_generation_counter_left_by_a_crashed_writer(generations: GenerationCounters) -> None:
     cache, counter = PointCache(generations, 1 << 20), counter_of_key(BUCKET, "k")
     generations.begin([counter])
     change(generations, counter)
@@ -102,7 +102,7 @@ def test_the_next_change_mends_the_slot_that_a_dead_writer_left(generations: Gen
     assert cache.get(BUCKET, "k", inline=True) is not None
 
 
-def test_a_cache_keeps_to_its_bound_and_forgets_what_was_not_asked_for(generations: GenerationCounters) -> None:
+def test_the_cache_stays_within_its_size_limit_by_evicting_unused_entries(generations: GenerationCounters) -> None:
     cache = PointCache(generations, 20 * (ENTRY_BYTES + 100))
     for number in range(30):
         keep(cache, f"k{number}", bytes(100))
@@ -114,14 +114,16 @@ def test_a_cache_keeps_to_its_bound_and_forgets_what_was_not_asked_for(generatio
     assert cache.get(BUCKET, "large", inline=True) is None
 
 
-def test_an_entry_without_its_bytes_serves_only_who_needs_none(generations: GenerationCounters) -> None:
+def test_an_entry_without_its_inline_body_serves_only_metadata_lookups(generations: GenerationCounters) -> None:
     cache = PointCache(generations, 1 << 20)
     cache.keep(BUCKET, "k", found("k", None), cache.stamp(BUCKET, "k"), inline=False)
     assert cache.get(BUCKET, "k", inline=True) is None
     assert cache.get(BUCKET, "k", inline=False) is not None
 
 
-def test_processes_share_one_map(generations: GenerationCounters, tmp_path: Path) -> None:
+def test_processes_share_one_preallocated_file_of_generation_counters(
+    generations: GenerationCounters, tmp_path: Path
+) -> None:
     cache = PointCache(generations, 1 << 20)
     keep(cache, "k")
     other = GenerationCounters(str(tmp_path / "db"))
@@ -133,7 +135,7 @@ def test_processes_share_one_map(generations: GenerationCounters, tmp_path: Path
 
 
 @pytest.mark.parametrize("module", [buckets, changes, garbage, objects, uploads])
-def test_every_kind_of_change_is_known_to_the_slots(module: ModuleType) -> None:
+def test_every_mutation_kind_is_classified_for_cache_invalidation(module: ModuleType) -> None:
     kinds = {each.kind for each in vars(module).values() if isinstance(each, Mutation) and each.kind}
     assert kinds <= KINDS_OF_KEYS | KINDS_OF_BUCKETS | OF_UPLOADS
 
@@ -154,7 +156,7 @@ def is_cached(store: SqliteStore, key: str, bucket: str = BUCKET) -> bool:
     return reader._cache.get(bucket, key, inline=True) is not None
 
 
-def test_each_change_of_an_object_or_its_bucket_forgets_it(store: SqliteStore) -> None:
+def test_every_change_to_an_object_or_its_bucket_invalidates_the_entry(store: SqliteStore) -> None:
     store.publish(new_version("k", b"first"), None, "op")
     private = Acl(OWNER, ())
     steps = [
@@ -177,7 +179,7 @@ def test_each_change_of_an_object_or_its_bucket_forgets_it(store: SqliteStore) -
     store.close()
 
 
-def test_a_refused_change_forgets_nothing(store: SqliteStore) -> None:
+def test_a_rejected_change_invalidates_nothing(store: SqliteStore) -> None:
     store.publish(new_version("k", b"first"), None, "op")
     store.look_up(BUCKET, "k", inline=True)
     with pytest.raises(S3Error):
@@ -186,7 +188,7 @@ def test_a_refused_change_forgets_nothing(store: SqliteStore) -> None:
     store.close()
 
 
-def test_a_bucket_of_the_same_name_is_another_one(store: SqliteStore) -> None:
+def test_a_recreated_bucket_is_not_served_from_the_old_buckets_entry(store: SqliteStore) -> None:
     store.create_bucket(NewBucket("again", OWNER, "us-east-1", 1), "op-1")
     first = store.bucket("again")
     assert store.bucket("again") is first
@@ -198,7 +200,7 @@ def test_a_bucket_of_the_same_name_is_another_one(store: SqliteStore) -> None:
     store.close()
 
 
-def test_where_nobody_knows_the_outcome_nothing_is_remembered(tmp_path: Path) -> None:
+def test_an_unknown_outcome_disables_caching_of_the_key_until_its_next_change(tmp_path: Path) -> None:
     """A failed commit leaves its generation counters odd until the key next changes."""
     path = made_store(tmp_path).path
     generations = GenerationCounters(path)

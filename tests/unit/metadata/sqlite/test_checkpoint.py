@@ -58,13 +58,13 @@ def test_the_wal_stays_near_its_bound_however_much_is_written(writer: Writer, pa
     assert wal_bytes(path) < 2 * MIB
 
 
-def test_the_wal_stays_near_its_bound_where_the_library_allows_no_checkpoint_beside_the_writer(path: str) -> None:
+def test_the_wal_stays_near_its_bound_without_background_checkpoints(path: str) -> None:
     with running_writer(path, bounds=BOUNDS, in_background=False) as writer:
         write(writer, 10 * MIB, "k")
         assert wal_bytes(path) < 2 * MIB
 
 
-def test_writes_go_on_while_a_checkpoint_does_and_wait_when_it_lasts(path: str) -> None:
+def test_writes_continue_during_a_checkpoint_but_wait_if_it_falls_behind(path: str) -> None:
     disk = FaultyDisk()
     with running_writer(path, vfs=disk.vfs_name, bounds=BOUNDS) as writer, ThreadPoolExecutor(1) as pool:
         with disk.held():
@@ -79,7 +79,7 @@ def test_writes_go_on_while_a_checkpoint_does_and_wait_when_it_lasts(path: str) 
         write(writer, 4 * MIB, "k")
 
 
-def test_a_checkpoint_that_another_process_does_is_left_to_it(path: str) -> None:
+def test_a_writer_does_not_wait_for_a_checkpoint_in_another_process(path: str) -> None:
     slow = FaultyDisk()
     with running_writer(path, vfs=slow.vfs_name, bounds=BOUNDS) as other, running_writer(path, bounds=BOUNDS) as writer:
         with slow.held():
@@ -94,7 +94,7 @@ def test_a_checkpoint_that_another_process_does_is_left_to_it(path: str) -> None
         assert wal_bytes(path) < BOUNDS.wal_limit_bytes
 
 
-def test_a_checkpoint_that_fails_is_counted_and_the_next_one_works(path: str) -> None:
+def test_a_failing_checkpoint_is_reported_as_unhealthy_until_one_succeeds(path: str) -> None:
     disk = FaultyDisk()
     with running_writer(path, vfs=disk.vfs_name, bounds=replace(BOUNDS, wal_limit_bytes=64 * MIB)) as writer:
         disk.failing["database write"] = apsw.IOError("the disk is broken")
@@ -124,7 +124,7 @@ def test_closing_waits_for_a_checkpoint_under_way(path: str) -> None:
         assert disk.is_going_on()
 
 
-def test_a_reader_that_stays_makes_the_wal_grow_and_then_writes_are_refused(writer: Writer, path: str) -> None:
+def test_a_long_running_reader_grows_the_wal_until_writes_are_rejected(writer: Writer, path: str) -> None:
     reader = apsw.Connection(path)
     reader.execute("BEGIN")
     reader.execute("SELECT count(*) FROM versions").fetchall()
@@ -142,7 +142,7 @@ def test_a_reader_that_stays_makes_the_wal_grow_and_then_writes_are_refused(writ
     reader.close()
 
 
-def test_our_own_long_reads_are_interrupted_at_the_limit(tmp_path: Path) -> None:
+def test_the_stores_long_reads_can_be_interrupted_by_age(tmp_path: Path) -> None:
     store: SqliteStore = made_store(tmp_path)
     store.open()
     assert store._reader is not None
@@ -167,7 +167,7 @@ def test_our_own_long_reads_are_interrupted_at_the_limit(tmp_path: Path) -> None
     store.close()
 
 
-def test_a_page_of_a_listing_keeps_no_snapshot(tmp_path: Path) -> None:
+def test_a_returned_listing_page_holds_no_snapshot_open(tmp_path: Path) -> None:
     store = made_store(tmp_path)
     store.open()
     for number in range(10):
@@ -185,7 +185,7 @@ def test_a_page_of_a_listing_keeps_no_snapshot(tmp_path: Path) -> None:
     store.close()
 
 
-def test_restart_is_tried_at_most_once_a_second(path: str) -> None:
+def test_a_wal_restart_is_attempted_at_most_once_a_second(path: str) -> None:
     now = [100.0]
     keeper = checkpoint.WalKeeper(path, BOUNDS, lambda older_than_s: 0, lambda: now[0])
     tried = []

@@ -75,12 +75,14 @@ def test_a_flipped_bit_anywhere_in_the_file_is_noticed_and_never_served(tmp_path
     assert unnoticed == []
 
 
-def test_an_undamaged_file_has_nothing_to_notice(tmp_path: Path) -> None:
+def test_an_undamaged_file_causes_no_errors(tmp_path: Path) -> None:
     store, bodies = filled(tmp_path)
     assert not is_noticed(store, bodies)
 
 
-def test_a_file_with_checksums_is_not_opened_without_them(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_with_checksums_is_not_opened_without_the_checksum_extension(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Pages written without checksums would appear damaged from then on."""
     store, _ = filled(tmp_path)
     monkeypatch.setattr(apsw, "vfs_names", lambda: ["unix"])
@@ -90,7 +92,7 @@ def test_a_file_with_checksums_is_not_opened_without_them(tmp_path: Path, monkey
             attempt()
 
 
-def test_a_file_made_without_checksums_goes_on_without(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_created_without_checksums_remains_usable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as without:
         without.setattr(checksums, "load", lambda: False)
         store = made_store(tmp_path)

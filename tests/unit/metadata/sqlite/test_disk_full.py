@@ -77,7 +77,7 @@ def remove(store: SqliteStore, key: str) -> None:
 
 
 @pytest.mark.full
-def test_uploads_stop_at_the_reserve_and_go_on_when_there_is_room(small_disk: Path) -> None:
+def test_uploads_stop_at_the_reserve_and_resume_when_space_is_freed(small_disk: Path) -> None:
     """R-11."""
     store = made_store(small_disk)
     store.open()
@@ -99,7 +99,7 @@ def test_uploads_stop_at_the_reserve_and_go_on_when_there_is_room(small_disk: Pa
 
 @pytest.mark.parametrize("reserve", ["auto", 0])
 @pytest.mark.full
-def test_deletes_and_reads_work_on_a_disk_that_somebody_else_has_filled(small_disk: Path, reserve: int | str) -> None:
+def test_deletes_and_reads_work_on_a_disk_filled_by_another_program(small_disk: Path, reserve: int | str) -> None:
     """R-11: deletes use the space reserved by the ballast."""
     store = made_store(small_disk, reserve_bytes=reserve)
     store.open()
@@ -121,7 +121,7 @@ def test_deletes_and_reads_work_on_a_disk_that_somebody_else_has_filled(small_di
     store.close()
 
 
-def test_the_reserve_fits_the_disk() -> None:
+def test_the_reserve_and_wal_limits_scale_with_the_disk_size() -> None:
     """The WAL may use half of the reserve. On a container's small volume, the reserve must leave room for data."""
     gib = 1 << 30
     reserves = {

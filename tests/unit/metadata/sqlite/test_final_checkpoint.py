@@ -28,13 +28,13 @@ def ended(tmp_path: Path) -> SqliteStore:
     return found
 
 
-def test_the_file_alone_has_everything_after_it(ended: SqliteStore, tmp_path: Path) -> None:
+def test_the_database_file_contains_all_data_after_the_final_checkpoint(ended: SqliteStore, tmp_path: Path) -> None:
     ended.settle(PATIENCE_S)
     assert not os.path.exists(f"{ended.path}-wal")
     assert keys_of(SqliteStore(str(shutil.copy(ended.path, tmp_path / "copy.db")))) == KEYS
 
 
-def test_one_that_takes_too_long_leaves_everything_in_the_log(
+def test_a_final_checkpoint_that_times_out_leaves_the_wal_intact(
     ended: SqliteStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     wal = Path(f"{ended.path}-wal").read_bytes()
@@ -45,7 +45,7 @@ def test_one_that_takes_too_long_leaves_everything_in_the_log(
     assert keys_of(ended) == KEYS
 
 
-def test_nothing_is_made_where_there_is_no_database(tmp_path: Path) -> None:
+def test_the_final_checkpoint_creates_no_files_if_there_is_no_database(tmp_path: Path) -> None:
     SqliteStore(str(tmp_path / "metadata.db")).settle(PATIENCE_S)
     assert not list(tmp_path.iterdir())
 

@@ -63,7 +63,7 @@ def files_of(store: SqliteStore) -> dict[str, bytes]:
 
 
 @pytest.mark.parametrize("way_in", ["migrate", "open"])
-def test_a_backup_over_the_database_of_a_killed_server_is_refused_and_left_alone(
+def test_a_backup_copied_next_to_a_leftover_wal_is_rejected_and_left_unchanged(
     victim: SqliteStore, backup: Path, way_in: str
 ) -> None:
     shutil.copy(backup, victim.path)
@@ -75,14 +75,14 @@ def test_a_backup_over_the_database_of_a_killed_server_is_refused_and_left_alone
     assert files_of(victim) == before
 
 
-def test_the_operator_may_have_the_backup(victim: SqliteStore, backup: Path) -> None:
+def test_a_backup_opens_once_the_leftover_wal_is_moved_away(victim: SqliteStore, backup: Path) -> None:
     shutil.copy(backup, victim.path)
     for end in ("-wal", "-shm"):
         os.rename(victim.path + end, f"{victim.path}{end}.away")
     assert keys_of(victim) == {"old"}
 
 
-def test_the_operator_may_have_the_newer_file_back(victim: SqliteStore, backup: Path) -> None:
+def test_putting_the_original_database_back_recovers_all_data(victim: SqliteStore, backup: Path) -> None:
     newer = Path(victim.path).read_bytes()
     shutil.copy(backup, victim.path)
     with pytest.raises(ForeignLog):
@@ -91,7 +91,9 @@ def test_the_operator_may_have_the_newer_file_back(victim: SqliteStore, backup: 
     assert keys_of(victim) == {"old", "new"}
 
 
-def test_a_database_and_its_log_restored_together_need_the_state_file_gone(victim: SqliteStore, tmp_path: Path) -> None:
+def test_a_database_restored_with_its_wal_opens_once_the_state_file_is_deleted(
+    victim: SqliteStore, tmp_path: Path
+) -> None:
     other = made_store(tmp_path / "other")
     other.open()
     publish(other, "other")
@@ -106,7 +108,7 @@ def test_a_database_and_its_log_restored_together_need_the_state_file_gone(victi
     assert keys_of(victim) == {"other"}
 
 
-def test_a_copy_from_before_the_last_checkpoint_of_the_same_run_is_refused(tmp_path: Path) -> None:
+def test_a_copy_from_before_the_last_checkpoint_of_the_same_run_is_rejected(tmp_path: Path) -> None:
     store = made_store(tmp_path / "one")
     store.migrate()
     backup = shutil.copy(store.path, tmp_path / "backup.db")
@@ -122,7 +124,7 @@ def test_a_copy_from_before_the_last_checkpoint_of_the_same_run_is_refused(tmp_p
         victim.migrate()
 
 
-def test_a_copy_with_its_pages_in_another_order_is_refused(tmp_path: Path) -> None:
+def test_a_copy_with_a_different_page_layout_is_rejected(tmp_path: Path) -> None:
     """A copy made by VACUUM INTO is as recent as the log, but the log's pages do not fit its layout."""
     store = made_store(tmp_path / "one")
     store.migrate()
@@ -139,12 +141,12 @@ def test_a_copy_with_its_pages_in_another_order_is_refused(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("text", [b"", b"{", b"[1]", b'{"epoch": 1}', b"\xff" * 2_000])
-def test_a_damaged_state_file_refuses_nothing(victim: SqliteStore, text: bytes) -> None:
+def test_a_damaged_state_file_does_not_prevent_opening(victim: SqliteStore, text: bytes) -> None:
     Path(f"{victim.path}.state").write_bytes(text)
     assert keys_of(victim) == {"old", "new"}
 
 
-def test_rows_are_checked_after_a_kill_and_not_after_an_end_in_good_order(
+def test_rows_are_verified_after_a_kill_but_not_after_a_clean_shutdown(
     victim: SqliteStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     victim.migrate()
@@ -163,7 +165,7 @@ def test_rows_are_checked_after_a_kill_and_not_after_an_end_in_good_order(
     assert not is_due(victim)
 
 
-def test_a_backup_in_place_of_the_database_is_checked(victim: SqliteStore, backup: Path) -> None:
+def test_replacing_the_database_with_a_backup_schedules_a_verification(victim: SqliteStore, backup: Path) -> None:
     victim.migrate()
     assert is_due(victim)
     victim.open()

@@ -87,7 +87,7 @@ def keys_in(store: SqliteStore) -> list[str]:
     return [version.key for version in store.scan_versions(0, 10_000)]
 
 
-def test_requests_that_wait_together_are_synced_once(store: SqliteStore, disk: FaultyDisk) -> None:
+def test_requests_in_one_group_share_a_single_sync(store: SqliteStore, disk: FaultyDisk) -> None:
     with running_writer(store.path, vfs=disk.vfs_name) as writer:
         writer.submit(put("first"))
         before = disk.syncs
@@ -97,7 +97,7 @@ def test_requests_that_wait_together_are_synced_once(store: SqliteStore, disk: F
     assert len(keys_in(store)) == 41
 
 
-def test_a_refusal_undoes_its_own_request_and_no_neighbour(store: SqliteStore) -> None:
+def test_a_rejection_rolls_back_only_its_own_request(store: SqliteStore) -> None:
     requests = [put("a"), put("a", only_new=True), put("b"), put("a", only_new=True), put("c")]
     with running_writer(store.path) as writer:
         answers = as_one_group(store.path, writer, requests)
@@ -105,7 +105,7 @@ def test_a_refusal_undoes_its_own_request_and_no_neighbour(store: SqliteStore) -
     assert sorted(keys_in(store)) == ["a", "b", "c"]
 
 
-def test_a_statement_that_breaks_in_the_middle_undoes_its_own_request_only(store: SqliteStore) -> None:
+def test_a_failing_statement_rolls_back_only_its_own_request(store: SqliteStore) -> None:
     good = put("a")
     broken = Mutation(
         "publish", good.mutation.plan, (*good.mutation.steps, Step("INSERT INTO versions (sequence) VALUES (NULL)"))
@@ -118,7 +118,7 @@ def test_a_statement_that_breaks_in_the_middle_undoes_its_own_request_only(store
     assert store.verify() == []
 
 
-def test_a_value_that_cannot_be_bound_is_its_submitters_problem_alone(store: SqliteStore) -> None:
+def test_a_value_that_cannot_be_bound_fails_only_its_own_request(store: SqliteStore) -> None:
     request = put("a")
     request.params["size_bytes"] = 1 << 70
     with running_writer(store.path) as writer:
@@ -142,7 +142,9 @@ def test_a_request_that_ends_the_transaction_fails_its_whole_group_and_nothing_i
     assert keys_in(store) == ["c"]
 
 
-def test_a_failed_sync_at_commit_is_unknown_to_the_whole_group(store: SqliteStore, disk: FaultyDisk) -> None:
+def test_a_failed_sync_at_commit_is_an_unknown_outcome_for_the_whole_group(
+    store: SqliteStore, disk: FaultyDisk
+) -> None:
     """I9."""
     with running_writer(store.path, vfs=disk.vfs_name) as writer:
         writer.submit(put("before"))
@@ -157,7 +159,7 @@ def test_a_failed_sync_at_commit_is_unknown_to_the_whole_group(store: SqliteStor
     assert store.verify() == []
 
 
-def test_a_full_disk_at_commit_is_refused_with_slow_down(store: SqliteStore, disk: FaultyDisk) -> None:
+def test_a_full_disk_at_commit_is_rejected_with_slow_down(store: SqliteStore, disk: FaultyDisk) -> None:
     """R-11: the page that marks the commit was not written."""
     with running_writer(store.path, vfs=disk.vfs_name) as writer:
         writer.submit(put("before"))
@@ -169,7 +171,7 @@ def test_a_full_disk_at_commit_is_refused_with_slow_down(store: SqliteStore, dis
     assert sorted(keys_in(store)) == ["after", "before"]
 
 
-def test_a_database_that_another_program_holds_is_refused_and_then_served(
+def test_writes_get_slow_down_until_another_program_releases_its_lock(
     store: SqliteStore, still_writer_clock: SimpleNamespace
 ) -> None:
     """A failed BEGIN is a rejection, not an unknown outcome."""
@@ -186,7 +188,7 @@ def test_a_database_that_another_program_holds_is_refused_and_then_served(
     assert keys_in(store) == ["a"]
 
 
-def test_a_group_over_its_bound_in_bytes_is_committed_in_pieces(store: SqliteStore, disk: FaultyDisk) -> None:
+def test_a_group_over_the_byte_limit_is_split_into_several_commits(store: SqliteStore, disk: FaultyDisk) -> None:
     body = bytes(100_000)
     count = 3 * writer_module.GROUP_BYTES_MAX // len(body)
     with running_writer(store.path, vfs=disk.vfs_name) as writer:
@@ -208,9 +210,7 @@ def test_a_delete_that_changes_nothing_writes_nothing(tmp_path: Path, disk: Faul
         assert disk.syncs == before
 
 
-def test_without_syncs_of_commits_one_follows_what_bytes_are_deleted_after(
-    store: SqliteStore, disk: FaultyDisk
-) -> None:
+def test_condemning_content_is_synced_even_with_synchronous_normal(store: SqliteStore, disk: FaultyDisk) -> None:
     """I4: even with `synchronous: normal`, the row that replaced a blob is on disk before the blob is deleted."""
     with running_writer(store.path, vfs=disk.vfs_name, synchronous="normal") as writer:
         writer.submit(put("k"))  # the first write syncs the log's header
@@ -222,7 +222,7 @@ def test_without_syncs_of_commits_one_follows_what_bytes_are_deleted_after(
             assert disk.syncs == before + 1
 
 
-def test_bytes_are_not_deleted_after_a_sync_that_failed(store: SqliteStore, disk: FaultyDisk) -> None:
+def test_a_failed_sync_after_condemning_content_is_an_unknown_outcome(store: SqliteStore, disk: FaultyDisk) -> None:
     with running_writer(store.path, vfs=disk.vfs_name, synchronous="normal") as writer:
         disk.failing["sync"] = apsw.IOError("no")
         with pytest.raises(OutcomeUnknown):

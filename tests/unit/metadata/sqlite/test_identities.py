@@ -41,7 +41,7 @@ store.change_identities([IdentityEdit("user", "ann", "{{}}", None)])
 @pytest.mark.parametrize(
     ("step", "when", "left"), [("begin", True, "{}"), ("end", False, None)], ids=["before", "after"]
 )
-def test_users_are_remembered_again_after_a_kill_in_a_commit(
+def test_users_are_cached_again_after_a_kill_during_a_commit(
     tmp_path: Path, step: str, when: bool, left: str | None
 ) -> None:
     store = made_store(tmp_path)

@@ -89,7 +89,7 @@ def write_until_killed(path: str, cycle: int, writes: int, checkpoint_bytes: int
 
 @pytest.mark.parametrize(("cycles", "writes"), [(2, 100), pytest.param(4, 1_000, marks=pytest.mark.full)])
 @pytest.mark.parametrize("checkpoint_bytes", [WAL_CHECKPOINT_BYTES, 65_536], ids=["seldom", "always checkpointing"])
-def test_what_was_acknowledged_survives_the_death_of_its_writers(
+def test_acknowledged_writes_survive_when_the_writers_are_killed(
     checkpoint_bytes: int, cycles: int, writes: int, tmp_path: Path
 ) -> None:
     """R-02: two processes with 8 threads each are killed together while writing, repeatedly, on the same file."""
@@ -108,7 +108,7 @@ def test_what_was_acknowledged_survives_the_death_of_its_writers(
     store.close()
 
 
-def test_a_store_made_before_fork_is_opened_by_each_child(tmp_path: Path) -> None:
+def test_a_store_created_before_a_fork_can_be_opened_by_each_child(tmp_path: Path) -> None:
     """Like the master process, the parent migrates and forks without opening the store.
 
     A connection inherited across the fork would corrupt the file.

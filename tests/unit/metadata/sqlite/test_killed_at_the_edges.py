@@ -30,7 +30,7 @@ STEPS = {
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_a_kill_anywhere_loses_nothing_and_refuses_nothing(tmp_path: Path, step: str) -> None:
+def test_a_kill_during_start_up_or_shutdown_loses_no_data_and_allows_a_restart(tmp_path: Path, step: str) -> None:
     store = made_store(tmp_path / "running")
     store.open()
     publish(store, *KEYS)

@@ -58,7 +58,7 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SqliteStore]:
 
 
 @pytest.mark.parametrize("statement", ["_FLAT_SHOWN_BARE", "_WALK_SHOWN_BARE", "_FLAT_SHOWN", "_WALK_SHOWN"])
-def test_a_page_reads_no_rows_but_of_owners_beside_root(store: SqliteStore, statement: str) -> None:
+def test_a_listing_reads_few_database_pages_when_root_owns_most_objects(store: SqliteStore, statement: str) -> None:
     """Reading every row would cost one database page per key."""
     connection = open_reader(store.path, OTHER_CACHE_KIB)
     delimiter = "/" if "WALK" in statement else ""
@@ -72,7 +72,7 @@ def test_a_page_reads_no_rows_but_of_owners_beside_root(store: SqliteStore, stat
 
 
 @pytest.mark.parametrize("delimiter", ["", "/"])
-def test_a_page_shows_what_the_rows_say(store: SqliteStore, delimiter: str) -> None:
+def test_a_listing_from_the_index_matches_a_listing_from_the_rows(store: SqliteStore, delimiter: str) -> None:
     query = ListQuery(BUCKET, delimiter=delimiter, limit=KEYS + 1)
     whole, brief = store.list_current(query), store.list_current(query, brief=True)
     assert [(row.key, row.etag, row.storage_class, row.owner_id) for row in brief.entries] == [
@@ -82,11 +82,11 @@ def test_a_page_shows_what_the_rows_say(store: SqliteStore, delimiter: str) -> N
     assert len(whole.entries) + len(whole.common_prefixes) >= KEYS * 0.9
 
 
-def test_the_index_knows_root_by_its_id() -> None:
+def test_the_root_id_in_the_index_is_roots_canonical_id() -> None:
     assert canonical_id("root") == ROOT_ID
 
 
-def test_a_key_with_two_current_rows_is_a_problem_that_verify_finds(tmp_path: Path) -> None:
+def test_verify_reports_a_key_with_two_current_rows(tmp_path: Path) -> None:
     """The index of current objects has more columns than the key, so it cannot enforce uniqueness."""
     store = made_store(tmp_path)
     store.open()

@@ -77,13 +77,13 @@ def serve_beside_a_lock(folder: Path, *, held_s: float = 0, reads: int = 0) -> d
         return json.loads(worker.stdout.read())
 
 
-def test_a_lock_stops_writes_and_nothing_else(tmp_path: Path) -> None:
+def test_an_external_lock_delays_writes_but_not_reads(tmp_path: Path) -> None:
     """R-13: the hub serves reads, and writes wait and then succeed."""
     said = serve_beside_a_lock(tmp_path, reads=50)
     assert (said["waiting"], said["objects"], said["healthy"]) == (8, 9, True)
 
 
-def test_a_lock_that_stays_is_answered_with_slow_down_and_readiness_says_so(tmp_path: Path) -> None:
+def test_a_lasting_external_lock_causes_slow_down_and_fails_the_health_check(tmp_path: Path) -> None:
     """R-13. The test shortens the usual wait of ten seconds."""
     store = made_store(tmp_path)
     store.open()

@@ -94,7 +94,7 @@ def test_migrating_again_changes_nothing(tmp_path: Path) -> None:
     assert version(store.path) == SCHEMA_VERSION
 
 
-def test_the_files_settings_are_chosen_when_it_is_made(tmp_path: Path) -> None:
+def test_a_new_database_has_the_expected_file_settings(tmp_path: Path) -> None:
     connection = apsw.Connection(made_store(tmp_path).path)
     settings = {name: connection.execute(f"PRAGMA {name}").get for name in ("page_size", "auto_vacuum", "journal_mode")}
     settings["reserve_bytes"] = connection.reserve_bytes()
@@ -109,7 +109,7 @@ def test_a_file_that_was_never_migrated_is_not_opened(tmp_path: Path) -> None:
         SqliteStore.from_path(path).open()
 
 
-def test_a_file_of_a_newer_program_is_refused_by_open_and_migrate(tmp_path: Path) -> None:
+def test_a_file_from_a_newer_release_is_rejected_by_open_and_migrate(tmp_path: Path) -> None:
     store = made_store(tmp_path)
     connection = apsw.Connection(store.path)
     connection.execute(f"PRAGMA user_version = {SCHEMA_VERSION + 1}")
@@ -119,7 +119,7 @@ def test_a_file_of_a_newer_program_is_refused_by_open_and_migrate(tmp_path: Path
             attempt()
 
 
-def test_a_migration_keeps_what_is_there(tmp_path: Path) -> None:
+def test_a_migration_preserves_existing_data(tmp_path: Path) -> None:
     store = made_store(tmp_path)
     store.open()
     store.publish(new_version("k", b"body"), None, "op")
@@ -132,7 +132,7 @@ def test_a_migration_keeps_what_is_there(tmp_path: Path) -> None:
     connection.close()
 
 
-def test_a_start_waits_for_no_lease_of_a_server_that_was_killed(tmp_path: Path) -> None:
+def test_start_up_clears_the_leases_of_a_killed_server(tmp_path: Path) -> None:
     store = made_store(tmp_path)
     store.open()
     assert store.lease("sweep", "killed", 1, 60_000)
@@ -145,7 +145,7 @@ def test_a_start_waits_for_no_lease_of_a_server_that_was_killed(tmp_path: Path) 
 
 
 @pytest.mark.parametrize("stop_at", [0, 1, 2, 3])
-def test_a_migration_killed_anywhere_is_not_begun_and_is_done_next_time(tmp_path: Path, stop_at: int) -> None:
+def test_a_killed_migration_is_rolled_back_and_succeeds_on_the_next_run(tmp_path: Path, stop_at: int) -> None:
     """This includes the first migration, which creates the file."""
     path = made_store(tmp_path).path
     done = subprocess.run(
@@ -160,7 +160,7 @@ def test_a_migration_killed_anywhere_is_not_begun_and_is_done_next_time(tmp_path
 
 
 @pytest.mark.parametrize("stop_at", [0, 7, len(MIGRATIONS[0]) - 1, len(MIGRATIONS[0])])
-def test_a_creation_killed_anywhere_is_done_next_time(tmp_path: Path, stop_at: int) -> None:
+def test_a_killed_database_creation_succeeds_on_the_next_run(tmp_path: Path, stop_at: int) -> None:
     path = str(tmp_path / "metadata.db")
     code = KILLED.replace("(*migrate.MIGRATIONS, statements)", "migrate.MIGRATIONS").replace(
         "eval(sys.argv[2])", "migrate.MIGRATIONS[0]"
@@ -176,7 +176,7 @@ def test_a_creation_killed_anywhere_is_done_next_time(tmp_path: Path, stop_at: i
     store.close()
 
 
-def test_rows_of_the_first_schema_are_found_by_the_indexes_of_the_second(tmp_path: Path) -> None:
+def test_rows_of_schema_1_are_found_by_the_indexes_of_schema_2(tmp_path: Path) -> None:
     path = str(tmp_path / "metadata.db")
     migrating.migrate(path, MIGRATIONS[:1])
     connection = apsw.Connection(path)
@@ -259,7 +259,7 @@ def is_right(path: str) -> bool:
         store.close()
 
 
-def test_the_index_of_the_third_schema_shows_what_rows_of_the_second_say(tmp_path: Path) -> None:
+def test_the_listing_index_of_schema_3_matches_rows_written_under_schema_2(tmp_path: Path) -> None:
     path = str(tmp_path / "metadata.db")
     made_second(path)
     assert is_right(path)
@@ -268,7 +268,7 @@ def test_the_index_of_the_third_schema_shows_what_rows_of_the_second_say(tmp_pat
 
 @pytest.mark.full
 @pytest.mark.parametrize("kill_after", [1, 100, 250, 400, 550])
-def test_building_an_index_killed_anywhere_is_done_next_time(tmp_path: Path, kill_after: int) -> None:
+def test_a_killed_index_build_succeeds_on_the_next_run(tmp_path: Path, kill_after: int) -> None:
     path = str(tmp_path / "metadata.db")
     made_second(path, rows=20_000)
     done = subprocess.run(
@@ -279,7 +279,7 @@ def test_building_an_index_killed_anywhere_is_done_next_time(tmp_path: Path, kil
     assert is_right(path)
 
 
-def test_what_is_there_is_counted_by_the_fifth_schema(tmp_path: Path) -> None:
+def test_migrating_to_schema_5_counts_existing_objects_towards_usage(tmp_path: Path) -> None:
     path = str(tmp_path / "metadata.db")
     made_second(path)
     migrating.migrate(path, MIGRATIONS[:2])

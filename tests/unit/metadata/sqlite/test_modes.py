@@ -32,7 +32,7 @@ def test_new_files_are_private(tmp_path: Path, directory: int, umask: int, mode:
     assert set(modes.values()) == {mode}, modes
 
 
-def test_files_of_an_older_version_become_private_and_others_stay(tmp_path: Path) -> None:
+def test_existing_database_files_become_private_and_unrelated_files_keep_their_mode(tmp_path: Path) -> None:
     modes_of(tmp_path, 0o022)
     for path in (*tmp_path.iterdir(), tmp_path / "yours.txt"):
         path.touch()
@@ -42,7 +42,7 @@ def test_files_of_an_older_version_become_private_and_others_stay(tmp_path: Path
     assert set(modes.values()) == {0o600}, modes
 
 
-def test_a_directory_that_is_made_is_private(tmp_path: Path) -> None:
+def test_a_new_data_directory_is_private(tmp_path: Path) -> None:
     with umask_of(0o022):
         SqliteStore(str(tmp_path / "data" / "metadata.db")).migrate()
     assert stat.S_IMODE((tmp_path / "data").stat().st_mode) == 0o700

@@ -57,7 +57,7 @@ def move_a_copy_over(path: str) -> None:
 
 @pytest.mark.parametrize("end", FILES)
 @pytest.mark.parametrize("change", [delete, move_a_copy_over])
-def test_no_write_is_acknowledged_and_health_names_the_file(
+def test_a_deleted_or_replaced_file_blocks_writes_and_is_named_by_the_health_check(
     store: SqliteStore, end: str, change: Callable[[str], None]
 ) -> None:
     change(store.path + end)
@@ -70,7 +70,7 @@ def test_no_write_is_acknowledged_and_health_names_the_file(
     assert store.trouble() == health.detail
 
 
-def test_what_lies_elsewhere_in_the_directory_is_nobodys_business(store: SqliteStore, tmp_path: Path) -> None:
+def test_unrelated_files_in_the_directory_are_ignored(store: SqliteStore, tmp_path: Path) -> None:
     (tmp_path / "notes.txt").touch()
     publish(store, "after")
     (tmp_path / "notes.txt").unlink()
@@ -78,7 +78,7 @@ def test_what_lies_elsewhere_in_the_directory_is_nobodys_business(store: SqliteS
     assert store.check().ok
 
 
-def test_a_file_that_is_put_back_is_right_again(store: SqliteStore) -> None:
+def test_writes_resume_when_a_moved_wal_is_put_back(store: SqliteStore) -> None:
     os.rename(f"{store.path}-wal", f"{store.path}-away")
     with pytest.raises(ServiceUnavailable):
         publish(store, "after")
@@ -88,7 +88,9 @@ def test_a_file_that_is_put_back_is_right_again(store: SqliteStore) -> None:
 
 
 @pytest.mark.parametrize("ends", [["-wal"], ["-wal", "-shm"]])
-def test_what_was_in_a_deleted_log_is_saved(store: SqliteStore, tmp_path: Path, ends: list[str]) -> None:
+def test_commits_in_a_deleted_wal_are_saved_to_the_database_file(
+    store: SqliteStore, tmp_path: Path, ends: list[str]
+) -> None:
     for end in ends:
         os.unlink(store.path + end)
     with pytest.raises(ServiceUnavailable):
@@ -100,7 +102,9 @@ def test_what_was_in_a_deleted_log_is_saved(store: SqliteStore, tmp_path: Path, 
     assert keys_after_a_start(str(alone / "metadata.db")) == {"before"}
 
 
-def test_a_backup_that_is_copied_over_the_open_file_stays_as_it_is(store: SqliteStore, tmp_path: Path) -> None:
+def test_a_backup_copied_over_the_open_database_is_detected_and_left_unchanged(
+    store: SqliteStore, tmp_path: Path
+) -> None:
     """The inode stays the same, but the file's contents identify a different database."""
     backup = tmp_path / "backup"
     other = made_store(backup)
@@ -112,7 +116,7 @@ def test_a_backup_that_is_copied_over_the_open_file_stays_as_it_is(store: Sqlite
     assert Path(store.path).read_bytes() == copied
 
 
-def test_a_process_that_comes_later_knows_that_its_files_are_others(store: SqliteStore) -> None:
+def test_a_process_started_after_the_shm_file_was_deleted_also_rejects_writes(store: SqliteStore) -> None:
     """This happens when a new worker replaces a dead one.
 
     The old and new processes would write to the same log without seeing each other.
@@ -128,7 +132,7 @@ def test_a_process_that_comes_later_knows_that_its_files_are_others(store: Sqlit
         late.close()
 
 
-def test_processes_that_come_and_go_do_not_disturb_each_other(store: SqliteStore) -> None:
+def test_opening_and_closing_other_stores_does_not_disturb_an_open_store(store: SqliteStore) -> None:
     for number in range(3):
         with_it = SqliteStore(store.path)
         with_it.open()
@@ -144,7 +148,7 @@ def test_processes_that_come_and_go_do_not_disturb_each_other(store: SqliteStore
     assert keys_after_a_start(store.path) == {"before", *meanwhile, "after"}
 
 
-def test_a_change_between_the_commit_and_its_answer_is_no_success(
+def test_deleting_the_wal_between_commit_and_acknowledgement_is_an_unknown_outcome(
     store: SqliteStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     checks = []
@@ -161,7 +165,7 @@ def test_a_change_between_the_commit_and_its_answer_is_no_success(
         publish(store, "after")
 
 
-def test_two_changes_within_one_tick_of_the_clock_are_seen(store: SqliteStore) -> None:
+def test_a_deletion_that_leaves_the_directorys_mtime_unchanged_is_detected(store: SqliteStore) -> None:
     """Older kernels give both changes the same timestamp."""
     directory = os.path.dirname(store.path)
     publish(store, "after")
@@ -172,7 +176,7 @@ def test_two_changes_within_one_tick_of_the_clock_are_seen(store: SqliteStore) -
         publish(store, "later")
 
 
-def test_looking_at_the_file_leaves_no_descriptors_behind(store: SqliteStore) -> None:
+def test_inspecting_the_database_file_leaks_no_descriptors(store: SqliteStore) -> None:
     """SQLite keeps a descriptor open if closing it would drop its locks, so that descriptor must be reused."""
     open_before = len(os.listdir("/proc/self/fd"))
     state = StateFile(store.path)

@@ -51,7 +51,7 @@ def killed(tmp_path: Path) -> Path:
     return path
 
 
-def test_a_database_that_somebody_has_looked_into_is_used(killed: Path) -> None:
+def test_a_database_stays_usable_after_another_program_has_read_it(killed: Path) -> None:
     with closing(sqlite3.connect(killed)) as other:
         assert other.execute("SELECT count(*) FROM versions").fetchone() == (200,)
     assert not os.path.exists(f"{killed}-wal"), "the other program has put the log into the file"
@@ -59,14 +59,14 @@ def test_a_database_that_somebody_has_looked_into_is_used(killed: Path) -> None:
     assert objects_in(killed) == 200
 
 
-def test_a_copy_that_another_program_made_is_used_in_the_databases_place(killed: Path, tmp_path: Path) -> None:
+def test_a_copy_made_by_another_program_can_replace_the_database(killed: Path, tmp_path: Path) -> None:
     with closing(sqlite3.connect(killed)) as other, closing(sqlite3.connect(tmp_path / "copy")) as copy:
         other.backup(copy)
     os.replace(tmp_path / "copy", killed)
     assert objects_in(killed) == 200
 
 
-def test_a_copy_without_a_history_is_accepted_when_the_operator_says_so(killed: Path, tmp_path: Path) -> None:
+def test_a_copy_without_a_state_file_is_accepted_only_with_renew_checksums(killed: Path, tmp_path: Path) -> None:
     elsewhere = tmp_path / "elsewhere" / "metadata.db"
     elsewhere.parent.mkdir()
     with closing(sqlite3.connect(killed)) as other, closing(sqlite3.connect(elsewhere)) as copy:
@@ -77,7 +77,7 @@ def test_a_copy_without_a_history_is_accepted_when_the_operator_says_so(killed: 
     assert objects_in(elsewhere) == 200
 
 
-def test_damage_is_not_taken_for_another_programs_work(tmp_path: Path) -> None:
+def test_corruption_is_not_mistaken_for_another_programs_writes(tmp_path: Path) -> None:
     """R-15: in a file that was closed cleanly, every page has a valid checksum."""
     store = made_store(tmp_path)
     store.open()

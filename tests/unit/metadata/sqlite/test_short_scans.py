@@ -63,13 +63,13 @@ def page(scans: ShortScans, limit: int) -> list[str] | None:
         return None
 
 
-def test_a_short_page_is_read_at_once_and_a_long_one_is_not(readers: Readers) -> None:
+def test_a_short_listing_runs_on_the_hub_and_a_long_one_is_offloaded(readers: Readers) -> None:
     in_order = sorted(hashlib.md5(b"%d" % number).hexdigest() for number in range(KEYS))
     assert page(ShortScans(readers), 50) == in_order[:50]
     assert page(ShortScans(readers), 1_000) is None
 
 
-def test_after_a_long_one_others_like_it_are_left_to_a_thread_for_a_while(readers: Readers) -> None:
+def test_similar_listings_are_offloaded_for_a_while_after_a_long_one(readers: Readers) -> None:
     clock = Clock()
     scans = ShortScans(readers, clock)
     assert page(scans, 1_000) is None
@@ -78,7 +78,7 @@ def test_after_a_long_one_others_like_it_are_left_to_a_thread_for_a_while(reader
     assert page(scans, 50) is not None
 
 
-def test_one_that_reads_many_pages_of_the_file_is_left_to_a_thread(readers: Readers, path: str) -> None:
+def test_a_listing_that_reads_many_uncached_pages_is_offloaded(readers: Readers, path: str) -> None:
     """The query takes few steps, but a disk may need ten milliseconds for each page."""
     params = {"bucket_id": 1, "end": listing.AFTER_ALL_KEYS}
     assert ShortScans(readers).rows(ROWS, params) is None

@@ -116,7 +116,7 @@ def do_anything(store: SqliteStore, seed: int) -> list[object]:
 
 
 @pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(2, 8))])
-def test_both_ways_leave_the_same_rows_and_give_the_same_answers(tmp_path: Path, seed: int) -> None:
+def test_simple_and_general_writes_produce_the_same_rows_and_results(tmp_path: Path, seed: int) -> None:
     found = []
     for way in (SqliteStore, LongStore):
         store = way(str(tmp_path / way.__name__ / "metadata.db"), now_ms=lambda: 1)
@@ -139,7 +139,7 @@ def removal(key: str) -> RemoveRequest:
     return RemoveRequest(Removal(BUCKET, key, None, "m", OWNER, 1), None, "op")
 
 
-def test_what_goes_the_fast_path(store: SqliteStore) -> None:
+def test_unconditional_writes_are_simple_writes_and_conditional_ones_are_not(store: SqliteStore) -> None:
     with running_writer(store.path) as writer:
         assert isinstance(writer.submit(plain("k")), Published)
         assert isinstance(writer.submit(plain("k")), Published)
@@ -149,7 +149,7 @@ def test_what_goes_the_fast_path(store: SqliteStore) -> None:
         assert isinstance(writer.submit(conditional), Outcome)
 
 
-def test_a_request_that_breaks_on_the_fast_path_undoes_itself_and_no_neighbour(store: SqliteStore) -> None:
+def test_a_failing_simple_write_rolls_back_only_its_own_request(store: SqliteStore) -> None:
     """The request fails on its own row after it has already deleted the row that it replaces."""
     broken = PublishRequest(new_version("a", b"new")._replace(size_bytes=1 << 70), None, "op")
     with running_writer(store.path) as writer:
@@ -165,7 +165,7 @@ def test_a_request_that_breaks_on_the_fast_path_undoes_itself_and_no_neighbour(s
     assert store.verify() == []
 
 
-def test_both_ways_share_a_group_and_its_order(store: SqliteStore) -> None:
+def test_simple_and_general_writes_in_one_group_are_applied_in_queue_order(store: SqliteStore) -> None:
     """Sequence numbers are assigned in queue order, and each request sees the effects of those before it."""
     only_new = [PublishRequest(new_version(key, b"x"), Condition(if_none_match_any=True), "op") for key in "abc"]
     group = [plain("a"), only_new[0], only_new[1], plain("b"), removal("b"), only_new[1], removal("c"), only_new[2]]

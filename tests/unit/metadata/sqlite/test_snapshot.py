@@ -55,7 +55,7 @@ def keys(store: SqliteStore) -> list[str]:
     return [version.key for version in store.scan_versions(0, 100_000)]
 
 
-def test_a_copy_made_under_load_is_of_one_moment(store: SqliteStore, tmp_path: Path) -> None:
+def test_a_copy_made_under_load_is_a_consistent_snapshot(store: SqliteStore, tmp_path: Path) -> None:
     """R-30. The copy has everything published before it began, plus a gap-free prefix of the later writes."""
     for number in range(300):
         publish(store, f"{number:05}")
@@ -90,7 +90,7 @@ def test_a_copy_made_under_load_is_of_one_moment(store: SqliteStore, tmp_path: P
         restored.close()
 
 
-def test_a_copy_names_each_blob_once_and_none_that_may_be_gone(store: SqliteStore, tmp_path: Path) -> None:
+def test_a_copy_lists_each_referenced_blob_once_and_omits_aborted_uploads(store: SqliteStore, tmp_path: Path) -> None:
     publish(store, "one", "b" * 32)
     publish(store, "same", "b" * 32)
     publish(store, "cold", "cold:" + "c" * 32)
@@ -108,7 +108,7 @@ def test_a_copy_names_each_blob_once_and_none_that_may_be_gone(store: SqliteStor
         assert copy.total() == (5, 29)
 
 
-def test_a_copy_that_holds_the_log_for_too_long_is_given_up(store: SqliteStore, tmp_path: Path) -> None:
+def test_a_copy_is_abandoned_when_the_wal_grows_past_its_limit(store: SqliteStore, tmp_path: Path) -> None:
     publish(store, "one")
     written = iter(range(1_000))
 
@@ -156,7 +156,7 @@ def publish_all(store: SqliteStore, keys: Iterable[str], data: bytes) -> None:
         store.publish(NewVersion("bucket", key, f"v{key}", OWNER, 1, len(data), "0" * 32, content), None, f"op-{key}")
 
 
-def test_a_restore_forgets_leases_and_edits_the_notes(store: SqliteStore, tmp_path: Path) -> None:
+def test_a_restore_drops_leases_and_rewrites_system_properties(store: SqliteStore, tmp_path: Path) -> None:
     store.put_note("run", "one", None)
     store.put_note("place", "two", None)
     store.lease("sweep", "a dead server", 1, 1 << 50)
@@ -177,7 +177,7 @@ def test_a_restore_forgets_leases_and_edits_the_notes(store: SqliteStore, tmp_pa
 
 
 @pytest.mark.parametrize("name", ["metadata.db", "metadata.db-wal"])
-def test_a_restore_never_meets_older_data(store: SqliteStore, tmp_path: Path, name: str) -> None:
+def test_a_restore_never_overwrites_an_existing_database_or_wal(store: SqliteStore, tmp_path: Path, name: str) -> None:
     (tmp_path / name).write_bytes(b"of somebody else")
     with store.copy(str(tmp_path / "copy"), nothing) as copy, pytest.raises(ServiceUnavailable, match="exists already"):
         SqliteStore(str(tmp_path / "metadata.db")).restore(copy.pieces(1 << 20))
@@ -193,9 +193,7 @@ def cut(data: bytearray) -> None:
 
 
 @pytest.mark.parametrize("harm", [damage, cut])
-def test_a_damaged_copy_is_not_put_in_place(
-    store: SqliteStore, tmp_path: Path, harm: Callable[[bytearray], None]
-) -> None:
+def test_a_damaged_copy_is_not_restored(store: SqliteStore, tmp_path: Path, harm: Callable[[bytearray], None]) -> None:
     for number in range(100):
         publish(store, f"{number:05}")
     with store.copy(str(tmp_path / "copy"), nothing) as copy:
@@ -206,7 +204,7 @@ def test_a_damaged_copy_is_not_put_in_place(
     assert os.listdir(tmp_path / "restored") == []
 
 
-def test_a_copy_of_an_older_version_is_brought_up_to_date(tmp_path: Path) -> None:
+def test_a_copy_with_an_older_schema_can_be_restored_and_opened(tmp_path: Path) -> None:
     migrate(str(tmp_path / "old.db"), MIGRATIONS[:5])
     SqliteStore(str(tmp_path / "new.db")).restore([(tmp_path / "old.db").read_bytes()])
     restored = opened(tmp_path / "new.db")
@@ -214,7 +212,7 @@ def test_a_copy_of_an_older_version_is_brought_up_to_date(tmp_path: Path) -> Non
     restored.close()
 
 
-def test_a_copy_of_a_newer_version_is_refused(store: SqliteStore, tmp_path: Path) -> None:
+def test_a_copy_with_a_newer_schema_is_rejected(store: SqliteStore, tmp_path: Path) -> None:
     with store.copy(str(tmp_path / "copy"), nothing) as copy:
         (tmp_path / "newer.db").write_bytes(b"".join(copy.pieces(1 << 20)))
     newer = apsw.Connection(str(tmp_path / "newer.db"))
@@ -226,6 +224,6 @@ def test_a_copy_of_a_newer_version_is_refused(store: SqliteStore, tmp_path: Path
     assert not (tmp_path / "restored.db").exists()
 
 
-def test_an_engine_that_cannot_be_copied_says_so(tmp_path: Path) -> None:
+def test_copying_an_unsupported_engine_raises_a_clear_error(tmp_path: Path) -> None:
     with pytest.raises(ServiceUnavailable, match="memory cannot be copied"):
         MemoryStore().copy(str(tmp_path / "copy"), nothing)

@@ -99,7 +99,7 @@ def planner(tmp_path_factory: pytest.TempPathFactory) -> Iterator[apsw.Connectio
     opened.close()
 
 
-def test_there_are_statements() -> None:
+def test_statement_discovery_finds_the_engines_statements() -> None:
     assert len(mutations()) >= 20
     assert len(statements()) >= 80
 
@@ -134,7 +134,7 @@ def _first_row(line: str, name: str) -> bool:
 
 
 @pytest.mark.parametrize("name", sorted(statements()))
-def test_no_statement_does_what_other_engines_cannot(name: str) -> None:
+def test_no_statement_uses_sql_that_other_engines_cannot_support(name: str) -> None:
     text = statements()[name].upper()
     assert not re.search(r"\b(LIKE|GLOB|ROLLBACK|RAISE|REPLACE INTO|INSERT OR|UPDATE OR)\b", text)
 
@@ -168,7 +168,7 @@ def test_prepared_statements_are_never_planned_again(connection: apsw.Connection
         assert not planned
 
 
-def test_every_refusal_of_the_schema_has_its_answer(connection: apsw.Connection) -> None:
+def test_every_constraint_rejection_is_recognised_and_maps_to_an_s3_error(connection: apsw.Connection) -> None:
     for name in REFUSALS:
         with pytest.raises(apsw.ConstraintError) as caught:
             connection.execute("UPDATE plan SET refusal = ?", (name,))
@@ -178,14 +178,14 @@ def test_every_refusal_of_the_schema_has_its_answer(connection: apsw.Connection)
     assert rejection_in("UNIQUE constraint failed: versions.bucket_id, versions.key") is None
 
 
-def test_a_plan_row_has_the_columns_that_steps_ask_for() -> None:
+def test_the_plan_row_has_every_column_that_steps_need() -> None:
     schema = "".join(statement for migration in MIGRATIONS for statement in migration)
     assert all(re.search(rf"\b{column}\b", schema) for column in COLUMNS)
     for mutation in mutations().values():
         assert all(step.needs is None or step.needs in COLUMNS for step in mutation.steps)
 
 
-def test_a_turn_trims_a_bounded_number_of_changes(tmp_path: Path) -> None:
+def test_each_write_transaction_trims_a_bounded_number_of_changes(tmp_path: Path) -> None:
     store = made_store(tmp_path)
     connection = apsw.Connection(store.path)
     connection.execute(
@@ -206,11 +206,11 @@ def test_a_turn_trims_a_bounded_number_of_changes(tmp_path: Path) -> None:
     ("prefix", "expected"),
     [("", None), ("a", "b"), ("a/", "a0"), ("\U0010ffff", None), ("a\U0010ffff", "b"), ("\ud7ff", "\ue000"), ("\x7f", "\x80")],
 )  # fmt: skip
-def test_the_successor_of_a_prefix_is_behind_all_that_begin_with_it(prefix: str, expected: str | None) -> None:
+def test_the_successor_of_a_prefix_sorts_after_every_key_with_that_prefix(prefix: str, expected: str | None) -> None:
     assert successor(prefix) == expected
 
 
-def test_checks_of_the_data_find_what_was_broken(tmp_path: Path) -> None:
+def test_verify_reports_each_kind_of_inconsistency(tmp_path: Path) -> None:
     store = made_store(tmp_path)
     store.open()
     for key in ("a", "b", "c"):

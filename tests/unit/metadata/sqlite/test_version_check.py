@@ -12,7 +12,7 @@ from bleepstore.metadata.sqlite.version_check import check_library, is_safe_for_
 
 
 @pytest.mark.parametrize("version", ["3.40.1", "3.51.2", "3.50.99"])
-def test_several_workers_are_refused_on_a_library_that_may_corrupt_the_wal(version: str) -> None:
+def test_several_workers_are_rejected_on_a_library_that_may_corrupt_the_wal(version: str) -> None:
     """R-12."""
     assert not is_safe_for_multiple_writers(version)
     with pytest.raises(ConfigError, match=rf"2 workers need SQLite 3\.51\.3 or newer, and this is {version}"):
@@ -26,7 +26,7 @@ def test_a_newer_library_serves_any_number_of_workers(version: str) -> None:
     check_library(version, 8)
 
 
-def test_a_library_without_the_statements_that_are_needed_is_refused() -> None:
+def test_a_library_too_old_for_the_required_sql_is_rejected() -> None:
     with pytest.raises(ConfigError, match="too old"):
         check_library("3.34.1", 1)
 
@@ -35,7 +35,7 @@ def test_the_library_that_is_installed_is_safe() -> None:
     assert is_safe_for_multiple_writers(apsw.sqlite_lib_version())
 
 
-def test_the_configured_engine_asks_about_the_library_that_is_loaded(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_engine_limits_workers_by_the_version_of_the_loaded_library(monkeypatch: pytest.MonkeyPatch) -> None:
     """R-12: `workers: auto` falls back to one worker, and an explicit two is rejected."""
     monkeypatch.setattr(apsw, "sqlite_lib_version", lambda: "3.40.1")
     with pytest.raises(ConfigError, match=r"3\.40\.1"):

@@ -49,7 +49,7 @@ def enter(write_lock: FairWriteLock, entered: threading.Event) -> None:
     entered.set()
 
 
-def test_only_one_holds_the_turn(tmp_path: Path) -> None:
+def test_the_write_lock_is_exclusive(tmp_path: Path) -> None:
     path = str(tmp_path / "db")
     one, two = FairWriteLock(path), FairWriteLock(path)
     one.enter()
@@ -65,7 +65,7 @@ def test_only_one_holds_the_turn(tmp_path: Path) -> None:
     one.close()
 
 
-def test_a_turn_ends_with_its_process(tmp_path: Path) -> None:
+def test_the_write_lock_is_released_when_its_process_dies(tmp_path: Path) -> None:
     path = str(tmp_path / "db")
     mine, got = FairWriteLock(path), threading.Event()
     waiting = threading.Thread(target=enter, args=(mine, got))
@@ -78,7 +78,7 @@ def test_a_turn_ends_with_its_process(tmp_path: Path) -> None:
     mine.close()
 
 
-def test_nobody_has_two_turns_in_a_row_while_another_one_waits(tmp_path: Path) -> None:
+def test_a_waiter_gets_the_write_lock_before_the_holder_can_retake_it(tmp_path: Path) -> None:
     """With a single lock, the releasing process would win it again, and a waiter could miss hundreds of rounds."""
     path = str(tmp_path / "db")
 
@@ -99,7 +99,7 @@ def test_nobody_has_two_turns_in_a_row_while_another_one_waits(tmp_path: Path) -
             waiting.join()
 
 
-def test_the_locks_are_not_inherited_by_programs_that_are_started(tmp_path: Path) -> None:
+def test_child_processes_do_not_inherit_the_write_lock(tmp_path: Path) -> None:
     write_lock = FairWriteLock(str(tmp_path / "db"))
     write_lock.enter()
     command = [sys.executable, "-c", "import sys; print(flush=True); sys.stdin.read()"]
@@ -111,7 +111,7 @@ def test_the_locks_are_not_inherited_by_programs_that_are_started(tmp_path: Path
         assert not is_locked(str(tmp_path / "db.turn"))
 
 
-def test_a_stopped_process_that_holds_the_turn_is_named_and_writes_are_refused(tmp_path: Path) -> None:
+def test_a_stopped_lock_holder_is_reported_by_pid_and_writes_get_slow_down(tmp_path: Path) -> None:
     store = made_store(tmp_path)
     store.open()
     with closing(store), stopped_holder(store.path) as holder:

@@ -59,7 +59,7 @@ def value(text: str, series: str) -> float:
     return float(found[1])
 
 
-def test_every_worker_gives_the_sum_of_all() -> None:
+def test_any_worker_reports_the_totals_of_all_workers() -> None:
     text = run("for _ in range(3): reap(worker(lambda: count(4)))\nreap(worker(show))")
     assert value(text, 'bleepstore_s3_operations_total{operation="GetObject",status="200"}') == 12
     assert value(text, 'bleepstore_s3_request_duration_seconds_count{operation="GetObject"}') == 12
@@ -104,7 +104,7 @@ reap(worker(show))
     assert value(text, 'bleepstore_s3_operations_total{operation="GetObject",status="200"}') == 6
 
 
-def test_a_killed_worker_loses_no_count_and_its_successor_counts_on() -> None:
+def test_a_killed_workers_counts_are_kept_and_its_successor_adds_to_them() -> None:
     text = run("for _ in range(10): reap(worker(killed))\nreap(worker(show))")
     assert value(text, 'bleepstore_s3_operations_total{operation="GetObject",status="200"}') == 50
 
@@ -116,12 +116,12 @@ def test_a_worker_is_not_alive_before_it_has_cleared_its_predecessors_gauges() -
     assert run(script).split() == ["0", "1"]
 
 
-def test_workers_that_come_and_go_leave_no_heap_of_files() -> None:
+def test_replacement_workers_reuse_their_predecessors_files() -> None:
     listing = run("for _ in range(10): reap(worker(killed))\nprint(sorted(os.listdir(slots.directory())))\n")
     assert listing.strip() == "['alive', 'buckets', 'slot-0.cells', 'slot-0.lock']"
 
 
-def test_workers_that_live_at_once_count_into_files_of_their_own() -> None:
+def test_concurrent_workers_use_separate_files() -> None:
     text = run(
         "import time\n"
         "gate, opened = os.pipe()\n"
@@ -136,7 +136,7 @@ def test_workers_that_live_at_once_count_into_files_of_their_own() -> None:
     assert value(text, 'bleepstore_s3_operations_total{operation="GetObject",status="200"}') == 9
 
 
-def test_a_dead_servers_directory_is_removed_by_the_next_start_and_a_live_ones_is_not() -> None:
+def test_start_up_removes_a_dead_servers_directory_but_not_a_live_servers() -> None:
     left = Path(run("print(slots.directory())").strip())
     assert left.name.startswith(DIRECTORY_PREFIX)
     kept = run(
@@ -155,7 +155,7 @@ def test_a_reload_keeps_the_directory() -> None:
     assert same.strip() == "True"
 
 
-def test_openmetrics_is_given_to_those_who_ask_for_it() -> None:
+def test_openmetrics_is_returned_when_requested() -> None:
     recorder = Metrics()
     assert recorder.render()[1].startswith("text/plain")
     body, content_type = recorder.render("application/openmetrics-text; version=1.0.0")
@@ -163,7 +163,7 @@ def test_openmetrics_is_given_to_those_who_ask_for_it() -> None:
     assert body.endswith(b"# EOF\n")
 
 
-def test_switched_off_nothing_is_imported_or_made() -> None:
+def test_disabled_metrics_import_no_client_and_create_no_directory() -> None:
     assert isinstance(for_config(load_config({"observability.metrics": "false"}, {})), NoMetrics)
     code = (
         "import os, sys\nfrom bleepstore.config import load_config\nfrom bleepstore.observe.metrics import registry as metrics, worker_files as slots\n"
@@ -174,12 +174,12 @@ def test_switched_off_nothing_is_imported_or_made() -> None:
     assert done.stdout.strip() == "False None"
 
 
-def test_counting_needs_no_flask() -> None:
+def test_counting_imports_neither_flask_nor_gevent() -> None:
     done = run("count(1)\nprint([name for name in ('flask', 'gevent') if name in sys.modules])")
     assert done.strip() == "[]"
 
 
-def test_a_server_without_metrics_has_nobody_who_counts(tmp_path: Path) -> None:
+def test_a_server_with_metrics_disabled_installs_no_counters(tmp_path: Path) -> None:
     code = (
         "import sys\nfrom app import create_app\nfrom bleepstore.config import load_config\n"
         f"front = create_app(load_config({{'observability.metrics': 'false', 'data_dir': {str(tmp_path)!r}}}, {{}}))\n"

@@ -26,7 +26,7 @@ from bleepstore.observe.metrics.mmap_values import MmapValues, read
 from bleepstore.observe.metrics.registry import Metrics
 
 
-def test_a_successor_counts_on_where_its_predecessor_ended(tmp_path: Path) -> None:
+def test_a_successor_continues_from_its_predecessors_counts(tmp_path: Path) -> None:
     path = str(tmp_path / "a.cells")
     first = MmapValues(path)
     offset = first.offset(("requests", "GetObject", 200), 3)
@@ -37,7 +37,7 @@ def test_a_successor_counts_on_where_its_predecessor_ended(tmp_path: Path) -> No
     assert dict(read(path))["requests", "GetObject", 200] == [0.0, 6.0, 0.0]
 
 
-def test_who_reads_sees_whole_records_only(tmp_path: Path) -> None:
+def test_readers_see_only_complete_records(tmp_path: Path) -> None:
     """A process that dies while creating a record leaves no visible record. Its successor overwrites the remains."""
     path = str(tmp_path / "a.cells")
     writer = MmapValues(path)
@@ -51,12 +51,12 @@ def test_who_reads_sees_whole_records_only(tmp_path: Path) -> None:
     assert dict(read(path))["next",] == [0.0] * 4
 
 
-def test_a_file_that_is_not_ready_has_no_records(tmp_path: Path) -> None:
+def test_an_empty_file_has_no_records(tmp_path: Path) -> None:
     (tmp_path / "empty").touch()
     assert list(read(str(tmp_path / "empty"))) == []
 
 
-def test_without_room_counts_are_lost_and_nothing_else(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_drops_new_series_without_raising(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = str(tmp_path / "a.cells")
     full = MmapValues(path)
 
@@ -71,7 +71,7 @@ def test_without_room_counts_are_lost_and_nothing_else(tmp_path: Path, monkeypat
     assert sum(values[0] for key, values in read(path) if key[0] != "lost") == len(places) - 1
 
 
-def test_a_full_file_takes_no_more(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_at_its_size_limit_accepts_no_new_records(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(mmap_values, "FILE_MAX_BYTES", 1 << 16)
     full = MmapValues(str(tmp_path / "a.cells"))
     places = [full.offset((number,), mmap_values.VALUES_MAX) for number in range(100)]
@@ -84,7 +84,7 @@ def _record(owner: MmapValues) -> list[float]:
     return values
 
 
-def test_packed_requests_are_settled_without_losing_one() -> None:
+def test_settling_packed_counts_loses_no_request() -> None:
     owner = MmapValues()
     repeats = CachedResponseCounts(owner)
     offset = repeats.offset("GetObject", 1024)
@@ -98,7 +98,7 @@ def test_packed_requests_are_settled_without_losing_one() -> None:
     assert _record(owner)[COUNT] == 3 * SETTLE_THRESHOLD
 
 
-def test_many_slow_requests_between_two_settlings_are_exact() -> None:
+def test_a_large_packed_duration_does_not_overflow_into_the_count() -> None:
     """If the gevent hub stalls for minutes, the duration packed into the fraction must not overflow into the count."""
     owner = MmapValues()
     offset = CachedResponseCounts(owner).offset("GetObject", 0)
@@ -158,14 +158,14 @@ def test_a_worker_that_is_killed_while_it_settles_loses_no_request(writes: int, 
     assert values[ENDED] == values[BEGUN]
 
 
-def test_who_reads_while_it_is_settled_sees_the_new_numbers() -> None:
+def test_a_read_during_settling_sees_the_new_totals() -> None:
     values = [0.0] * WIDTH
     values[PACKED], values[COUNT], values[ENDED], values[BEGUN] = 10.0, 5.0, 1.0, 2.0
     values[NEW_COUNT], values[NEW_SECONDS] = 15.0, 0.5
     assert unpack_record(values) == (15.0, 0.5)
 
 
-def test_a_worker_without_room_for_its_file_serves_and_is_not_counted(
+def test_a_worker_without_space_for_its_file_logs_once_and_keeps_running(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     def no_room(file: int, offset: int, length: int) -> None:
@@ -180,7 +180,7 @@ def test_a_worker_without_room_for_its_file_serves_and_is_not_counted(
     assert [record.message for record in caplog.records] == ["metrics.no_room"]
 
 
-def test_a_start_passes_over_directories_of_servers_that_end_meanwhile(tmp_path: Path) -> None:
+def test_start_up_clean_up_tolerates_directories_that_disappear(tmp_path: Path) -> None:
     is_over = threading.Event()
 
     def come_and_go() -> None:

@@ -33,7 +33,7 @@ def _values(metrics: Metrics, family: str) -> dict[str, float]:
     }
 
 
-def test_a_whole_answer_is_in_every_family() -> None:
+def test_a_buffered_response_is_counted_in_every_metric_family() -> None:
     metrics = _metrics()
     metrics.requests.whole(_handled("PutObject", method="PUT", bytes_in=1_000, object_bytes=900), 0.003, 20)
     labels = 'method="PUT",path="/{bucket}/{key}"'
@@ -56,7 +56,7 @@ def test_a_whole_answer_is_in_every_family() -> None:
     assert [buckets[f'le="{bound}",{labels}'] for bound in ("256.0", "1024.0", "+Inf")] == [0, 1, 1]
 
 
-def test_an_answer_in_pieces_is_counted_with_the_first_and_measured_with_the_last() -> None:
+def test_a_streamed_response_is_counted_at_its_first_chunk_and_measured_at_its_last() -> None:
     metrics = _metrics()
     place = metrics.requests.first(_handled(), 0.001)
     operations = 'operation="GetObject"'
@@ -69,7 +69,7 @@ def test_an_answer_in_pieces_is_counted_with_the_first_and_measured_with_the_las
     assert _values(metrics, "bleepstore_bytes_sent_total") == {"": 1 << 30}
 
 
-def test_answers_from_memory_are_counted_quickly_or_slowly_to_the_same_end() -> None:
+def test_fast_and_slow_cached_responses_add_to_the_same_series() -> None:
     metrics = _metrics()
     requests = metrics.requests
     quick = requests.cached_offset(_handled(), 1_024)
@@ -82,7 +82,7 @@ def test_answers_from_memory_are_counted_quickly_or_slowly_to_the_same_end() -> 
     assert _values(metrics, "bleepstore_s3_requests_total") == {f'bucket="b",code="200",{labels}': 2}
 
 
-def test_answers_of_more_sizes_than_are_kept_apart_are_counted_all_the_same() -> None:
+def test_cached_responses_are_counted_even_with_too_many_distinct_sizes() -> None:
     metrics = _metrics()
     requests = metrics.requests
     for size in range(2_000):
@@ -95,7 +95,7 @@ def test_answers_of_more_sizes_than_are_kept_apart_are_counted_all_the_same() ->
     assert _values(metrics, "bleepstore_bytes_sent_total") == {"": sum(range(2_000))}
 
 
-def test_errors_are_counted_by_code_and_slow_down_as_a_refusal_too() -> None:
+def test_errors_are_counted_by_code_and_slow_down_also_as_a_rejection() -> None:
     metrics = _metrics()
     metrics.requests.whole(_handled(status=503, code="SlowDown"), 0.1, 300)
     metrics.requests.whole(_handled(status=404, code="NoSuchKey"), 0.1, 300)
@@ -103,7 +103,7 @@ def test_errors_are_counted_by_code_and_slow_down_as_a_refusal_too() -> None:
     assert _values(metrics, "bleepstore_s3_rejected_total")['reason="slow_down"'] == 1
 
 
-def test_what_the_service_is_asked_for_is_not_s3s() -> None:
+def test_service_requests_are_not_counted_as_s3_operations() -> None:
     metrics = _metrics()
     metrics.requests.service("GET", "/healthz", 200, 0.001, 10)
     assert _values(metrics, "bleepstore_http_requests_total") == {'method="GET",path="/healthz",status="200"': 1}
@@ -111,7 +111,7 @@ def test_what_the_service_is_asked_for_is_not_s3s() -> None:
     assert _values(metrics, "bleepstore_bytes_sent_total") == {"": 0}
 
 
-def test_ten_thousand_buckets_have_as_many_labels_as_were_allowed() -> None:
+def test_bucket_labels_are_capped_at_the_configured_limit() -> None:
     metrics = _metrics(labels_max=100)
     for number in range(10_000):
         metrics.requests.whole(_handled(bucket=f"bucket-{number}"), 0.001, 0)
@@ -121,7 +121,7 @@ def test_ten_thousand_buckets_have_as_many_labels_as_were_allowed() -> None:
     assert len(metrics.requests._offsets) == 101
 
 
-def test_what_strangers_choose_is_no_label() -> None:
+def test_unknown_methods_codes_and_buckets_do_not_become_label_values() -> None:
     """Unknown methods, error codes and buckets must not be stored as label values."""
     metrics = _metrics()
     for number in range(1_000):
@@ -138,7 +138,7 @@ def test_what_strangers_choose_is_no_label() -> None:
     assert len(metrics.requests._offsets) == 1
 
 
-def test_the_first_buckets_are_the_same_in_every_worker(tmp_path: Path) -> None:
+def test_all_workers_label_the_same_buckets(tmp_path: Path) -> None:
     workers = [BucketLabels(str(tmp_path / "buckets"), 3) for _ in range(2)]
     assert [workers[0].label(name) for name in ("a", "b")] == ["a", "b"]
     assert [workers[1].label(name) for name in ("c", "d", "a")] == ["c", OTHER_BUCKETS, "a"]
@@ -146,11 +146,11 @@ def test_the_first_buckets_are_the_same_in_every_worker(tmp_path: Path) -> None:
     assert (tmp_path / "buckets").read_text() == "a\nb\nc\n"
 
 
-def test_without_labels_every_bucket_is_another() -> None:
+def test_a_label_limit_of_zero_groups_all_buckets_as_other() -> None:
     assert BucketLabels(None, 0).label("a") == OTHER_BUCKETS
 
 
-def test_an_answer_that_could_not_begin_is_counted_as_the_error_that_the_server_sends() -> None:
+def test_a_response_that_never_began_is_counted_as_a_500() -> None:
     metrics = _metrics()
     ended: list[int] = []
     ending = RequestTracker(_handled(), metrics.requests, lambda outcome, seconds: ended.append(outcome.status))
@@ -161,7 +161,7 @@ def test_an_answer_that_could_not_begin_is_counted_as_the_error_that_the_server_
     assert _values(metrics, "bleepstore_s3_operations_total") == {'operation="GetObject",status="500"': 1}
 
 
-def test_an_answer_is_counted_when_it_begins_and_once() -> None:
+def test_a_response_is_counted_once_when_it_begins() -> None:
     metrics = _metrics()
     ending = RequestTracker(_handled(), metrics.requests, lambda outcome, seconds: None)
     ending.begin(5)

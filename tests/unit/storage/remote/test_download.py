@@ -30,7 +30,7 @@ def open_body(storage: TestedStorage, ref: BlobRef) -> RemoteBody:
 
 
 @pytest.mark.parametrize("breaks", [[0], [5], [CHUNK_MAX_BYTES], [CHUNK_MAX_BYTES + 1, 3, 0], [len(LONG) - 1]])
-def test_a_stream_that_breaks_is_gone_on_with_from_where_it_was(breaks: list[int]) -> None:
+def test_an_interrupted_download_resumes_at_the_same_offset(breaks: list[int]) -> None:
     service = Service()
     storage, ref = stored(service)
     service.breaks_after = list(breaks)
@@ -40,14 +40,14 @@ def test_a_stream_that_breaks_is_gone_on_with_from_where_it_was(breaks: list[int
     assert all(stream.is_closed for stream in service.streams)
 
 
-def test_attempts_are_counted_again_after_every_whole_chunk() -> None:
+def test_the_attempt_count_resets_after_every_complete_chunk() -> None:
     service = Service()
     storage, ref = stored(service)
     service.breaks_after = [CHUNK_MAX_BYTES // 2] * 7
     assert read_all(storage.read(ref)) == LONG
 
 
-def test_a_stream_that_gets_nowhere_is_given_up() -> None:
+def test_a_download_without_progress_fails_after_bounded_attempts() -> None:
     service = Service()
     storage, ref = stored(service)
     service.breaks_after = [CHUNK_MAX_BYTES] + [0] * 50
@@ -58,7 +58,7 @@ def test_a_stream_that_gets_nowhere_is_given_up() -> None:
     assert service.called.count("get") <= 1 + ATTEMPTS_MAX
 
 
-def test_a_blob_that_goes_away_meanwhile_is_said_to_be_missing() -> None:
+def test_a_blob_deleted_during_a_download_is_reported_as_missing() -> None:
     service = Service()
     storage, ref = stored(service)
     service.breaks_after = [CHUNK_MAX_BYTES]
@@ -69,7 +69,7 @@ def test_a_blob_that_goes_away_meanwhile_is_said_to_be_missing() -> None:
         next(body)
 
 
-def test_closing_early_gives_the_connection_up() -> None:
+def test_closing_a_download_early_closes_the_upstream_stream() -> None:
     service = Service()
     storage, ref = stored(service)
     body = open_body(storage, ref)
@@ -79,7 +79,7 @@ def test_closing_early_gives_the_connection_up() -> None:
     assert list(body) == []
 
 
-def test_a_service_that_is_away_is_told_before_the_first_byte() -> None:
+def test_an_unavailable_service_is_reported_before_the_first_byte() -> None:
     service = Service()
     storage, ref = stored(service)
     service.faults["get"] = [Kind.AWAY] * 99
@@ -88,7 +88,7 @@ def test_a_service_that_is_away_is_told_before_the_first_byte() -> None:
     assert service.called.count("get") == ATTEMPTS_MAX
 
 
-def test_a_service_that_trickles_is_given_up() -> None:
+def test_a_download_that_is_too_slow_times_out() -> None:
     service = Service()
     _, ref = stored(service)
     now_s = [0.0]

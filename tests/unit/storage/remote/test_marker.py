@@ -22,7 +22,7 @@ class Marked(TestedStorage):
     keeps_mark = True
 
 
-def test_an_adapter_that_replaces_nothing_keeps_no_mark_and_works() -> None:
+def test_an_adapter_without_replace_works_without_an_ownership_marker() -> None:
     service = Service()
     storage = TestedStorage(service)
     storage.write_mark(b"mine")
@@ -31,7 +31,7 @@ def test_an_adapter_that_replaces_nothing_keeps_no_mark_and_works() -> None:
     assert read_all(storage.read(put(storage, SHORT))) == SHORT
 
 
-def test_a_mark_is_an_object_beside_the_blobs() -> None:
+def test_the_ownership_marker_is_stored_as_an_object_next_to_the_blobs() -> None:
     service = Replacing()
     storage = Marked(service)
     assert storage.read_mark() is None
@@ -41,13 +41,13 @@ def test_a_mark_is_an_object_beside_the_blobs() -> None:
     assert storage.read_mark() == b"mine"
 
 
-def test_an_object_of_somebody_else_under_that_name_is_not_read_whole() -> None:
+def test_an_oversized_marker_object_is_read_only_up_to_the_limit() -> None:
     service = Replacing()
     service.objects["p/identity.json"] = bytes(1 << 20)
     assert Marked(service).read_mark() == bytes(MARK_MAX_BYTES)
 
 
-def test_a_service_that_does_not_answer_is_no_missing_mark() -> None:
+def test_an_unavailable_service_is_not_mistaken_for_a_missing_marker() -> None:
     service = Replacing()
     storage = Marked(service)
     service.faults["get"] = [Kind.AWAY] * ATTEMPTS_MAX
@@ -58,7 +58,7 @@ def test_a_service_that_does_not_answer_is_no_missing_mark() -> None:
     assert storage.read_mark() == b"0123456789"
 
 
-def test_settings_that_do_not_work_are_told_where_it_is_opened_and_make_it_unavailable_elsewhere(
+def test_invalid_settings_raise_config_error_on_open_and_service_unavailable_elsewhere(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     def connect() -> Service:

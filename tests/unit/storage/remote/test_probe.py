@@ -13,14 +13,14 @@ from tests.support.waiting import NEVER_S, PATIENCE_S, eventually
 from tests.unit.storage.remote.service import Service, TestedStorage
 
 
-def test_a_service_that_refuses_is_named_by_its_code() -> None:
+def test_a_rejected_probe_reports_the_vendors_error_code() -> None:
     service = Service()
     service.faults["put"] = [Kind.REFUSED]
     health = TestedStorage(service).check()
     assert (health.ok, health.detail) == (False, "VendorCode")
 
 
-def test_a_probe_leaves_nothing_and_is_good_for_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_probe_deletes_its_object_and_its_result_is_cached(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(remote_probe, "FRESH_S", NEVER_S)
     service = Service()
     storage = TestedStorage(service)
@@ -30,7 +30,7 @@ def test_a_probe_leaves_nothing_and_is_good_for_a_while(monkeypatch: pytest.Monk
     assert service.objects == {}
 
 
-def test_one_that_hangs_is_told_at_once_and_recovers(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_hanging_probe_is_reported_without_blocking_and_health_recovers(monkeypatch: pytest.MonkeyPatch) -> None:
     now_s = [0.0]
     may_end = threading.Event()
     attempts: list[object] = []

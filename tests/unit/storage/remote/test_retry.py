@@ -56,7 +56,7 @@ def attempt(kinds: list[Kind], clock: Clock, count: Count, deadline_s: float = D
 
 
 @pytest.mark.parametrize("kind", [Kind.THROTTLED, Kind.AWAY, Kind.EXPIRED, Kind.WRONG])
-def test_what_may_pass_is_tried_again_after_pauses_that_grow(kind: Kind) -> None:
+def test_transient_errors_are_retried_with_growing_backoff(kind: Kind) -> None:
     clock, count = Clock(), Count()
     assert attempt([kind] * (ATTEMPTS_MAX - 1), clock, count) == "done"
     assert [outcome for _, outcome in count.outcomes] == [kind.value] * (ATTEMPTS_MAX - 1) + ["ok"]
@@ -78,7 +78,7 @@ def test_what_may_pass_is_tried_again_after_pauses_that_grow(kind: Kind) -> None
         (Kind.SHORT, InternalError, 1),
     ],
 )
-def test_every_kind_has_its_answer_and_its_bound(
+def test_every_failure_kind_has_its_s3_error_and_attempt_limit(
     kind: Kind, answer: type[S3Error], attempts: int, caplog: pytest.LogCaptureFixture
 ) -> None:
     clock, count = Clock(), Count()
@@ -100,7 +100,7 @@ def test_no_attempt_begins_after_the_deadline(deadline_s: float) -> None:
     assert clock.now_s < deadline_s + clock.costs_s
 
 
-def test_what_is_not_the_vendors_is_not_repeated() -> None:
+def test_non_vendor_exceptions_are_not_retried() -> None:
     def request() -> None:
         raise ZeroDivisionError
 

@@ -56,7 +56,7 @@ class FlakyService(Service):
 
 @pytest.mark.parametrize("blobs", [30, pytest.param(150, marks=pytest.mark.full)])  # blobs per writer
 @pytest.mark.parametrize("flights_max", [1, 2])
-def test_what_is_acknowledged_is_right_and_nothing_is_kept(flights_max: int, blobs: int) -> None:
+def test_acknowledged_blobs_are_intact_and_no_resources_leak(flights_max: int, blobs: int) -> None:
     service, memory = FlakyService(flights_max), PartMemory(3 * CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
     open_before = open_files()

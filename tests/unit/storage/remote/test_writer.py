@@ -34,7 +34,9 @@ def content_of(size_bytes: int) -> bytes:
         (2 * PART_BYTES + 1, 3), (30_000_000, 4),
     ],
 )  # fmt: skip
-def test_what_ends_within_the_buffer_is_one_request(size_bytes: int, parts: int, hint: object) -> None:
+def test_a_blob_that_fits_the_buffer_is_one_put_and_a_larger_one_is_multipart(
+    size_bytes: int, parts: int, hint: object
+) -> None:
     service, memory = Service(), PartMemory()
     storage = TestedStorage(service, memory)
     content = content_of(size_bytes)
@@ -58,7 +60,7 @@ def test_a_part_is_sent_while_the_next_one_fills() -> None:
     assert read_all(storage.read(ref)) == content_of(CAPACITY_BYTES + MIB)
 
 
-def test_a_failure_of_a_part_on_its_way_is_told_to_who_writes_or_commits() -> None:
+def test_a_failed_part_upload_is_raised_to_the_writer_and_aborts_the_upload() -> None:
     service, memory = Service(), PartMemory()
     storage = TestedStorage(service, memory)
     service.faults["put_part"] = [Kind.AWAY] * ATTEMPTS_MAX
@@ -70,7 +72,7 @@ def test_a_failure_of_a_part_on_its_way_is_told_to_who_writes_or_commits() -> No
     assert memory.used_bytes == 0
 
 
-def test_memory_that_was_given_back_is_nobodys(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_released_buffers_are_not_kept_alive(monkeypatch: pytest.MonkeyPatch) -> None:
     """Neither a sent part nor its thread may keep a reference that stops the buffer from being unmapped."""
     made: list[weakref.ref[mmap.mmap]] = []
 
@@ -95,7 +97,7 @@ def test_memory_that_was_given_back_is_nobodys(monkeypatch: pytest.MonkeyPatch) 
     assert memory.used_bytes == 0
 
 
-def test_what_may_pass_leaves_no_trace() -> None:
+def test_transient_errors_do_not_affect_the_stored_blob() -> None:
     service = Service()
     for op in ("put", "begin", "put_part", "complete"):
         service.faults[op] = [Kind.AWAY, Kind.WRONG, Kind.THROTTLED]
@@ -104,7 +106,7 @@ def test_what_may_pass_leaves_no_trace() -> None:
         assert read_all(storage.read(put(storage, content_of(size_bytes)))) == content_of(size_bytes)
 
 
-def test_leaving_aborts_what_was_begun() -> None:
+def test_an_uncommitted_writer_aborts_its_multipart_upload() -> None:
     service = Service()
     service.faults["abort"] = [Kind.AWAY]
     with TestedStorage(service).create() as writer:
@@ -116,7 +118,7 @@ def test_leaving_aborts_what_was_begun() -> None:
     assert [upload.is_aborted for upload in service.uploads] == [True, False]
 
 
-def test_a_blob_of_too_many_parts_is_refused() -> None:
+def test_a_blob_with_too_many_parts_is_rejected() -> None:
     service = Service()
     service.parts_max = 2
     storage = TestedStorage(service)
@@ -127,7 +129,7 @@ def test_a_blob_of_too_many_parts_is_refused() -> None:
     assert put(storage, content_of(2 * PART_BYTES))
 
 
-def test_writers_that_rest_make_way_and_lose_nothing() -> None:
+def test_paused_writers_release_their_memory_without_losing_data() -> None:
     """Ten clients take turns sending up to 20 MB each, with memory for only two parts."""
     service, memory = Service(), PartMemory(2 * CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
@@ -146,7 +148,7 @@ def test_writers_that_rest_make_way_and_lose_nothing() -> None:
     assert memory.used_bytes == 0
 
 
-def test_one_who_rests_is_moved_out_while_another_thread_writes() -> None:
+def test_a_paused_writers_buffer_can_be_reclaimed_by_another_thread_without_data_loss() -> None:
     """A writer's buffer can be reclaimed by another thread at any moment. No bytes may be lost or duplicated."""
     service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
@@ -173,7 +175,7 @@ def test_one_who_rests_is_moved_out_while_another_thread_writes() -> None:
     assert memory.used_bytes == 0
 
 
-def test_who_needs_much_and_finds_no_memory_goes_through_files() -> None:
+def test_large_writers_spill_to_files_when_no_memory_is_free() -> None:
     """Writers spool to files instead of waiting for memory, and send the data once memory is available."""
     service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
@@ -190,7 +192,7 @@ def test_who_needs_much_and_finds_no_memory_goes_through_files() -> None:
 
 
 @pytest.mark.parametrize("size_bytes", [5, PART_BYTES, 2 * PART_BYTES + 5])
-def test_a_disk_that_changes_bytes_of_a_part_is_noticed(size_bytes: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_corruption_of_a_spilled_part_is_detected(size_bytes: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """R-05: the digests that the service verifies are computed after the part is read back from disk."""
     service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
@@ -212,7 +214,7 @@ def test_a_disk_that_changes_bytes_of_a_part_is_noticed(size_bytes: int, monkeyp
     assert memory.used_bytes == 0
 
 
-def test_files_of_parts_are_bounded() -> None:
+def test_the_number_of_spilled_parts_is_limited() -> None:
     memory = PartMemory(CAPACITY_BYTES, wait_max_s=0.05)
     storage = TestedStorage(Service(), memory)
     with storage.create(CAPACITY_BYTES) as busy, storage.create(CAPACITY_BYTES) as waiting:
@@ -222,7 +224,7 @@ def test_files_of_parts_are_bounded() -> None:
             waiting.write(content_of(PART_BYTES + MIB))
 
 
-def test_who_finds_no_memory_is_told_to_slow_down() -> None:
+def test_a_writer_that_cannot_get_memory_gets_slow_down() -> None:
     memory = PartMemory(CAPACITY_BYTES, wait_max_s=0.05)
     storage = TestedStorage(Service(), memory)
     with storage.create(CAPACITY_BYTES) as busy:
@@ -234,7 +236,7 @@ def test_who_finds_no_memory_is_told_to_slow_down() -> None:
     assert memory.used_bytes == 0
 
 
-def test_a_full_disk_takes_no_bytes_away_from_who_rests(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_paused_writer_keeps_its_data_when_spilling_fails_on_a_full_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     memory = PartMemory(CAPACITY_BYTES, wait_max_s=0.05)
     storage = TestedStorage(Service(), memory)
     content = content_of(3 * MIB)
@@ -253,7 +255,7 @@ def test_a_full_disk_takes_no_bytes_away_from_who_rests(monkeypatch: pytest.Monk
     assert memory.used_bytes == 0
 
 
-def test_wrong_bytes_for_ever_are_an_internal_error() -> None:
+def test_persistent_corruption_in_transit_is_an_internal_error() -> None:
     service = Service()
     service.faults["put"] = [Kind.WRONG] * 99
     with pytest.raises(InternalError):
