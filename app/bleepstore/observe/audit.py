@@ -90,7 +90,7 @@ def audit_log(path: str) -> Callable[..., None]:
 
 
 def event_log(path: str) -> Callable[..., None]:
-    """Return a function that writes an event other than a request to the audit log at `path`.
+    """Return a function that adds an event to the audit log at `path`. Use it for events that are not requests.
 
     The keyword arguments of that function become the fields of the JSON line.
     """

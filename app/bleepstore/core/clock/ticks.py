@@ -44,7 +44,7 @@ class Ticks:
         self._after_last_advance: dict[str, int] | None = None
 
     def read(self) -> dict[str, int]:
-        """Return a dict that maps the id of each recent server run (session) to its rollback-detection count."""
+        """Return the tick counter of each recent server run, keyed by the run's session id."""
         return self._read()[1]
 
     def count(self, session: str) -> int:
