@@ -115,11 +115,16 @@ def test_apply_does_not_reassign_another_users_key(run: Run, name: str, tmp_path
         ("[]: [", "is not valid YAML"),
     ],
 )
-def test_an_invalid_file_is_rejected_with_the_reason(run: Run, text: str, reason: str, tmp_path: Path) -> None:
-    (tmp_path / "users.yaml").write_text(text)
+def test_an_invalid_file_is_rejected_with_the_reason_and_changes_nothing(
+    run: Run, admin: Admin, name: str, text: str, reason: str, tmp_path: Path
+) -> None:
+    """The file begins with a valid entry, which must not be applied either."""
+    valid = f"users: [{{name: {name}}}]\n" if text.startswith("policies") else f"policies:{POLICY.format(name=name)}"
+    (tmp_path / "users.yaml").write_text(valid + text)
     done = run("apply", "users.yaml")
     assert (done.status, done.out) == (2, "")
     assert reason in done.err
+    assert [admin.ask("GET", f"/admin/{kind}/{name}").status for kind in ("policies", "users")] == [404, 404]
 
 
 def test_apply_waits_for_a_server_that_is_still_starting(

@@ -8,7 +8,8 @@ from pathlib import Path
 
 from bleepstore.version import __version__
 from tests.admin.api import Admin
-from tests.admin.conftest import ROOT, TOKEN
+from tests.admin.conftest import CONFIGURED, ROOT, TOKEN
+from tests.admin.test_identities import client_of
 from tests.server.test_audit import lines as audit_lines
 from tests.server.test_scrape import START_EARLY_S
 from tests.support.servers import SECRET_KEY, RunningServer
@@ -33,16 +34,14 @@ def test_status_reports_version_workers_metadata_and_background_tasks(
 def test_config_reports_each_settings_source_and_hides_secrets(admin: Admin) -> None:
     answer = admin.ask("GET", "/admin/config")
     settings = {each["name"]: each for each in answer.body["settings"]}
-    assert settings["server.workers"] == {"name": "server.workers", "value": 2, "source": "--workers"} or (
-        settings["server.workers"]["value"] == 2
-    )
+    assert settings["server.workers"] == {"name": "server.workers", "value": 2, "source": "--server.workers"}
     assert "BLEEPSTORE_AUTH_ADMIN_TOKEN" in settings["auth.admin_token"]["source"]
     assert settings["server.region"]["source"] is None
     for secret in (SECRET_KEY, TOKEN, "carl-secret"):
         assert secret not in json.dumps(answer.body)
 
 
-def test_buckets_are_listed_with_owner_versioning_and_usage(
+def test_buckets_of_all_owners_are_listed_with_owner_versioning_and_usage(
     admin: Admin, administered: RunningServer, name: str
 ) -> None:
     s3 = administered.client()
@@ -50,10 +49,13 @@ def test_buckets_are_listed_with_owner_versioning_and_usage(
     s3.put_bucket_versioning(Bucket=name, VersioningConfiguration={"Status": "Enabled"})
     for _ in range(2):
         s3.put_object(Bucket=name, Key="k", Body=bytes(1_000))
-    (found,) = admin.ask("GET", f"/admin/buckets?prefix={name}").body["buckets"]
+    client_of(administered, CONFIGURED).create_bucket(Bucket=f"{name}-carl")
+    found, other = admin.ask("GET", f"/admin/buckets?prefix={name}").body["buckets"]
     assert found == admin.ask("GET", f"/admin/buckets/{name}").body
     assert (found["owner"], found["versioning"]) == ("root", "Enabled")
     assert (found["objects"], found["versions"], found["size_bytes"]) == (1, 2, 2_000)
+    assert (other["name"], other["owner"], other["objects"]) == (f"{name}-carl", "carl", 0)
+    assert other["owner_id"] != found["owner_id"]
     assert admin.ask("GET", "/admin/buckets/no-such-bucket").code == "NoSuchBucket"
 
 

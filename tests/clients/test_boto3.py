@@ -190,10 +190,10 @@ def test_presigned_urls(signer: Any, bucket: str) -> None:
     assert fetch(get)[0] == 404
 
 
-def test_headers_of_a_presigned_upload_must_match_the_signature(signer: Any, bucket: str) -> None:
+def test_signed_headers_of_a_presigned_upload_must_be_present_and_match(signer: Any, bucket: str) -> None:
     params = {"Bucket": bucket, "Key": "k", "ContentType": "text/x", "Metadata": {"a": "1"}}
     url = signer.generate_presigned_url("put_object", Params=params)
-    assert fetch(url, "PUT", b"x", {"Content-Type": "text/x"})[0] in (200, 403)
+    assert fetch(url, "PUT", b"x", {"Content-Type": "text/x"})[0] == 403
     assert fetch(url, "PUT", b"x", {"Content-Type": "text/y", "x-amz-meta-a": "1"})[0] == 403
     assert fetch(url, "PUT", b"x", {"Content-Type": "text/x", "x-amz-meta-a": "1"})[0] == 200
     head = signer.head_object(Bucket=bucket, Key="k")

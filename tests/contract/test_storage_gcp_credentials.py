@@ -182,20 +182,25 @@ def test_missing_default_credentials_are_looked_up_again_later(
 
 
 @pytest.mark.parametrize("outcome", ["refused", "away"])
-def test_firestore_is_unavailable_without_a_token(tokens: TokenService, account: Path, outcome: str) -> None:
-    from bleepstore.metadata.engines.firestore import FirestoreKeyspace
+def test_firestore_is_unavailable_and_receives_no_request_without_a_token(
+    tokens: TokenService, account: Path, proxy: FaultProxy, outcome: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    from bleepstore.metadata.engines import firestore
 
+    # The proxy takes Firestore's place. Passing it as `endpoint_url` would select an emulator, which needs no token.
+    monkeypatch.setattr(firestore, "ENDPOINT", proxy.url)
     tokens.status = 400
     if outcome == "away":
         tokens.shutdown()
         tokens.server_close()
-    keyspace = FirestoreKeyspace("metadata", credentials_file=str(account))
+    keyspace = firestore.FirestoreKeyspace("metadata", credentials_file=str(account))
     with pytest.raises(MetadataUnavailable):
         keyspace.get(b"scope", b"k")
     for checks in ({}, {b"other": None}):
         with pytest.raises(MetadataUnavailable):
             keyspace.commit(b"scope", Batch(checks, {b"k": b"v"}))
     assert not keyspace.check().ok
+    assert proxy.seen == []
     keyspace.close()
 
 

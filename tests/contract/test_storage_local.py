@@ -14,7 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.config import Config
+from bleepstore.config import Config, Storage
+from bleepstore.config.storage import Local
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, FileSpan
 from bleepstore.storage.base import BlobMissing, ObjectStorage
@@ -151,15 +152,7 @@ def test_unaligned_sizes_are_stored_exactly_and_preallocation_is_released(
 def test_writes_use_direct_io_where_supported(local: LocalStorage, root: Path) -> None:
     with local.create() as writer:
         writer.write(bytes(2 * MIB + 1))
-        (path,) = (root / "tmp").glob("*/" + "?" * 32)
-        flags = [
-            int(line.split()[1], 8)
-            for descriptor, target in open_files()
-            if target == str(path)
-            for line in Path("/proc/self/fdinfo", descriptor).read_text().splitlines()
-            if line.startswith("flags:")
-        ]
-        assert [bool(each & os.O_DIRECT) for each in flags] == [local.writes_directly]
+        assert is_open_for_direct_io(root) == local.writes_directly
         ref = writer.commit()
     assert read_all(local.read(ref)) == bytes(2 * MIB + 1)
 
@@ -182,11 +175,15 @@ def test_a_file_system_without_direct_io_is_supported(tmp_path: Path, size: int)
 
 
 @pytest.mark.parametrize("size", SIZES)
-def test_blobs_round_trip_with_direct_io_disabled(root: Path, size: int) -> None:
+def test_writes_use_the_page_cache_when_direct_io_is_disabled(root: Path, size: int) -> None:
     storage = LocalStorage(str(root), reserve_bytes=0, writes_directly=False)
     storage.open()
     content = os.urandom(size)
-    assert read_all(storage.read(put(storage, content))) == content
+    with storage.create() as writer:
+        writer.write(content)
+        assert not is_open_for_direct_io(root)
+        ref = writer.commit()
+    assert read_all(storage.read(ref)) == content
     storage.close()
 
 
@@ -483,6 +480,31 @@ def test_the_default_config_gives_a_shared_backend_with_a_60_s_grace_period() ->
     storage = LocalStorage.from_config(Config())
     assert storage.garbage_grace_s == 60
     assert storage.shared
+
+
+def test_configured_directory_reserve_grace_period_and_direct_writes_reach_the_backend(root: Path) -> None:
+    reserve_bytes = 1 << 50  # more than the disk has
+    settings = Storage(local=Local(str(root), direct_writes=False), reserve_bytes=reserve_bytes, garbage_grace_s=7)
+    storage = LocalStorage.from_config(Config(storage=settings))
+    assert (storage.garbage_grace_s, storage.writes_directly) == (7, False)
+    storage.open()
+    assert (root / "blobs").is_dir()
+    with pytest.raises(SlowDown, match=f"{reserve_bytes} are kept in reserve"):
+        put(storage, SHORT)
+    storage.close()
+
+
+def is_open_for_direct_io(root: Path) -> bool:
+    """Return whether the descriptor of the only blob that is being written has the flag O_DIRECT."""
+    (path,) = (root / "tmp").glob("*/" + "?" * 32)
+    (flags,) = (
+        int(line.split()[1], 8)
+        for descriptor, target in open_files()
+        if target == str(path)
+        for line in Path("/proc/self/fdinfo", descriptor).read_text().splitlines()
+        if line.startswith("flags:")
+    )
+    return bool(flags & os.O_DIRECT)
 
 
 def temporary_files(root: Path) -> list[Path]:

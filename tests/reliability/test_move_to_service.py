@@ -7,12 +7,15 @@ import hashlib
 import json
 import os
 import signal
+import subprocess
+import sys
 import threading
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.reliability.counting import wait_for_requests_in_flight
 from tests.reliability.instrumented import paused_at, resume, wait_for_pause
@@ -23,6 +26,7 @@ from tests.support.waiting import NEVER_S, PATIENCE_S
 
 UPSTREAM = "upstream-bytes"
 HANGING = 50  # more requests than the disk pools of both workers have threads
+IN_MEMORY = json.dumps({"fast": {"backend": "memory", "buckets": ["fast-*"], "memory": {"max_size_bytes": 64 * MIB}}})
 
 
 class ServiceCase(Case):
@@ -116,12 +120,24 @@ def _try(s3: Any, options: dict[str, str]) -> None:
         s3.get_object(**options)
 
 
+def test_named_memory_backend_limits_the_server_to_one_worker_and_is_refused_by_commands(
+    start_server: StartServer,
+) -> None:
+    server = start_server("--storage.backends", IN_MEMORY, "--workers", "2")
+    command = ["fsck", "--data-dir", str(server.data_dir), "--storage.backends", IN_MEMORY]
+    done = subprocess.run(
+        [sys.executable, "-m", "bleepstore", *command],
+        cwd=ROOT, env=server.environment(), capture_output=True, text=True, timeout=PATIENCE_S, check=False,
+    )  # fmt: skip
+    assert done.returncode == 2
+    assert "the bytes of fast are in the memory of the server process" in done.stderr
+    assert len(server.worker_pids()) == 1
+
+
 def test_named_memory_backend_stores_objects_and_copies_them_to_the_main_backend(
     start_server: StartServer, tmp_path: Path
 ) -> None:
-    """A memory backend limits the server to one process, and no separate command may access its blobs."""
-    named = {"fast": {"backend": "memory", "buckets": ["fast-*"], "memory": {"max_size_bytes": 64 * MIB}}}
-    server = start_server("--storage.backends", json.dumps(named), "--storage.inline_max_bytes", "0")
+    server = start_server("--storage.backends", IN_MEMORY, "--storage.inline_max_bytes", "0")
     s3 = server.client()
     s3.create_bucket(Bucket="fast-1")
     s3.create_bucket(Bucket="plain")

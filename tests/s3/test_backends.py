@@ -199,20 +199,22 @@ def test_server_is_not_ready_when_its_default_backend_fails(start_server: StartS
     assert (status, document["failed"]) == (503, ["storage.cold"])
 
 
-def test_blobs_on_an_unconfigured_backend_are_unavailable_but_not_deleted(
+def test_blobs_on_an_unconfigured_backend_are_kept_and_readable_once_it_is_configured_again(
     start_server: StartServer, tmp_path: Path
 ) -> None:
     server = start_server(*flags(tmp_path, buckets=["frozen"]))
     server.client().create_bucket(Bucket="frozen")
     server.client().put_object(Bucket="frozen", Key="k", Body=body(1))
+    server.client().put_object(Bucket="frozen", Key="kept", Body=body(3, 200_000))
     server.kill9()
     without = start_server(data_dir=server.data_dir)
     with pytest.raises(ClientError, match=r"ServiceUnavailable.*cold.*not configured"):
-        read(without.client(), "frozen", "k")
+        read(without.client(), "frozen", "kept")
     without.client().delete_object(Bucket="frozen", Key="k")
     without.kill9()
-    assert blobs(tmp_path / "cold") == [100_000]
+    assert blobs(tmp_path / "cold") == [100_000, 200_000]
     server.start()
+    assert read(server.client(), "frozen", "kept") == body(3, 200_000)
     server.client().put_object(Bucket="frozen", Key="k", Body=body(2))
     assert read(server.client(), "frozen", "k") == body(2)
 

@@ -44,9 +44,15 @@ def test_deleted_default_bucket_is_recreated_on_restart(start_server: StartServe
 
 @pytest.mark.parametrize("region", ["", "eu-west-3"])
 @pytest.mark.full
-def test_server_with_default_buckets_starts_and_restarts_in_any_region(start_server: StartServer, region: str) -> None:
+def test_default_buckets_are_created_and_survive_a_restart_in_any_region(
+    start_server: StartServer, region: str
+) -> None:
     server = start_server(*FLAGS, "--server.region", region)
+    s3 = server.client(region=region or "us-east-1")
+    assert names(s3) == ["logs", "photos"]
+    assert s3.get_bucket_location(Bucket="photos")["LocationConstraint"] == (region or None)
     server.restart()
+    assert names(s3) == ["logs", "photos"]
     assert server.log().count("cannot start") == 0
 
 

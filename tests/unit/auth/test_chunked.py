@@ -220,11 +220,15 @@ def test_maximum_size_chunk_is_streamed_without_buffering() -> None:
     assert len(large.feed(bytes(1 << 20))) == 1 << 20
 
 
-def test_body_longer_than_the_decoded_length_is_rejected() -> None:
+def test_chunk_that_exceeds_the_decoded_length_is_rejected_at_its_header() -> None:
     """R-10"""
-    for length in (0, len(PLAIN) - 1):
+    encoded = body("signed", CHUNKS)
+    for length, chunk in ((0, CHUNKS[0]), (len(PLAIN) - 1, CHUNKS[-1])):
+        header_end = encoded.index(chunk)
+        limited = decoder("signed", length)
+        limited.feed(encoded[: header_end - 1])
         with pytest.raises(IncompleteBody):
-            decoder("signed", length).feed(body("signed", CHUNKS))
+            limited.feed(encoded[header_end - 1 : header_end])
 
 
 def test_body_shorter_than_the_decoded_length_is_incomplete() -> None:

@@ -233,8 +233,9 @@ def test_parameters_may_be_reordered_but_not_added_or_changed() -> None:
     assert type(refusal(target.replace("versionId=v", "versionId=w"))) is SignatureDoesNotMatch
 
 
-def test_an_unknown_key_is_an_invalid_access_key_id() -> None:
-    with pytest.raises(InvalidAccessKeyId):
+def test_an_unknown_key_is_named_in_an_invalid_access_key_id_error() -> None:
+    with pytest.raises(InvalidAccessKeyId) as caught:
         authenticator(credentials=[]).authenticate(
             "GET", "/key", presigned().partition("?")[2], joined_headers(HOST_ONLY)
         )
+    assert caught.value.fields == {"AWSAccessKeyId": CREDENTIAL.access_key}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -54,12 +55,16 @@ def test_a_failed_reading_is_not_cached() -> None:
     assert kept() == 7
 
 
-def test_concurrent_callers_share_a_result_only_for_the_same_key(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+@pytest.fixture
+def waiting(monkeypatch: pytest.MonkeyPatch) -> list[object]:
+    """Return a list that gains an entry whenever a caller begins to wait for another caller's result."""
     waiting, outcome_of = list[object](), sharing._outcome_of
     monkeypatch.setattr(sharing, "_outcome_of", lambda making: waiting.append(making) or outcome_of(making))
     monkeypatch.setattr(sharing, "WAIT_MAX_S", NEVER_S)
+    return waiting
+
+
+def test_concurrent_callers_share_a_result_only_for_the_same_key(waiting: list[object]) -> None:
     shared: SingleFlight[int] = SingleFlight()
     has_begun, may_end, made = threading.Event(), threading.Event(), []
 
@@ -85,8 +90,18 @@ def test_concurrent_callers_share_a_result_only_for_the_same_key(
     assert shared.get("text", lambda: 5) == 5, "what was made is not kept"
 
 
-def test_a_failure_is_not_passed_on_to_later_callers() -> None:
+def test_a_failure_reaches_waiting_callers_but_not_later_ones(waiting: list[object]) -> None:
     shared: SingleFlight[int] = SingleFlight()
-    with pytest.raises(ZeroDivisionError):
-        shared.get("text", lambda: 1 // 0)
+    has_begun, error = threading.Event(), ZeroDivisionError()
+
+    def fail() -> int:
+        has_begun.set()
+        wait_until(lambda: len(waiting) == 3, "the others to wait")
+        raise error
+
+    with ThreadPoolExecutor(4) as pool:
+        first = pool.submit(shared.get, "text", fail)
+        assert has_begun.wait(PATIENCE_S)
+        others = [pool.submit(shared.get, "text", lambda: 2) for _ in range(3)]
+    assert [call.exception() for call in (first, *others)] == [error] * 4
     assert shared.get("text", lambda: 3) == 3

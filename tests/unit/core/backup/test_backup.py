@@ -9,6 +9,7 @@ import os
 import re
 import threading
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -32,8 +33,9 @@ from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.multi import MultiBackend
 from bleepstore.storage.sqlite.backend import SqliteStorage
+from tests.contract.storage_contract import read_all
 from tests.support.components import require_root
-from tests.unit.core.world import World
+from tests.unit.core.world import BUCKET, World
 
 MakeStorage = Callable[[Path], ObjectStorage]
 
@@ -108,12 +110,18 @@ class Site:
 
     def restore(self, name: str, snapshot: str | None = None, **options: bool) -> World:
         """Restore a snapshot, verify the restored store, and return it opened."""
+        return self.opened(*self.restore_unverified(name, snapshot, **options))
+
+    def restore_unverified(
+        self, name: str, snapshot: str | None = None, **options: bool
+    ) -> tuple[SqliteStore, ObjectStorage]:
+        """Restore a snapshot, and return the restored engine and backend, both closed."""
         place = self.root / name
         place.mkdir(exist_ok=True)
         metadata, storage = engine(place), self.make_storage(place)
         target = self.target()
         Restore(metadata, storage, target, find(target, snapshot), str(place / "restore.json"), nothing).run(**options)
-        return self.opened(metadata, storage)
+        return metadata, storage
 
     def opened(self, metadata: SqliteStore, storage: ObjectStorage) -> World:
         metadata.migrate()
@@ -501,13 +509,22 @@ def test_damage_is_found_and_not_restored(site: Site, pattern: str, harm: Callab
     assert not (site.root / "restored" / "metadata.db").exists()
 
 
-def test_a_restore_that_skips_damage_leaves_the_missing_blob_for_fsck_to_report(site: Site) -> None:
+def test_a_restore_that_skips_damage_restores_intact_objects_and_fsck_reports_the_rest(site: Site) -> None:
     site.world.put("good", b"good")
     blob = site.world.put("bad", b"bad")
     site.back_up()
     (site.place / backup_format.name_of_object(blob)).unlink()
-    with pytest.raises(AssertionError, match="missing"):  # fsck reports the object whose blob is missing
-        site.restore("restored", skips_damaged=True)
+    metadata, storage = site.restore_unverified("restored", skips_damaged=True)
+    metadata.open()
+    storage.open()
+    with closing(metadata), closing(storage):
+        good = metadata.look_up(BUCKET, "good").version
+        assert good is not None
+        assert good.content.blob is not None
+        assert read_all(storage.read(good.content.blob)) == b"good"
+        (finding,) = fsck(Store(metadata, storage, site.world.now_ms, Limits())).findings
+    assert finding.kind == "missing"
+    assert f"{BUCKET}/bad" in finding.where
 
 
 def test_a_full_repository_fails_the_backup_and_leaves_older_snapshots_intact(

@@ -159,10 +159,15 @@ def test_an_abandoned_guard_pause_expires(table: Table, monkeypatch: pytest.Monk
     assert table.runs_two_at_once()
 
 
-def test_a_put_succeeds_when_a_restored_bucket_has_no_guard_items(table: Table) -> None:
+def test_a_put_rewrites_the_guard_items_that_a_restored_bucket_lacks(table: Table) -> None:
     bucket = table.scene.bucket()
     table.keyspace.commit(S, Batch({}, dict.fromkeys(guards.GUARDS)))
+    assert not any(table.keyspace.get(S, key) for key in guards.GUARDS)
     table.scene.put(bucket, "k", inline(b""))
+    record, *rewritten = (table.keyspace.get(S, key) for key in (BUCKET, *guards.GUARDS))
+    assert record is not None
+    assert guards.is_guarded(record.token)
+    assert [guard and guard.token for guard in rewritten] == [record.token] * len(guards.GUARDS)
 
 
 def test_bucket_configuration_over_the_item_size_limit_is_metadata_too_large(table: Table) -> None:

@@ -147,26 +147,32 @@ def test_a_crashed_sweeps_fences_are_lifted_if_the_blob_is_referenced_again() ->
     assert list(scene.store.verify()) == []
 
 
-def test_an_unknown_outcome_reaches_the_caller_and_leaves_the_store_consistent() -> None:
+def test_an_unknown_outcome_reaches_the_caller_and_the_commit_is_not_undone() -> None:
     """I9."""
 
     class Silent(MemoryKeyspace):
-        is_silent = False
+        """Applies every commit, but loses the reply if a written key contains `loses`."""
+
+        loses: bytes | None = None
 
         def commit(self, scope: bytes, batch: Batch) -> None:
             super().commit(scope, batch)
-            if self.is_silent:
+            if self.loses is not None and any(self.loses in key for key in batch.writes):
                 raise OutcomeUnknown
 
     keyspace = Silent()
     scene = Scene(KeyValueStore(keyspace, inline_max_bytes=1_000))
-    bucket = scene.bucket()
-    blob = scene.put_blob(bucket, "k")
-    keyspace.is_silent = True
+    bucket, blob = scene.bucket(), scene.blob()
+    keyspace.loses = b""  # The first commit of a bucket's creation only reserves an id.
     with pytest.raises(OutcomeUnknown):
-        scene.put(bucket, "k", Content(blob=blob))
+        scene.bucket(name="reserved")
+    keyspace.loses = b"unknown"  # These commits make the object and the bucket visible.
+    with pytest.raises(OutcomeUnknown):
+        scene.put(bucket, "unknown", Content(blob=blob))
     with pytest.raises(OutcomeUnknown):
         scene.bucket(name="unknown")
-    keyspace.is_silent = False
+    keyspace.loses = None
+    assert [row.content.blob for row in scene.versions(bucket, "unknown")] == [blob]
+    assert scene.store.bucket("unknown").name == "unknown"
     assert list(scene.store.unreferenced([blob])) == []
     assert list(scene.store.verify()) == []

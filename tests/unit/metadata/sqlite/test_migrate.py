@@ -146,7 +146,7 @@ def test_start_up_clears_the_leases_of_a_killed_server(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("stop_at", [0, 1, 2, 3])
 def test_a_killed_migration_is_rolled_back_and_succeeds_on_the_next_run(tmp_path: Path, stop_at: int) -> None:
-    """This includes the first migration, which creates the file."""
+    """The process is killed before each statement of a migration of an existing database, and before its COMMIT."""
     path = made_store(tmp_path).path
     done = subprocess.run(
         [sys.executable, "-c", KILLED, path, repr(NEXT), str(stop_at)], cwd=ROOT, capture_output=True, check=False

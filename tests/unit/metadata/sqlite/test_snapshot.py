@@ -204,10 +204,11 @@ def test_a_damaged_copy_is_not_restored(store: SqliteStore, tmp_path: Path, harm
     assert os.listdir(tmp_path / "restored") == []
 
 
-def test_a_copy_with_an_older_schema_can_be_restored_and_opened(tmp_path: Path) -> None:
+def test_restoring_a_copy_with_an_older_schema_migrates_it(tmp_path: Path) -> None:
     migrate(str(tmp_path / "old.db"), MIGRATIONS[:5])
     SqliteStore(str(tmp_path / "new.db")).restore([(tmp_path / "old.db").read_bytes()])
-    restored = opened(tmp_path / "new.db")
+    restored = SqliteStore(str(tmp_path / "new.db"), reserve_bytes=0)
+    restored.open()  # does not migrate, and raises SchemaMismatch for an older schema
     assert restored.verify() == []
     restored.close()
 
