@@ -82,10 +82,7 @@ def test_log_gives_the_reason_why_vault_was_unreachable(tmp_path: Path, caplog: 
 @pytest.mark.full
 def test_objects_stay_readable_when_moving_from_key_ring_to_aws_to_vault_and_back(
     kms: Any,  # noqa: F811
-    service: tuple[
-        str,  # noqa: F811
-        Ask,
-    ],
+    service: tuple[str, Ask],  # noqa: F811
     tmp_path: Path,
 ) -> None:
     address, ask = service

@@ -21,6 +21,8 @@ from bleepstore.config.model import (
 )
 from bleepstore.config.users import User
 
+load_with_places = load_with_sources  # its name in earlier releases
+
 __all__ = [
     "DEFAULT_SECRET_KEY",
     "Auth",
@@ -37,5 +39,6 @@ __all__ = [
     "User",
     "all_settings",
     "load_config",
+    "load_with_places",
     "load_with_sources",
 ]

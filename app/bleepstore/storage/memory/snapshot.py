@@ -12,7 +12,7 @@ The file has this layout:
 A new snapshot is written next to the old one, fsynced, and renamed over it. A kill at any moment therefore leaves one
 complete file, old or new.
 
-A separate file, PATH.identity.json, holds the ownership marker, which records which store owns the blobs. The marker is
+A separate file, PATH.identity.json, holds the ownership marker, which names the owner of the blobs. The marker is
 kept apart because it is rewritten several times a minute, and the snapshot may be as large as a GiB. The marker is
 ignored if there is no snapshot.
 """
@@ -118,7 +118,7 @@ class Snapshot:
             yield from _blobs(file)
 
     def read_mark(self) -> bytes | None:
-        """Return the ownership marker, which records which store owns the blobs.
+        """Return the ownership marker, which names the owner of the blobs.
 
         Return None if either the marker file or the snapshot file is missing. Raises: ServiceUnavailable.
         """

@@ -224,7 +224,7 @@ class RemoteStorage(ObjectStorage):
 
 
 def _read_marker(upstream: Upstream, name: str) -> bytes:
-    """Download the object `name`, which records which store owns this location. Read at most MARK_MAX_BYTES.
+    """Download the object `name`, which names the store that owns this location. Read at most MARK_MAX_BYTES.
 
     An interrupted download is not resumed, because the object may be replaced between two attempts.
     """

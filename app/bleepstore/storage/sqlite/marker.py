@@ -1,4 +1,4 @@
-"""Reads and writes the ownership marker, which records which metadata database owns a SQLite file's blobs.
+"""Reads and writes the ownership marker, which names the metadata database that owns a SQLite file's blobs.
 
 The marker is stored in a one-row table that older releases ignore.
 """

@@ -40,8 +40,10 @@ ONE = Batch({}, {b"key": b"value"})
 class TestPostgres:
     @pytest.mark.parametrize("error", ["EIO", "ENOSPC"])
     def test_a_commit_replayed_by_crash_recovery_is_not_reported_as_rejected(
-        self, server: Database, error: str
-    ) -> None:  # noqa: F811
+        self,
+        server: Database,  # noqa: F811
+        error: str,
+    ) -> None:
         """A failed fsync of the log causes a PANIC with code 58030 or 53100, after the commit was written to the log.
 
         Fails if every error other than a lost connection counts as a rejection. The ENOSPC case also fails if the
