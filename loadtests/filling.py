@@ -126,6 +126,8 @@ def main(arguments: Sequence[str]) -> int:
         {"keys": _fill_keys, "buckets": _fill_buckets, "users": _fill_users}[what](store, *numbers)
     finally:
         store.close()
+    # Leave the files as a stopped server does. Otherwise the next start would verify every page of the database.
+    store.settle(TIMEOUT_S)
     return 0
 
 

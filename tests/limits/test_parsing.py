@@ -30,6 +30,8 @@ from pathlib import Path
 from tests.unit.s3.test_xml_read import READERS, refuse, without_end
 def peak_kib():
     return int(Path("/proc/self/status").read_text().partition("VmHWM:")[2].split()[0])
+for _, read, _ in READERS:
+    refuse(read, b"<a>")  # loads lxml and the readers, which are not part of the measurement
 before_kib = peak_kib()
 for root, read, _ in READERS:
     for document in without_end(root):
