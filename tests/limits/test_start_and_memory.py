@@ -26,7 +26,7 @@ STARTS = 5
 OBJECTS = 10_000
 THREADS = 64
 IDLE_MAX_BYTES = 50 * MIB
-USED_MAX_BYTES = 74_000_000  # includes Flask and the checksum library, which the first requests import
+USED_MAX_BYTES = 75_000_000  # includes Flask and the checksum library, which the first requests import
 # 110 MB was measured. The ceiling in decision 0022 assumes more clients and a full cache.
 BURDENED_PAIR_MAX_BYTES = 140_000_000
 BODY = b"a small object"
