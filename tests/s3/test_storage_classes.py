@@ -14,6 +14,7 @@ from botocore.exceptions import ClientError
 
 from tests.s3.backends import blobs
 from tests.s3.naming import fresh_name
+from tests.s3.test_lifecycle import preview
 from tests.support import storages
 from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import eventually
@@ -194,3 +195,20 @@ def test_transition_and_restore_need_a_storage_class_with_a_backend(s3: Any, buc
         s3.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": [rule]})
     with pytest.raises(ClientError, match="InvalidStorageClass"):
         s3.put_object(Bucket=bucket, Key="k", Body=b"k", StorageClass="warm")
+
+
+def test_preview_shows_the_expiry_of_an_object_that_is_already_in_the_class_of_its_transition(
+    server: RunningServer, s3: Any, bucket: str
+) -> None:
+    s3.put_object(Bucket=bucket, Key="archived", Body=bytes(MIB), StorageClass="GLACIER")
+    rule = {
+        "ID": "age",
+        "Status": "Enabled",
+        "Filter": {},
+        "Transitions": [{"Date": "2020-01-01T00:00:00Z", "StorageClass": "GLACIER"}],
+        "Expiration": {"Date": "2100-01-01T00:00:00Z"},
+    }
+    s3.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": [rule]})
+    shown = preview(server, bucket)
+    assert shown.stdout.startswith("2100-01-01")
+    assert shown.stderr == "preview: 0 due now, 1 later\n"

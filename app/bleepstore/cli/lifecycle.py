@@ -14,7 +14,7 @@ from bleepstore.cli.tables import short_date
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core import iterate
 from bleepstore.core.lifecycle import rules as lifecycle
-from bleepstore.domain.config.lifecycle import Action, Verdict, check, upload_abort
+from bleepstore.domain.config.lifecycle import Action, Verdict, check, due_verdict, upload_abort
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.object_lock import Lock
 from bleepstore.util.text_files import read_bytes
@@ -68,8 +68,8 @@ def _next_actions(store: Store, bucket: str, rules: Configuration) -> Iterator[t
     """
     day_ms = store.limits.lifecycle_day_s * 1_000
     for version, verdicts, _ in lifecycle.evaluate_bucket(store.metadata, bucket, rules, day_ms):
-        if verdicts:
-            verdict = min(verdicts)
+        verdict = _next_verdict(verdicts, version.storage_class, store.date_ms())
+        if verdict is not None:
             lock = (version.lock if verdict.action is Action.DELETE_VERSION else None) or Lock()
             if lock.until_ms is not None and lock.retains(verdict.due_ms):
                 verdict = verdict._replace(due_ms=lock.until_ms + 1)
@@ -79,6 +79,12 @@ def _next_actions(store: Store, bucket: str, rules: Configuration) -> Iterator[t
         aborted = upload_abort(rules, upload, day_ms)
         if aborted is not None:
             yield aborted, f"{upload.key} {upload.upload_id}", False
+
+
+def _next_verdict(verdicts: list[Verdict], storage_class: str, now_ms: int) -> Verdict | None:
+    """Return the action that is due now for a version in `storage_class`. If none is, return the next to become due."""
+    later = (each for each in verdicts if each.due_ms > now_ms and each.storage_class != storage_class)
+    return due_verdict(verdicts, storage_class, now_ms) or min(later, default=None)
 
 
 def _action_label(verdict: Verdict) -> str:
