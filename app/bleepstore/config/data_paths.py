@@ -118,7 +118,7 @@ def _ambiguity_message(filled: list[str], paths: list[DataPath], search_dirs: Se
     lines = [f"{search_dirs.file}: found data in {len(filled)} directories, and the file does not say which to use"]
     for directory in filled:
         why = "the base of relative paths" if directory == search_dirs.home else "the default of earlier versions"
-        lines.append(f"to use the data in {directory}, {why}, add to the file:")
+        lines.append(f"to use the data in {directory}, {why}, set these values in the file:")
         lines += [f"  {each.below(directory).line}" for each in paths]
     return "\n".join(lines)
 
