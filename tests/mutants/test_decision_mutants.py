@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 
-from bleepstore.auth.authz import identity as members, identity_policies, resource as access
+from bleepstore.auth.authz import identity as members, identity_policies, requirements, resource as access
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.domain.policy.model import Principals, Statement, Verdict
@@ -117,7 +117,8 @@ def gives_what_others_own(patch: pytest.MonkeyPatch) -> None:
 
 
 def reads_attributes_without_the_object(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(access, "ALSO_NEEDS", {})
+    for action in list(requirements.ALSO_NEEDS):
+        patch.delitem(requirements.ALSO_NEEDS, action)
 
 
 def lets_no_policy_speak_of_itself(patch: pytest.MonkeyPatch) -> None:
