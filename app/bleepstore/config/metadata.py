@@ -4,18 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from bleepstore.config.kinds import Choice, Flag, Integer, Text, TextList, setting
+from bleepstore.config.kinds import Flag, Integer, Text, TextList, setting
 from bleepstore.config.paths import FilePath
 from bleepstore.config.storage import endpoint
-
-
-@dataclass(frozen=True, slots=True)
-class Cluster:
-    read_consistency: str = setting(
-        "linearizable",
-        Choice(("eventual", "bounded", "session", "leader", "linearizable", "strong")),
-        "consistency level of reads with the raft engine; other engines always see every acknowledged write",
-    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +16,8 @@ class Raft:
     )
     username: str = setting("", Text(), "rqlite user; needs the execute, query, status and ready permissions")
     password: str = setting("", Text(is_secret=True), "password of the rqlite user", is_secret=True)
+    ca_file: str = setting("", FilePath(), "PEM file of CA certificates for verifying rqlite; empty: the system's CAs")
+    tls_server_name: str = setting("", Text(), "name that rqlite's certificates must have; empty: the host in the URL")
 
 
 @dataclass(frozen=True, slots=True)

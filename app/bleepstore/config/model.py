@@ -23,6 +23,7 @@ from bleepstore.config.addresses import (
 )
 from bleepstore.config.backends import Backend, Backends, settings_of_entries
 from bleepstore.config.buckets import DefaultBucket, DefaultBuckets
+from bleepstore.config.cluster import Cluster, Erasure
 from bleepstore.config.keys import MasterKey, MasterKeyRing
 from bleepstore.config.kinds import (
     Auto,
@@ -39,7 +40,7 @@ from bleepstore.config.kinds import (
     setting,
     walk,
 )
-from bleepstore.config.metadata import Cluster, Cosmos, DynamoDb, Firestore, LocalLines, Postgres, Raft, Redis, RocksDb
+from bleepstore.config.metadata import Cosmos, DynamoDb, Firestore, LocalLines, Postgres, Raft, Redis, RocksDb
 from bleepstore.config.paths import DataPath, FilePath
 from bleepstore.config.storage import Aws, Azure, Gcp, Local, Memory, SqliteObjects, endpoint
 from bleepstore.config.users import User, Users
@@ -284,7 +285,7 @@ def entry_settings() -> dict[str, Setting]:
 
 @dataclass(frozen=True, slots=True)
 class Storage:
-    backend: str = setting("local", Text(), "storage backend: local, memory, sqlite, aws, gcp, azure")
+    backend: str = setting("local", Text(), "storage backend: local, erasure, memory, sqlite, aws, gcp, azure")
     inline_max_bytes: int = setting(
         65_536, Size(0, INLINE_MAX_BYTES), "objects up to this size are stored inline in the metadata; 0: disabled"
     )
@@ -330,6 +331,7 @@ class Storage:
         "start",
     )
     local: Local = Local()
+    erasure: Erasure = Erasure()
     memory: Memory = Memory()
     sqlite: SqliteObjects = SqliteObjects()
     aws: Aws = Aws()
@@ -447,6 +449,17 @@ class Config:
         others = (self.observability.metrics_bind, server.console_bind, server.website_bind)
         is_taken = port > PORT_MAX or any(bind and host_and_port(bind)[1] == port for bind in others)
         return "" if is_taken else f"127.0.0.1:{port}"
+
+    @property
+    def is_cluster(self) -> bool:
+        """Whether this server is a node of a cluster."""
+        return bool(self.cluster.peers)
+
+    @property
+    def manages_rqlite(self) -> bool:
+        """Whether `serve` starts rqlite itself: one voter on a cluster's node, or three on the disks of one machine."""
+        is_managed = self.metadata.engine == "raft" and not self.metadata.raft.urls
+        return is_managed and (self.is_cluster or self.storage.backend == "erasure")
 
     @property
     def data_dir(self) -> str | None:

@@ -1,0 +1,67 @@
+"""The settings of a cluster's node, and of the `erasure` backend."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+from bleepstore.config.addresses import bind
+from bleepstore.config.kinds import Auto, AutoOr, Choice, Flag, Integer, Size, Text, TextList, setting
+from bleepstore.config.paths import FilePath
+
+DATA_MAX = 16
+PARITY_MAX = 8
+
+_NODE_ID = re.compile(r"[A-Za-z0-9_.-]{0,63}", re.ASCII)
+
+
+def node_id(text: str) -> str | None:
+    """Return an error message unless `text` is a valid node id or empty."""
+    return None if _NODE_ID.fullmatch(text) else f"expected up to 63 letters, digits and any of _.-, not {text!r}"
+
+
+@dataclass(frozen=True, slots=True)
+class Cluster:
+    node_id: str = setting("", Text(node_id), "name of this node, unique in the cluster; empty: the host name")
+    peers: tuple[str, ...] = setting(
+        (),
+        TextList(Text(bind)),
+        "comma-separated HOST:PORT addresses of the cluster's nodes, which may include this one; empty: no cluster",
+    )
+    discovery: str = setting(
+        "static", Choice(("static", "dns")), "static: each peer is one node; dns: each peer's name resolves to several"
+    )
+    expected_nodes: int = setting(3, Integer(1, 64), "with discovery: dns, the number of nodes that form a new cluster")
+    bind_addr: str = setting(
+        "0.0.0.0:9300", Text(bind), "HOST:PORT on which to listen for other nodes; rqlite takes the next two ports"
+    )
+    advertise_addr: str = setting(
+        "", Text(bind), "HOST:PORT at which other nodes reach this one; empty: derived from bind_addr and the host name"
+    )
+    data_dir: str = setting(
+        "./data/cluster", FilePath(), "directory for this node's state, its metadata and, by default, its object data"
+    )
+    secret: str = setting("", Text(is_secret=True), "secret by which the nodes authenticate each other", is_secret=True)
+    secret_file: str = setting("", FilePath(), "file to read secret from")
+    tls: bool = setting(True, Flag(), "encrypt object data between nodes; metadata is always encrypted")
+    rqlited: str = setting("rqlited", Text(), "the rqlited program, as a path or a name to find on PATH")
+    read_consistency: str = setting(
+        "linearizable",
+        Choice(("eventual", "bounded", "session", "leader", "linearizable", "strong")),
+        "consistency level of reads with the raft engine; other engines always see every acknowledged write",
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Erasure:
+    disks: tuple[str, ...] = setting(
+        (), TextList(FilePath()), "comma-separated directories, one on each disk; /disk{1...4} stands for four"
+    )
+    data: int | Auto = setting(
+        "auto", AutoOr(Integer(1, DATA_MAX)), "data fragments per blob; 1: store copies; auto: depends on the disks"
+    )
+    parity: int | Auto = setting(
+        "auto", AutoOr(Integer(1, PARITY_MAX)), "parity fragments per blob, which is how many disks may be lost"
+    )
+    scrub_every_days: int = setting(30, Integer(0, 3_650), "days between automatic scrubs of each disk; 0: disabled")
+    scrub_bytes_per_s: int = setting(32 << 20, Size(1, 1 << 40), "read rate of an automatic scrub, per disk")

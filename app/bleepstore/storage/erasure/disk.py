@@ -1,0 +1,145 @@
+"""The interface to one disk of a pool. `LocalDisk` implements it with files, and `RemoteDisk` by calling another node.
+
+A disk holds at most one fragment for each blob and code. Methods may block, and may be called from several threads at
+once. Every method raises DiskUnavailable if the disk cannot be used.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.domain.types import BlobRef
+from bleepstore.storage.erasure.code import Code
+
+READ_BLOCKS_MAX: Final = 16
+PAGE_MAX: Final = 10_000  # entries returned by one call of `fragments` or `pending`
+DOCUMENT_MAX_BYTES: Final = 1 << 16
+LAYOUT: Final = "layout"  # the name of the document that holds the layout
+
+
+class DiskUnavailable(ServiceUnavailable):
+    """The disk is not mounted, has failed or is on a node that does not respond. Its fragments may still exist."""
+
+
+class FragmentMissing(Exception):
+    """The disk works, but does not have the fragment."""
+
+
+class FragmentDamaged(Exception):
+    """The fragment is truncated, cannot be read, or does not match its checksums."""
+
+
+class Fragment(NamedTuple):
+    """What a fragment records about itself. A copy has the code COPY and the index 0."""
+
+    code: Code
+    position: int  # the fragment's index among the blob's fragments
+    blob_bytes: int
+
+
+class Listed(NamedTuple):
+    """An entry of a disk's directory. Listing does not open the file, so `size_bytes` is the size of the fragment."""
+
+    ref: BlobRef
+    code: Code
+    size_bytes: int
+    modified_ms: int
+
+
+class DiskState(NamedTuple):
+    size_bytes: int
+    free_bytes: int
+    is_writable: bool  # False if the disk is full or read-only
+    layout_version: int  # 0 if the disk has no layout yet
+    pending: int  # the number of blobs that `pending` lists, over all sets; counting stops at PENDING_COUNT_MAX
+
+
+PENDING_COUNT_MAX: Final = 100_000
+
+
+class FragmentWriter(ABC):
+    """Writes one fragment sequentially. The caller must call `discard` in the end, even after `commit`.
+
+    `write`, `finish` and `commit` raise DiskUnavailable, or SlowDown if the disk is full.
+    """
+
+    @abstractmethod
+    def write(self, chunk: bytes | memoryview) -> None:
+        """Append bytes to the fragment. The writer does not use `chunk` after it has returned."""
+
+    @abstractmethod
+    def finish(self, blob_bytes: int) -> None:
+        """End the fragment. A remote disk starts to commit it, so that several nodes can sync at the same time."""
+
+    @abstractmethod
+    def commit(self) -> int:
+        """Make the finished fragment durable and visible. It atomically replaces a fragment of the same blob and code.
+
+        Return the version of the disk's layout, read *after* the fragment became visible. If that version is newer than
+        the caller's, the fragment may be misplaced, and the caller must call `Disk.add_pending`.
+        """
+
+    @abstractmethod
+    def discard(self) -> None:
+        """Release the writer, and remove the fragment unless it was committed. Never raises."""
+
+
+class Disk(ABC):
+    """One disk of a pool. All `code` arguments and results are stored codes (`Code.stored`)."""
+
+    id: str
+    is_local: bool
+
+    @abstractmethod
+    def state(self) -> DiskState: ...
+
+    @abstractmethod
+    def create(self, ref: BlobRef, code: Code, position: int, size_hint: int | None = None) -> FragmentWriter:
+        """Return a writer for a fragment of about `size_hint` bytes. Raises: SlowDown if the disk is full."""
+
+    @abstractmethod
+    def read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes]:
+        """Return a fragment's description and up to `count` (at most READ_BLOCKS_MAX) of its blocks, verified.
+
+        The result has fewer blocks if the fragment ends earlier. Raises: FragmentMissing, FragmentDamaged.
+        """
+
+    @abstractmethod
+    def find(self, ref: BlobRef) -> Sequence[Fragment]:
+        """Return the disk's fragments of a blob, in any code, without verifying their blocks.
+
+        Raises: FragmentDamaged if the disk has fragments of the blob, but the description of each is damaged.
+        """
+
+    @abstractmethod
+    def delete(self, ref: BlobRef, code: Code | None = None) -> None:
+        """Delete a blob's fragment in `code`, or its fragments in all codes. Does nothing if there is none."""
+
+    @abstractmethod
+    def fragments(self, set_number: int, after: str = "") -> Sequence[Listed]:
+        """Return the fragments of the first PAGE_MAX blobs of a set whose references follow `after`, in order."""
+
+    @abstractmethod
+    def add_pending(self, ref: BlobRef) -> None:
+        """Record durably that a blob needs healing."""
+
+    @abstractmethod
+    def remove_pending(self, ref: BlobRef) -> None: ...
+
+    @abstractmethod
+    def pending(self, after: str = "") -> Sequence[BlobRef]:
+        """Return the first PAGE_MAX blobs that need healing and whose references follow `after`, in order."""
+
+    @abstractmethod
+    def read_document(self, name: str) -> bytes | None:
+        """Return a small document that the disk stores, or None. `name` has 1 to 32 lower-case letters."""
+
+    @abstractmethod
+    def write_document(self, name: str, content: bytes) -> None:
+        """Replace a document, atomically and durably. `content` has at most DOCUMENT_MAX_BYTES.
+
+        A LAYOUT that is not newer than the disk's is ignored, and one of another pool raises DiskUnavailable.
+        """
