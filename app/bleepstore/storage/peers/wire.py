@@ -1,0 +1,180 @@
+"""Messages between nodes. They are a small subset of HTTP/1.1, and requests and responses have the same form:
+
+    POST /disk.write HTTP/1.1       or HTTP/1.1 200 OK, or HTTP/1.1 500 Error
+    Host: bleepstore-node           only in requests
+    Content-Length: 1048650         the size of the fields and the data together
+    Fields-Length: 74
+    Checksum: 2871190433            only without TLS: the CRC32C of the first line, the fields and the data
+
+    {"disk":"9c…","offset":0,…}     the fields, a JSON object
+    ................                the data
+
+A server that is still working on a request sends HEARTBEAT ahead of the response. Unknown headers are ignored.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import socket
+import ssl
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Any, Final, NamedTuple
+
+from awscrt.checksums import crc32c
+
+HEAD_MAX_BYTES: Final = 1 << 10
+FIELDS_MAX_BYTES: Final = 4 << 20
+DATA_MAX_BYTES: Final = 1 << 20
+HANDSHAKE_MAX_BYTES: Final = 4 << 10  # the fields of a message before authentication, which has no data
+
+OK: Final = b"HTTP/1.1 200 OK"
+ERROR: Final = b"HTTP/1.1 500 Error"
+HEARTBEAT: Final = b"HTTP/1.1 102 Processing"
+
+_JOIN_MAX_BYTES: Final = 1 << 15  # copying this much is cheaper than another system call
+_REQUEST: Final = re.compile(rb"POST /([!-~]{1,100}) HTTP/1\.1")
+_encode: Final = json.JSONEncoder(separators=(",", ":")).encode
+
+Fields = dict[str, Any]
+Chunk = bytes | memoryview
+
+
+class BadMessage(ConnectionError):
+    """The bytes that arrived are not a valid message. The connection cannot be used any further."""
+
+
+class Head(NamedTuple):
+    first_line: bytes
+    fields_bytes: int
+    data_bytes: int
+    checksum: int | None
+
+
+def request_line(route: str) -> bytes:
+    return b"POST /%b HTTP/1.1" % route.encode()
+
+
+def route_of(head: Head) -> str:
+    """Return the route that a request names. Raises: BadMessage."""
+    if (found := _REQUEST.fullmatch(head.first_line)) is None:
+        raise BadMessage("the message is not a request of a BleepStore node")
+    return found[1].decode()
+
+
+class Wire:
+    """Sends and receives messages on a connected socket, for one thread at a time. Methods raise OSError."""
+
+    def __init__(self, connected: socket.socket) -> None:
+        self.socket = connected
+        self.is_tls = isinstance(connected, ssl.SSLSocket)
+        self._reader = connected.makefile("rb")
+
+    def close(self) -> None:
+        """Close this process's descriptor. This sends nothing, so a forked child does not disturb its parent."""
+        with suppress(OSError):
+            self._reader.close()
+            self.socket.close()
+
+    def send(self, first_line: bytes, fields: Fields, data: Sequence[Chunk] = ()) -> None:
+        """Send a message. Raises: ValueError or TypeError, before sending anything, if it cannot be encoded."""
+        text, data_bytes = _encode(fields).encode(), sum(map(len, data))
+        if len(text) > FIELDS_MAX_BYTES or data_bytes > DATA_MAX_BYTES:
+            raise ValueError(f"a message of {len(text) + data_bytes} bytes is too large to send to another node")
+        head = b"%b\r\nContent-Length: %d\r\nFields-Length: %d\r\n" % (first_line, len(text) + data_bytes, len(text))
+        if first_line.startswith(b"POST"):
+            head += b"Host: bleepstore-node\r\n"
+        if not self.is_tls:
+            head += b"Checksum: %d\r\n" % _checksum(first_line, text, *data)
+        if data_bytes <= _JOIN_MAX_BYTES:
+            self._send(b"".join((head, b"\r\n", text, *data)))
+        else:
+            for chunk in (b"".join((head, b"\r\n", text)), *data):
+                self._send(chunk)
+
+    def send_heartbeat(self) -> None:
+        self._send(HEARTBEAT + b"\r\n\r\n")
+
+    def read_head(self, *, is_trusted: bool = True) -> Head:
+        """Read a message's first line and headers. Raises: ConnectionResetError if the connection has ended."""
+        lines, left_bytes = [], HEAD_MAX_BYTES
+        while (line := self._reader.readline(left_bytes)) != b"\r\n":
+            left_bytes -= len(line)
+            if not left_bytes:
+                raise BadMessage(f"the message's headers are longer than {HEAD_MAX_BYTES} bytes")
+            if not line.endswith(b"\n"):
+                raise ConnectionResetError("the connection was closed")
+            lines.append(line.rstrip())
+        if lines == [HEARTBEAT]:
+            return Head(HEARTBEAT, 0, 0, None)
+        headers = {name.lower(): value.strip() for name, _, value in (line.partition(b":") for line in lines[1:])}
+        fields_bytes = _number(headers, b"fields-length")
+        data_bytes = _number(headers, b"content-length") - fields_bytes
+        fields_max, data_max = (FIELDS_MAX_BYTES, DATA_MAX_BYTES) if is_trusted else (HANDSHAKE_MAX_BYTES, 0)
+        if fields_bytes > fields_max or not 0 <= data_bytes <= data_max:
+            raise BadMessage("the message is too large, or its lengths contradict each other")
+        return Head(lines[0], fields_bytes, data_bytes, None if self.is_tls else _number(headers, b"checksum"))
+
+    def read_body(self, head: Head) -> tuple[Fields, bytes]:
+        """Read and verify the fields and the data that follow `head`."""
+        text, data = self._read(head.fields_bytes), self._read(head.data_bytes)
+        return _verified(head, text, data), data
+
+    def read_body_into(self, head: Head, data: memoryview, on_progress: Callable[[], None]) -> Fields:
+        """Like `read_body`, but fill `data`, which must have the right size. Call `on_progress` as it arrives."""
+        text, filled = self._read(head.fields_bytes), 0
+        while filled < len(data):
+            count = self._reader.readinto1(data[filled:])
+            if not count:
+                raise ConnectionAbortedError("the connection was closed in the middle of a message")
+            filled += count
+            on_progress()
+        return _verified(head, text, data)
+
+    def _send(self, chunk: Chunk) -> None:
+        # `sendall` would apply the socket's timeout to the whole chunk, and so fail on a slow network that works.
+        view, sent = memoryview(chunk), 0
+        while sent < len(view):
+            sent += self.socket.send(view[sent:])
+
+    def _read(self, size_bytes: int) -> bytes:
+        content = self._reader.read(size_bytes)
+        if len(content) < size_bytes:
+            raise ConnectionAbortedError("the connection was closed in the middle of a message")
+        return content
+
+
+def tune(connected: socket.socket) -> None:
+    """Send small messages at once, and have the kernel end the connection a minute after the other host vanished."""
+    connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for name, value in (("TCP_KEEPIDLE", 30), ("TCP_KEEPINTVL", 10), ("TCP_KEEPCNT", 3)):
+        if hasattr(socket, name):
+            connected.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+
+
+def _number(headers: dict[bytes, bytes], name: bytes) -> int:
+    value = headers.get(name, b"")
+    if not value.isdigit():
+        raise BadMessage(f"the message is not from a BleepStore node: it has no valid {name.decode()} header")
+    return int(value)
+
+
+def _checksum(*chunks: Chunk) -> int:
+    checksum = 0
+    for chunk in chunks:
+        checksum = crc32c(chunk, checksum)
+    return checksum
+
+
+def _verified(head: Head, text: bytes, data: Chunk) -> Fields:
+    if head.checksum is not None and head.checksum != _checksum(head.first_line, text, data):
+        raise BadMessage("the message does not match its checksum: the network has damaged it")
+    try:
+        fields = json.loads(text.decode())
+    except (ValueError, RecursionError) as error:
+        raise BadMessage("the message's fields are not valid JSON") from error
+    if not isinstance(fields, dict):
+        raise BadMessage("the message's fields are not a JSON object")
+    return fields
