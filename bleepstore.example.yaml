@@ -89,6 +89,8 @@ metadata:
     urls: []               # the rqlite nodes: [http://rqlite-0:4001, http://rqlite-1:4001, http://rqlite-2:4001]
     username: ""
     password: ""
+    ca_file: ""            # PEM file of CA certificates for verifying rqlite; empty: the system's CAs
+    tls_server_name: ""    # name that rqlite's certificates must have; empty: the host in the URL
   redis:
     url: ""                # redis://:password@host:6379/0; rediss:// for TLS
     prefix: "bleepstore:"  # prefix of all Redis keys; never change it
@@ -115,11 +117,22 @@ metadata:
     endpoint: ""           # https://NAME.documents.azure.com, to authenticate with the identity of the machine or pod
     connection_string: ""  # connection string with the account key, as an alternative to endpoint
 
-cluster:
+cluster:                   # see docs/cluster.md
+  node_id: ""              # name of this node, unique in the cluster; empty: the host name
+  peers: []                # the nodes, such as [node-1:9300, node-2:9300, node-3:9300]; empty: no cluster
+  discovery: static        # dns: each peer's name resolves to several nodes
+  expected_nodes: 3        # with discovery: dns, the number of nodes that form a new cluster
+  bind_addr: 0.0.0.0:9300  # where to listen for other nodes; rqlite takes the next two ports
+  advertise_addr: ""       # where other nodes reach this one; empty: derived from bind_addr and the host name
+  data_dir: ./data/cluster # this node's state, its metadata and, by default, its object data
+  secret: ""               # at least 32 characters, the same on every node
+  secret_file: ""          # file to read secret from
+  tls: true                # encrypt object data between nodes; metadata is always encrypted
+  rqlited: rqlited         # the rqlited program, as a path or a name to find on PATH
   read_consistency: linearizable # the raft engine also supports eventual, bounded, session, leader and strong
 
 storage:
-  backend: local           # local, memory, sqlite, aws, gcp, azure
+  backend: local           # local, erasure, memory, sqlite, aws, gcp, azure
   inline_max_bytes: 65536  # objects up to this size are stored inline in the metadata; 0: disabled
   cache_max_bytes: 16777216 # size of each worker's cache of small, frequently read objects; 0: disabled
   garbage_grace_s: auto    # seconds before the data of deleted objects is removed; auto: depends on the backend
@@ -139,6 +152,12 @@ storage:
     root_dir: ./data/objects
     direct_writes: true    # bypass the page cache when writing; set to false if the disk is slow and objects are read
                            # soon after upload
+  erasure:                 # see docs/erasure.md
+    disks: []              # one directory on each disk, such as ["/disk{1...4}"]
+    data: auto             # data fragments per blob; 1: store copies
+    parity: auto           # parity fragments per blob, which is how many disks may be lost
+    scrub_every_days: 30   # days between automatic scrubs of each disk; 0: disabled
+    scrub_bytes_per_s: 33554432 # read rate of an automatic scrub, per disk
   memory:
     max_size_bytes: 1073741824
     persistence: false     # write a snapshot file periodically, and load it at startup

@@ -63,6 +63,7 @@ METADATA_STORES = {
 
 OBJECT_STORAGES = {
     "local": Entry("bleepstore.storage.local.backend:LocalStorage"),
+    "erasure": Entry("bleepstore.storage.erasure.backend:ErasureStorage"),
     "memory": Entry("bleepstore.storage.memory.backend:MemoryStorage"),
     "sqlite": Entry("bleepstore.storage.sqlite.backend:SqliteStorage"),
     "aws": Entry("bleepstore.storage.aws.backend:AwsStorage", extra="aws"),

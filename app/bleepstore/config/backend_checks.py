@@ -39,6 +39,8 @@ def check(config: Config, source: str) -> None:
     _check_locations(config, source)
     _check_classes(config, source)
     for backend in backends:
+        if backend.kind == "erasure":
+            raise ConfigError(f"{source}: {backend.name}: erasure can only be the main backend (storage.backend)")
         _check_paths(backend, source)
     _check_storage_locations(config, source)
 

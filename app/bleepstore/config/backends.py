@@ -75,7 +75,8 @@ def settings_of_entries(storage: Iterable[Setting]) -> dict[str, Setting]:
 
     Each is keyed by its dotted name without the "storage." prefix, such as "aws.bucket".
     """
-    return {each.path: each for each in storage if "." in each.path or each.path in _COMMON}
+    allowed = (each for each in storage if "." in each.path or each.path in _COMMON)
+    return {each.path: each for each in allowed if not each.path.startswith("erasure.")}
 
 
 # -- One entry ---------------------------------------------------------------------------------------------------

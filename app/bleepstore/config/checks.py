@@ -123,14 +123,17 @@ def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
     """Reject two listeners on the same port, unless they bind to different specific addresses."""
     server = config.server
     taken = [("S3 (server.port)", server.host, server.port)]
-    binds = {
-        "observability.metrics_bind": config.observability.metrics_bind,
-        "server.console_bind": server.console_bind,
-        "server.admin_bind": config.admin_address,
-        "server.website_bind": server.website_bind,
-    }
+    binds = [
+        ("observability.metrics_bind", config.observability.metrics_bind),
+        ("server.console_bind", server.console_bind),
+        ("server.admin_bind", config.admin_address),
+        ("server.website_bind", server.website_bind),
+    ]
+    if config.is_cluster:
+        host, port = host_and_port(config.cluster.bind_addr)
+        binds += [("cluster.bind_addr", f"[{host}]:{port + more}") for more in range(3 if config.manages_rqlite else 1)]
     wildcards = {"", "0.0.0.0", "::"}  # noqa: S104
-    for path, bind in binds.items():
+    for path, bind in binds:
         if not bind:
             continue
         host, port = host_and_port(bind)

@@ -68,6 +68,10 @@ def load_with_sources(
     if config.auth.users_file:
         config = _with_listed_users(config, given, environ)
     config = with_data_paths(config, given, search_dirs, directory, reads_data=reads_data)
+    if config.is_cluster or config.storage.backend == "erasure" or config.storage.erasure.disks:
+        from bleepstore.config import cluster_checks
+
+        config = cluster_checks.completed(config, given, search_dirs)
     read_pipes(config)
     check(config, given, DEFAULT_SECRET_KEY)
     check_new(config, given)

@@ -31,6 +31,8 @@ def describe_locations(config: Config) -> dict[str, str]:
     describes one location, such as an absolute path, a database server, or a cloud bucket with a key prefix.
     """
     found = {"metadata": _metadata(config.metadata), "storage": _location(config.storage)}
+    if config.is_cluster:  # the same on every node
+        found["storage"] = "the disks of the cluster's nodes"
     for backend in config.storage.backends:
         found[f"storage.{backend.name}"] = _location(config_of(config, backend).storage)
     return found
@@ -50,7 +52,11 @@ def origins(config: Config, given: Mapping[str, str]) -> dict[str, str]:
         "metadata": (METADATA_PATHS | _METADATA_SERVICES).get(config.metadata.engine, "metadata.engine"),
         "storage": STORAGE_PATHS.get(storage.backend, f"storage.{storage.backend}.bucket"),
     }
-    if storage.backend == "azure":
+    if config.manages_rqlite:
+        settings["metadata"] = "cluster.peers" if config.is_cluster else "storage.erasure.disks"
+    if storage.backend == "erasure":
+        settings["storage"] = "cluster.peers" if config.is_cluster else "storage.erasure.disks"
+    elif storage.backend == "azure":
         settings["storage"] = "storage.azure.container"
     elif storage.backend == "memory" and not storage.memory.persistence:
         settings["storage"] = "storage.backend"
@@ -79,6 +85,8 @@ def _location(storage: Storage) -> str:
     match storage.backend:
         case "local":
             return os.path.abspath(storage.local.root_dir)
+        case "erasure":
+            return ", ".join(sorted(map(os.path.abspath, storage.erasure.disks)))
         case "sqlite":
             return os.path.abspath(storage.sqlite.path)
         case "memory" if storage.memory.persistence:

@@ -47,7 +47,7 @@ ENV_FILE = "MINIO_CONFIG_ENV_FILE"
 SECRETS_DIR = "/run/secrets"  # the base directory of relative secret file names
 DEFAULT_PORT = "9000"
 
-_SEVERAL = re.compile(r"\{\d+\.\.\.\d+\}|^https?://")
+_RANGE = re.compile(r"\{\d+\.\.\.\d+\}")
 _ASSIGNMENT = re.compile(r"(?:export\s+)?([\w.-]+)\s*=\s*(.*)")
 _BETWEEN_BUCKETS = re.compile(r"[;\s]+")  # Bitnami's image accepts these separators as well as commas
 
@@ -132,9 +132,14 @@ def overrides(
     The directory defaults to MINIO_VOLUMES.
     """
     directories = directories or with_env_file(os.environ).get("MINIO_VOLUMES", "").split()
-    if len(directories) != 1 or _SEVERAL.search(directories[0]):
-        raise ConfigError("server: give exactly one directory; BleepStore does not spread its data over several drives")
-    flags = {"data_dir": directories[0]}
+    if not directories:
+        raise ConfigError("server: give a directory for the data, or one directory on each of several drives")
+    if any(directory.startswith(("http://", "https://")) for directory in directories):
+        raise ConfigError("server: give this machine's directories, and list the other machines in cluster.peers")
+    if len(directories) == 1 and not _RANGE.search(directories[0]):
+        flags = {"data_dir": directories[0]}
+    else:
+        flags = {"storage.erasure.disks": ",".join(directories)}
     if address is not None:
         flags |= {"server.host": "0.0.0.0"} | _address("--address", address)  # noqa: S104  # as MinIO does
     if console_address is not None:

@@ -466,9 +466,12 @@ class Config:
         """The directory that holds the store's lock file, or None if no data is kept in local files.
 
         It is the parent directory of the metadata path. If the metadata is not in local files, it is the parent
-        directory of the path where the objects are stored.
+        directory of the path where the objects are stored. Any disk of the `erasure` backend may be lost, so that
+        backend uses `cluster.data_dir` instead.
         """
         storage = self.storage
+        if storage.backend == "erasure" and not self.metadata.path:
+            return self.cluster.data_dir
         files = {"local": storage.local.root_dir.rstrip("/"), "sqlite": storage.sqlite.path}
         if storage.memory.persistence:
             files["memory"] = storage.memory.snapshot_path

@@ -26,7 +26,7 @@ STORAGE_PATHS: Final = {
     "sqlite": "storage.sqlite.path",
     "memory": "storage.memory.snapshot_path",
 }
-DATA_PATHS: Final = frozenset({*METADATA_PATHS.values(), *STORAGE_PATHS.values()})
+DATA_PATHS: Final = frozenset({*METADATA_PATHS.values(), *STORAGE_PATHS.values(), "cluster.data_dir"})
 
 _SHELL_PREFIXES: Final = ("~", "$")  # prefixes that a shell would have expanded
 

@@ -23,6 +23,7 @@ _IN_DATA_DIR = {
     "metadata.sqlite.path": "metadata.db",
     "metadata.rocksdb.path": "metadata.rocksdb",
     "metadata.local.root_dir": "metadata",
+    "cluster.data_dir": "cluster",
     "storage.local.root_dir": "objects",
     "storage.sqlite.path": "objects.db",
     "storage.memory.snapshot_path": "memory.snapshot",
@@ -39,6 +40,7 @@ SECRET_FILES = frozenset(
         "auth.former_identity_key_file",
         "auth.identity_key_file",
         "auth.secret_key_file",
+        "cluster.secret_file",
         "encryption.keys_file",
         "observability.metrics_token_file",
     }

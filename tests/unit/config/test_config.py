@@ -41,6 +41,8 @@ ALONE = [
         "encryption.by_default",
         "encryption.kms",
         "cluster.read_consistency",
+        "cluster.peers",
+        "storage.erasure.disks",
     )
 ]
 
@@ -77,7 +79,7 @@ def other_value(setting: Setting, draw: st.DataObject) -> tuple[str, object]:
     if setting.path == "server.trusted_proxies":
         networks = draw.draw(st.lists(st.ip_addresses().map(str), max_size=3))
         return ",".join(networks), tuple(networks)
-    if setting.path.endswith("_bind"):
+    if setting.path.endswith(("_bind", "_addr")):
         port = draw.draw(st.integers(9_100, 65_535))
         texts = ["", f"127.0.0.1:{port}", f"[::1]:{port}"]
         # The default secret key is public, so the admin API may listen only on loopback.

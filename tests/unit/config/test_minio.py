@@ -65,12 +65,6 @@ def test_an_invalid_address_is_rejected(address: str) -> None:
         minio.overrides(["/data"], address, None, None)
 
 
-@pytest.mark.parametrize("directories", [["/a", "/b"], ["/data{1...4}"], ["http://node/data"]])
-def test_several_drives_are_rejected(directories: list[str]) -> None:
-    with pytest.raises(ConfigError, match="one directory"):
-        minio.overrides(directories, None, None, None)
-
-
 def test_certificates_are_found_where_minio_keeps_them(tmp_path: Path) -> None:
     assert minio.overrides(["/data"], None, None, str(tmp_path)) == {"data_dir": "/data"}
     for name in ("public.crt", "private.key"):
@@ -101,8 +95,10 @@ def test_the_address_and_the_data_directory_may_come_from_variables(monkeypatch:
     assert minio.overrides([], None, None, None) == {"data_dir": "/mnt/data"}
     assert minio.overrides(["/data"], None, None, None) == {"data_dir": "/data"}
     monkeypatch.setenv("MINIO_VOLUMES", "/mnt/disk{1...4}")
-    with pytest.raises(ConfigError, match="give exactly one directory"):
-        minio.overrides([], None, None, None)
+    assert minio.overrides([], None, None, None) == {"storage.erasure.disks": "/mnt/disk{1...4}"}
+    assert minio.overrides(["/a", "/b", "/c"], None, None, None) == {"storage.erasure.disks": "/a,/b,/c"}
+    with pytest.raises(ConfigError, match=r"list the other machines in cluster\.peers"):
+        minio.overrides(["http://node{1...4}/data"], None, None, None)
 
 
 @pytest.mark.parametrize("text", ["one,two:public", "one;two:public", " one  two:public\n", "one, ;two:public;"])

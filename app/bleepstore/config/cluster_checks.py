@@ -1,0 +1,131 @@
+"""Completes and checks the configuration of a cluster's node, and of the `erasure` backend."""
+
+from __future__ import annotations
+
+import os
+import re
+import socket
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from bleepstore.config.cluster import node_id
+from bleepstore.config.kinds import ConfigError, Given, fill, host_and_port
+from bleepstore.config.model import PORT_MAX, Config
+from bleepstore.config.paths import METADATA_PATHS, SearchDirs, joined
+from bleepstore.config.sources import FILE
+
+DISKS: Final = "storage.erasure.disks"
+DISKS_MAX: Final = 64  # on one machine
+VOTERS: Final = 3  # rqlite voters on the disks of one machine
+SECRET_CHARS_MIN: Final = 32
+# Every rqlite voter stores all inline objects, and a large commit delays the commits that follow it.
+INLINE_MAX_BYTES: Final = 4_096
+
+_RANGE: Final = re.compile(r"\{(\d{1,9})\.\.\.(\d{1,9})\}", re.ASCII)
+_WILDCARDS: Final = ("", "0.0.0.0", "::")  # noqa: S104
+
+
+def completed(config: Config, given: Mapping[str, Given], search_dirs: SearchDirs | None) -> Config:
+    """Return `config` with the values that `cluster.peers` and `storage.erasure.disks` imply. Raises: ConfigError."""
+    disks = tuple(expand_disks(config.storage.erasure.disks, _source(given, DISKS)))
+    if disks and search_dirs is not None and given[DISKS].rank == FILE:
+        disks = tuple(joined(search_dirs.home, disk) for disk in disks)
+    implied: dict[str, object] = {"storage.backend": "erasure"}
+    # Disks alone mean that the store is to survive the loss of any of them, so they also keep the metadata.
+    if config.is_cluster or "storage.backend" not in given:
+        implied["metadata.engine"] = "raft"
+    config = fill(config, {path: value for path, value in implied.items() if path not in given})
+    if config.is_cluster:
+        disks = disks or (os.path.join(config.cluster.data_dir, "disk"),)
+        config = _with_identity(config)
+    config = fill(config, {DISKS: disks})
+    if config.manages_rqlite and "storage.inline_max_bytes" not in given:
+        config = fill(config, {"storage.inline_max_bytes": INLINE_MAX_BYTES})
+    _check_disks(config, given)
+    if config.is_cluster:
+        _check_node(config, given)
+    return config
+
+
+def expand_disks(paths: Iterable[str], source: str) -> list[str]:
+    """Expand each range such as {1...4} or {01...12} in `paths`. Raises: ConfigError, which quotes `source`."""
+    disks: list[str] = []
+    for path in paths:
+        for disk in _expanded(path, source):
+            disks.append(disk)
+            if len(disks) > DISKS_MAX:
+                raise ConfigError(f"{source}: a machine can have at most {DISKS_MAX} disks")
+    return disks
+
+
+def _expanded(path: str, source: str) -> Iterator[str]:
+    found = _RANGE.search(path)
+    if found is None:
+        if re.search(r"\{\d+\.\.\d+\}", path):
+            raise ConfigError(f"{source}: a range has three dots, as in /disk{{1...4}}; {path} has two")
+        yield path
+        return
+    first, last = found.groups()
+    if int(first) > int(last):
+        raise ConfigError(f"{source}: the range {found.group()} is empty")
+    for number in range(int(first), int(last) + 1):
+        yield from _expanded(f"{path[: found.start()]}{number:0{len(first)}}{path[found.end() :]}", source)
+
+
+def _with_identity(config: Config) -> Config:
+    """Derive the node's id and advertised address from the host name, unless they are set."""
+    cluster, name = config.cluster, socket.gethostname()
+    if not cluster.bind_addr:
+        raise ConfigError("cluster.bind_addr: must not be empty")
+    if not cluster.node_id and node_id(name):
+        raise ConfigError(f"cluster.node_id: is needed, because the host name {name} cannot be a node's id")
+    host, port = host_and_port(cluster.bind_addr)
+    address = f"{name}:{port}" if host in _WILDCARDS else cluster.bind_addr
+    values = {"cluster.node_id": cluster.node_id or name, "cluster.advertise_addr": cluster.advertise_addr or address}
+    return fill(config, values)
+
+
+def _check_disks(config: Config, given: Mapping[str, Given]) -> None:
+    storage, source = config.storage, _source(given, DISKS)
+    if storage.backend != "erasure":
+        cause = _source(given, "cluster.peers") if config.is_cluster else source
+        raise ConfigError(f"{cause}: needs storage.backend: erasure, but the backend is {storage.backend}")
+    disks = storage.erasure.disks
+    if len(disks) < (1 if config.is_cluster else 2):
+        raise ConfigError(f"{source}: the erasure backend needs at least two directories, each on its own disk")
+    real = [os.path.realpath(disk) for disk in disks]
+    for index, path in enumerate(real):
+        for other in range(index):
+            if os.path.commonpath((path, real[other])) in (path, real[other]):
+                relation = "are the same directory" if path == real[other] else "are inside one another"
+                raise ConfigError(f"{source}: {disks[other]} and {disks[index]} {relation}")
+    if config.manages_rqlite and not config.is_cluster and len(disks) < VOTERS:
+        raise ConfigError(
+            f"{source}: keeping the metadata redundant takes at least {VOTERS} disks. Add a disk, or set "
+            "metadata.engine to sqlite or to a database server"
+        )
+
+
+def _check_node(config: Config, given: Mapping[str, Given]) -> None:
+    cluster, engine = config.cluster, config.metadata.engine
+    if engine in METADATA_PATHS or engine == "memory":
+        raise ConfigError(
+            f"{_source(given, 'metadata.engine')}: the nodes of a cluster cannot share the {engine} engine. Leave the "
+            "setting out, or choose postgres. To convert an existing store, run `bleepstore cluster init`"
+        )
+    if len(cluster.secret) < SECRET_CHARS_MIN:
+        raise ConfigError(
+            f"{_source(given, 'cluster.secret') if cluster.secret else 'cluster.secret_file'}: the nodes of a cluster "
+            f"need the same secret, of at least {SECRET_CHARS_MIN} characters. Create one with `openssl rand -hex 32`"
+        )
+    for path, addresses in (("cluster.advertise_addr", [cluster.advertise_addr]), ("cluster.peers", cluster.peers)):
+        for address in addresses:
+            if host_and_port(address)[0] in _WILDCARDS:
+                raise ConfigError(f"{_source(given, path)}: {address} is not an address that other nodes can reach")
+    for path, address in (("cluster.bind_addr", cluster.bind_addr), ("cluster.advertise_addr", cluster.advertise_addr)):
+        if host_and_port(address)[1] + 2 > PORT_MAX:
+            raise ConfigError(f"{_source(given, path)}: rqlite takes the next two ports, so choose a lower one")
+
+
+def _source(given: Mapping[str, Given], path: str) -> str:
+    return given[path].source if path in given else path
