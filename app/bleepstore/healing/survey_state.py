@@ -1,0 +1,113 @@
+"""The durable state of the survey, which all nodes share in the system property `survey`.
+
+The property is a record (records.py) with the fields of `SurveyState`. Each layout is a string from `Layout.dump`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field, fields, replace
+from typing import Final, NamedTuple
+
+from bleepstore.healing import records
+from bleepstore.healing.tolerance import tolerance
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.storage.erasure.layout import SETS, Layout
+
+NOTE: Final = "survey"
+LAYOUTS_MAX: Final = 8
+
+
+class Cursor(NamedTuple):
+    """The survey continues in the set `set_number`, after the reference `after`, and has `sets_left` sets to go."""
+
+    set_number: int = 0
+    after: str = ""
+    sets_left: int = SETS
+
+
+@dataclass(frozen=True, slots=True)
+class SurveyState:
+    """The survey's progress, and what is known about the sets that it has not reached. Fields are stored by name."""
+
+    layouts: tuple[Layout, ...]  # those by which blobs may still be stored; the survey moves them to the last one
+    is_known: bool = False  # False if blobs may also be stored in ways that `layouts` does not describe
+    cursor: Cursor = Cursor()
+    round: int = 0  # grows with each restart, so that a batch from before the restart cannot advance the cursor
+    absent: tuple[str, ...] = ()  # ids of the disks that did not answer; their return restarts the survey
+    doubted: tuple[str, ...] = ()  # ids of the disks that were away or rolled back, and so may lack fragments
+    ticks: Mapping[str, int] = field(default_factory=dict)  # by disk id: the counter that was last written to the disk
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether the survey has finished and has accounted for the blobs of all earlier layouts."""
+        return not self.cursor.sets_left and self.is_known and len(self.layouts) == 1
+
+    def is_surveyed(self, set_number: int) -> bool:
+        """Return whether each blob of a set is either stored as the last layout says, or waits in a pending list."""
+        if not self.cursor.sets_left:
+            return self.is_settled
+        return (set_number - self.cursor.set_number) % SETS >= self.cursor.sets_left
+
+    def restarted(self) -> SurveyState:
+        """Schedule all sets again. The survey continues with its current set, so that restarts cannot starve any."""
+        return replace(self, cursor=Cursor(self.cursor.set_number), round=self.round + 1)
+
+    def following(self, layout: Layout) -> SurveyState:
+        """Take a newer layout into account, and restart the survey if that layout moves fragments or adds disks."""
+        last = self.layouts[-1]
+        if layout.version <= last.version:
+            return self
+        if _placement(layout) == _placement(last) and _ids(layout) <= _ids(last):
+            return replace(self, layouts=(*self.layouts[:-1], layout))
+        is_known = self.is_known and len(self.layouts) < LAYOUTS_MAX
+        return replace(self, layouts=(*self.layouts, layout)[-LAYOUTS_MAX:], is_known=is_known).restarted()
+
+    def advanced(self, cursor: Cursor, absent: Collection[str]) -> SurveyState:
+        """Record a finished batch, during which the disks with the ids `absent` did not answer."""
+        state = replace(self, cursor=cursor, absent=tuple(sorted({*self.absent, *absent})))
+        if cursor.sets_left:
+            return state
+        if state._may_have_missed_blobs():
+            return replace(state, doubted=())
+        return replace(state, doubted=(), layouts=self.layouts[-1:], is_known=True)
+
+    def _may_have_missed_blobs(self) -> bool:
+        if not self.absent:
+            return False
+        others = {each.id for layout in self.layouts for each in layout.disks} - {*self.absent}
+        return not self.is_known or any(tolerance(self.layouts, number, others) < 0 for number in range(SETS))
+
+
+def read(metadata: MetadataStore, layout: Layout) -> SurveyState:
+    """Return the state, with `layout` taken into account."""
+    return _loaded(records.load(layout.pool, metadata.note(NOTE)), layout)
+
+
+def update(
+    metadata: MetadataStore, layout: Layout, edit: Callable[[SurveyState], SurveyState] = lambda state: state
+) -> SurveyState:
+    """Atomically take `layout` into account and apply `edit`. Return the new state."""
+    return _loaded(records.update(metadata, NOTE, layout.pool, lambda old: _dumped(edit(_loaded(old, layout)))), layout)
+
+
+def _loaded(record: records.Record, layout: Layout) -> SurveyState:
+    if not record:
+        return SurveyState((layout,))
+    layouts = tuple(Layout.load(each.encode()) for each in record["layouts"])
+    absent, doubted, cursor = tuple(record["absent"]), tuple(record["doubted"]), Cursor(*record["cursor"])
+    state = SurveyState(layouts, record["is_known"], cursor, record["round"], absent, doubted, record["ticks"])
+    return state.following(layout)
+
+
+def _dumped(state: SurveyState) -> records.Record:
+    record = {each.name: getattr(state, each.name) for each in fields(state)}
+    return record | {"layouts": [each.dump().decode() for each in state.layouts]}
+
+
+def _placement(layout: Layout) -> list[list[str]]:
+    return [[layout.disks[index].id for index in each] for each in layout.sets]
+
+
+def _ids(layout: Layout) -> set[str]:
+    return {each.id for each in layout.disks}
