@@ -10,7 +10,6 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import cached_property
 from typing import Final
 
 from bleepstore.config.kinds import host_and_port
@@ -47,6 +46,7 @@ class Peer:
         # The most recently used connection is on the right. There is no lock, which a fork could leave locked.
         self._idle: deque[_Connection] = deque()
         self._is_closed = False
+        self._tls: ssl.SSLContext | None = None
 
     def __str__(self) -> str:
         return f"node {self.expected.node} at {self.address}" if self.expected.node else f"the node at {self.address}"
@@ -97,16 +97,13 @@ class Peer:
             while len(self._idle) > keep or time.monotonic() - self._idle[0].idle_since_s > IDLE_MAX_S:
                 self._idle.popleft().close()
 
-    @cached_property
-    def _tls(self) -> ssl.SSLContext:
-        return credentials.tls_context(self._config, is_server=False)
-
     def _connect(self) -> _Connection:
         """Return a new, authenticated connection. Raises: PeerRejected, OSError."""
-        tls = self._tls if self._config.cluster.tls else None
+        if self._config.cluster.tls and self._tls is None:
+            self._tls = credentials.tls_context(self._config, is_server=False)
         with socket.create_connection(host_and_port(self.address), SILENCE_MAX_S) as plain:
             wire.tune(plain)
-            connected = _start_tls(tls, plain) if tls else plain.dup()
+            connected = _start_tls(self._tls, plain) if self._tls else plain.dup()
         connection = _Connection(connected, self._identity())
         try:
             found = handshake.introduce(connection, self._config.cluster.secret, connection.own)
@@ -218,6 +215,12 @@ class _Connection(Wire):
         self._pid = os.getpid()
         self._poll = select.poll()
         self._poll.register(connected, select.POLLIN)
+
+    def close(self) -> None:
+        """End the connection even if a child has inherited it. A child closes only its own descriptor."""
+        if self._pid == os.getpid():
+            wire.shut_down(self.socket)
+        super().close()
 
     def is_usable(self, own: Identity) -> bool:
         """Return whether an idle connection may be used. It is readable only if the server has closed it."""

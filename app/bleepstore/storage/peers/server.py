@@ -112,8 +112,7 @@ class PeerServer:
         if self._listener is None:
             return
         self._stopping.set()
-        with suppress(OSError):
-            self._listener.shutdown(socket.SHUT_RDWR)  # this wakes the thread in `accept`
+        wire.shut_down(self._listener)
         self._listener.close()
         for thread in self._threads:
             thread.join(STOP_MAX_S)
@@ -301,9 +300,9 @@ class _Connection:
                     self.socket.setblocking(True)
                 except OSError:  # the caller has gone, or does not read
                     self._is_working = False
-                    self._shut_down()
+                    wire.shut_down(self.socket)
             elif time.monotonic() > self._deadline_s:
-                self._shut_down()
+                wire.shut_down(self.socket)
 
     def refuse(self, error: Exception) -> None:
         """Tell the caller why the connection ends."""
@@ -313,19 +312,15 @@ class _Connection:
         with suppress(OSError):
             self._wire.send(wire.ERROR, describe(error) | {"closing": True})
             # Closing a socket with unread bytes resets the connection, which could destroy the response.
-            socket.socket.shutdown(self.socket, socket.SHUT_WR)
+            wire.shut_down(self.socket, socket.SHUT_WR)
             socket.socket.recv(self.socket, 1 << 16, socket.MSG_WAITALL)
 
     def interrupt(self) -> None:
         """Make the connection's thread fail at its current or next use of the socket."""
         with self._lock:
-            self._shut_down()
+            wire.shut_down(self.socket)
 
     def close(self) -> None:
         with self._lock:
             self._is_working = False
             (self._wire or self.socket).close()
-
-    def _shut_down(self) -> None:
-        with suppress(OSError):
-            socket.socket.shutdown(self.socket, socket.SHUT_RDWR)  # SSLSocket's method would continue without TLS

@@ -72,7 +72,6 @@ class Wire:
         self._reader = connected.makefile("rb")
 
     def close(self) -> None:
-        """Close this process's descriptor. This sends nothing, so a forked child does not disturb its parent."""
         with suppress(OSError):
             self._reader.close()
             self.socket.close()
@@ -152,6 +151,12 @@ def tune(connected: socket.socket) -> None:
     for name, value in (("TCP_KEEPIDLE", 30), ("TCP_KEEPINTVL", 10), ("TCP_KEEPCNT", 3)):
         if hasattr(socket, name):
             connected.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+
+
+def shut_down(connected: socket.socket, how: int = socket.SHUT_RDWR) -> None:
+    """End a connection without closing its descriptor. This wakes a thread that is blocked on the socket."""
+    with suppress(OSError):
+        socket.socket.shutdown(connected, how)  # after SSLSocket's own method, the socket would send plain text
 
 
 def _number(headers: dict[bytes, bytes], name: bytes) -> int:
