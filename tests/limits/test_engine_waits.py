@@ -7,15 +7,16 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
 
 import pytest
 
 from bleepstore.metadata.base import MetadataUnavailable
-from bleepstore.metadata.engines.rqlite_client import REPLY_MAX_S
+from bleepstore.metadata.engines.rqlite import RqliteStore
+from bleepstore.metadata.engines.rqlite_client import REPLY_MAX_S, RqliteClient
 from bleepstore.metadata.kv.keyspace import Batch, Keyspace
 from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
@@ -26,7 +27,11 @@ from tests.support.databases import Database, Postgres, Redis, RqliteCluster
 from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, hang
 from tests.unit.metadata.engines.test_databases import S, keyspace_of
 from tests.unit.metadata.engines.test_lost_replies import behind, service  # noqa: F401 - fixtures
-from tests.unit.metadata.engines.test_rqlite_cluster import from_a_follower, read_past_a_frozen_node
+from tests.unit.metadata.engines.test_rqlite_cluster import (
+    from_a_follower,
+    read_past_a_frozen_node,
+    work_past_a_frozen_leader,
+)
 from tests.unit.metadata.sqlite.scenarios import made_store
 from tests.unit.metadata.sqlite.test_kill import write_until_killed
 from tests.unit.metadata.sqlite.test_locked import serve_beside_a_lock
@@ -47,6 +52,13 @@ def seconds(call: Callable[[], object]) -> float:
     began_s = time.monotonic()
     call()
     return time.monotonic() - began_s
+
+
+@contextmanager
+def stopwatch(times_s: list[float]) -> Iterator[None]:
+    began_s = time.monotonic()
+    yield
+    times_s.append(time.monotonic() - began_s)
 
 
 def test_a_lock_on_sqlite_delays_only_writes(figure: Figure, tmp_path: Path) -> None:
@@ -109,6 +121,16 @@ def test_a_frozen_node_of_rqlite_delays_one_read(figure: Figure, tmp_path: Path)
     with RqliteCluster.running(tmp_path) as cluster:
         took_s = seconds(partial(read_past_a_frozen_node, cluster, from_a_follower(cluster)))
     figure("ten reads while the nearest node of rqlite is frozen", took_s, "s", at_most=REPLY_MAX_S)
+
+
+def test_a_frozen_leader_of_rqlite_delays_requests_only_until_the_election(figure: Figure, tmp_path: Path) -> None:
+    """C-07"""
+    with RqliteCluster.running(tmp_path) as cluster, closing(RqliteStore(RqliteClient(cluster.urls))) as store:
+        store.migrate()
+        stalls_s: list[float] = []
+        for _ in range(3):
+            work_past_a_frozen_leader(cluster, partial(stopwatch, stalls_s))
+    figure("longest stall of a request while rqlite's leader is frozen", max(stalls_s), "s", at_most=5)
 
 
 def test_a_metadata_service_that_hangs_is_reported_soon(figure: Figure, behind: tuple[Keyspace, FaultProxy]) -> None:  # noqa: F811

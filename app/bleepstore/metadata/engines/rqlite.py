@@ -30,6 +30,7 @@ from bleepstore.metadata.threads import in_threads
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
+    from bleepstore.config.metadata import Raft
 
 INLINE_MAX_BYTES: Final = 16_384  # hex encoding doubles the size in every node's log and in every response
 VERSION_NOTE: Final = "schema_version"
@@ -63,11 +64,7 @@ class RqliteStore(RemoteSqlStore):
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
-        settings = config.metadata.raft
-        if not settings.urls:
-            raise ConfigError("metadata.raft.urls: is needed, such as http://rqlite-0:4001")
-        client = RqliteClient(settings.urls, settings.username, settings.password)
-        return cls(client, config.cluster.read_consistency)
+        return cls(client_of(config.metadata.raft), config.cluster.read_consistency)
 
     def migrate(self) -> None:
         """Create or upgrade the schema.
@@ -159,6 +156,24 @@ class RqliteStore(RemoteSqlStore):
         return verify.problems_of_rows(self.query)
 
 
+def client_of(settings: Raft) -> RqliteClient:
+    """Return a client for the cluster that the settings `metadata.raft` describe. Raises: ConfigError."""
+    if not settings.urls:
+        raise ConfigError("metadata.raft.urls: is needed, such as http://rqlite-0:4001")
+    if (settings.ca_file or settings.tls_server_name) and not all(url.startswith("https:") for url in settings.urls):
+        raise ConfigError("metadata.raft.urls: must all start with https:// if ca_file or tls_server_name is set")
+    try:
+        return RqliteClient(
+            settings.urls,
+            settings.username,
+            settings.password,
+            ca_file=settings.ca_file,
+            tls_server_name=settings.tls_server_name,
+        )
+    except OSError as error:
+        raise ConfigError(f"metadata.raft.ca_file: cannot read certificates from {settings.ca_file}: {error}") from None
+
+
 def _rows(sql: str, found: list[Any]) -> list[Any]:
     if _hex_columns(sql) != sql:  # a binary column is always the last one
         for row in found:
@@ -208,4 +223,4 @@ def _hex_columns(sql: str) -> str:
     return _BINARY_COLUMNS.sub(r"hex(\g<0>)", sql)
 
 
-__all__ = ["RqliteStore"]
+__all__ = ["RqliteStore", "client_of"]

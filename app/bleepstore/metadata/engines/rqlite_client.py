@@ -3,6 +3,9 @@
 The client sends writes directly to the leader, because a follower that forwards a write may send it twice. A response
 with status 200 can still contain errors, for the whole request or for individual statements. Source: "Data API" and
 "Read consistency", rqlite documentation.
+
+A frozen leader accepts connections but never responds. While a request waits, the client therefore asks the other nodes
+who leads. As soon as they name another node, it sends the request there.
 """
 
 from __future__ import annotations
@@ -11,19 +14,21 @@ import base64
 import json
 import math
 import time
-from collections.abc import Mapping, Sequence
-from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from collections.abc import Callable, Mapping, Sequence
 from random import random
 from threading import Lock
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 from urllib.parse import urlsplit
 
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.engines.rqlite_connection import Connection, NotSent, Response, Tls
 
-REPLY_MAX_S: Final = 10.0
+REPLY_MAX_S: Final = 10.0  # timeout for a node that the other nodes still name as their leader
 CHECK_MAX_S: Final = 0.8  # per node
 NEARBY_MAX_S: Final = 2.0  # timeout for a read that another node could serve instead
-DEADLINE_S: Final = 8.0  # time for retries after a request first fails; electing a leader takes up to 5 s
+CONNECT_MAX_S: Final = 1.5  # for the connection, and again for the TLS handshake
+SUSPECT_S: Final = 1.0  # after this time without a response, the client asks the other nodes who leads
+DEADLINE_S: Final = 4.5  # how long requests wait for a leader; an election usually takes two to three seconds
 SILENT_S: Final = 30.0  # after a node has timed out, it is tried last for this long
 PAUSE_S: Final = 0.05
 REDIRECTS_MAX: Final = 3
@@ -35,12 +40,12 @@ _NODES: Final = "/nodes?ver=2&timeout=300ms"
 # A linearizable read waits until the last entry in the Raft log has been applied to the database. An entry for a node
 # joining or leaving is never applied, so the read times out. A strong read gives the same guarantee and appends an
 # entry, which also unblocks later linearizable reads.
-_LINEARIZABLE: Final = "/db/query?level=linearizable&linearizable_timeout=500ms"
+_LINEARIZABLE: Final = "/db/query?redirect&level=linearizable&linearizable_timeout=500ms"
 _NOT_APPLIED: Final = "timeout waiting for fsm"
-_STRONG: Final = "/db/query?level=strong"
+_STRONG: Final = "/db/query?redirect&level=strong"
 
 # These errors prove that the write was not applied.
-_NOT_WRITTEN: Final = ("leader not found", "not leader", "store not open", "Connection refused")
+_NOT_WRITTEN: Final = ("leader not found", "not leader", "store not open")
 # Statement errors that are the same on every node. After any other error, such as a full disk, the transaction is still
 # in the Raft log. Other nodes may have applied it, and this node may apply it at its next start.
 _REJECTIONS: Final = (
@@ -63,25 +68,38 @@ class StatementFailed(Exception):
         self.is_in_doubt = is_in_doubt
 
 
-class _Response(NamedTuple):
-    status: int
-    location: str
-    body: bytes
-
-
 class RqliteClient:
-    """A thread-safe client for an rqlite cluster. `urls` may list any number of its nodes."""
+    """A thread-safe client for an rqlite cluster. `urls` may list any number of its nodes.
 
-    def __init__(self, urls: Sequence[str], username: str = "", password: str = "") -> None:
+    The client follows the leader to addresses that are not in `urls`. If `ca_file` is set, it uses only HTTPS, and only
+    nodes with a certificate from that authority receive a request or the password. If `tls_server_name` is set, a
+    certificate must have that name instead of the node's host.
+
+    Raises: OSError if `ca_file` cannot be read or has no certificate.
+    """
+
+    def __init__(
+        self,
+        urls: Sequence[str],
+        username: str = "",
+        password: str = "",
+        *,
+        ca_file: str = "",
+        tls_server_name: str = "",
+    ) -> None:
         self._nodes = [url.rstrip("/") for url in urls]
-        self._leader = self._nodes[0]
-        self._headers = {"Content-Type": "application/json"}
+        self._leader = self._nodes[0]  # where the next request goes
+        self._confirmed = ""  # the last node that served a request as the leader or was named as the leader
+        self._headers = "Content-Type: application/json\r\n"
         if username:
-            self._headers["Authorization"] = f"Basic {base64.b64encode(f'{username}:{password}'.encode()).decode()}"
-        self._idle: dict[str, list[HTTPConnection]] = {}
+            self._headers += f"Authorization: Basic {base64.b64encode(f'{username}:{password}'.encode()).decode()}\r\n"
+        self._needs_tls = bool(ca_file)
+        self._server_name = tls_server_name
+        self._tls = _tls(ca_file, tls_server_name) if ca_file else None
+        self._idle: dict[str, list[Connection]] = {}
         self._silent_until_s: dict[str, float] = {}
         self._lock = Lock()
-        self._is_unavailable = False  # the cluster did not respond last time, so requests are not retried
+        self._down_since_s = math.inf  # the time of the first failure since the cluster last responded
 
     def execute(self, statements: Sequence[Query]) -> list[dict[str, Any]]:
         """Run statements in one transaction, and return the result of each.
@@ -100,7 +118,7 @@ class RqliteClient:
 
     def query(self, sql: str, named: Mapping[str, Any], level: str = "linearizable") -> list[Any]:
         """Run a query on the leader, and return its rows. Raises: MetadataUnavailable."""
-        path = _LINEARIZABLE if level == "linearizable" else f"/db/query?level={level}"
+        path = _LINEARIZABLE if level == "linearizable" else f"/db/query?redirect&level={level}"
         try:
             (result,), _ = self._request(path, [(sql, named)])
         except OutcomeUnknown as error:
@@ -120,7 +138,7 @@ class RqliteClient:
         for node in self._in_order():
             try:
                 _, results = _results(self._send(node, "POST", path, body, NEARBY_MAX_S))
-            except (OSError, HTTPException):
+            except OSError:
                 continue
             if results is not None and not any("error" in each for each in results):
                 return [each.get("values") or [] for each in results]
@@ -131,11 +149,11 @@ class RqliteClient:
         for node in self._in_order():
             try:
                 if self._send(node, "GET", "/readyz", None, CHECK_MAX_S).status == 200:
-                    self._is_unavailable = False
+                    self._down_since_s = math.inf
                     return True
-            except (OSError, HTTPException):
+            except OSError:
                 continue
-        self._is_unavailable = True
+        self._down_since_s = min(self._down_since_s, time.monotonic())
         return False
 
     def close(self) -> None:
@@ -146,96 +164,133 @@ class RqliteClient:
         """Send statements to the leader, with retries, and return (results, is_in_doubt).
 
         `is_in_doubt` is true if an earlier attempt failed with an unknown outcome, so the statements may have run
-        twice. Retries continue for DEADLINE_S. There are no retries if the cluster is already known to be down.
+        twice. Retries continue for DEADLINE_S. That time counts from the start of an outage, so that requests fail at
+        once while the cluster is down.
 
         Raises: MetadataUnavailable if no attempt was applied, OutcomeUnknown if an attempt may have been applied.
         """
-        body, is_unknown = _body(statements), False
-        allowed_s = 0.0 if self._is_unavailable else DEADLINE_S
-        until_s = math.inf
+        body, is_unknown, is_first = _body(statements), False, True
+        began_s = time.monotonic()
+        until_s = min(began_s, self._down_since_s) + DEADLINE_S
         while True:
+            node, is_sent = self._leader, True
             try:
-                reason, results = _results(self._post(self._leader, path, body))
-            except (OSError, HTTPException) as error:
-                reason, results = str(error) or type(error).__name__, None
+                reason, results = _results(self._post(node, path, body, until_s))
+            except OSError as error:
+                reason, results, is_sent = str(error) or type(error).__name__, None, not isinstance(error, NotSent)
             except MetadataUnavailable as error:
                 if is_unknown:
                     raise OutcomeUnknown from error
                 raise
             if results is not None:
-                self._is_unavailable = False
+                self._down_since_s, self._confirmed = math.inf, self._leader
                 return results, is_unknown
             if path == _LINEARIZABLE and _NOT_APPLIED in reason:
                 path = _STRONG
                 continue
-            is_unknown = is_unknown or not any(each in reason for each in _NOT_WRITTEN)
-            until_s = min(until_s, time.monotonic() + allowed_s)
-            self._find_leader()
-            if time.monotonic() > until_s:
-                break
+            is_unknown = is_unknown or (is_sent and not any(each in reason for each in _NOT_WRITTEN))
+            self._down_since_s = min(self._down_since_s, began_s)
+            has_leader = self._leader != node or self._find_leader()
+            # A leader gets a second attempt even after the deadline, because the outage may have ended long ago.
+            if time.monotonic() > until_s and not (has_leader and is_first):
+                raise OutcomeUnknown if is_unknown else MetadataUnavailable(f"rqlite: {reason}")
+            is_first = False
             time.sleep(PAUSE_S * (1 + random()))
-        self._is_unavailable = True
-        if is_unknown:
-            raise OutcomeUnknown
-        raise MetadataUnavailable(f"rqlite: {reason}")
 
-    def _post(self, node: str, path: str, body: bytes) -> _Response:
+    def _post(self, node: str, path: str, body: bytes, until_s: float) -> Response:
         """Send a request to a node, following its redirects to the leader."""
         for _ in range(REDIRECTS_MAX):
-            reply = self._send(node, "POST", path, body)
+            reply = self._send(node, "POST", path, body, on_silence=self._watcher(node, until_s))
             if reply.status not in (301, 307) or not reply.location:
-                break
+                return reply
             parts = urlsplit(reply.location)
             node = self._leader = f"{parts.scheme}://{parts.netloc}"
-        return reply
+        raise NotSent("the nodes do not agree on a leader")
 
-    def _find_leader(self) -> None:
-        """Update the cached address of the leader by querying the nodes one after another.
+    def _watcher(self, node: str, until_s: float) -> Callable[[], None]:
+        """Return a function that raises TimeoutError when a request should stop waiting for a silent node.
 
-        If no node reports a leader, move the cached address on to the next node in the configured list, as a guess.
+        The wait ends if there is a new leader, or if the other nodes have no leader at the time `until_s`. The new
+        leader may be the silent node itself: as a follower, it asked the frozen leader for an address to redirect to.
         """
-        for node in self._in_order():
-            try:
-                reply = self._send(node, "GET", _NODES, None, CHECK_MAX_S)
-                nodes = json.loads(reply.body)["nodes"]
-            except (OSError, HTTPException, ValueError, KeyError, TypeError):
-                continue
-            leader = next((each.get("api_addr") for each in nodes if each.get("leader")), None)
-            if leader:
-                self._leader = leader
+        from_s, was_leader = time.monotonic() + SUSPECT_S, node == self._confirmed
+
+        def watch() -> None:
+            nonlocal was_leader
+            others = [each for each in self._in_order() if each != node]
+            if time.monotonic() < from_s or not others:
                 return
-        self._leader = (
-            self._nodes[(self._nodes.index(self._leader) + 1) % len(self._nodes)]
-            if (self._leader in self._nodes)
-            else self._nodes[0]
-        )
+            leader = self._ask_for_leader(others)
+            if not leader:
+                was_leader = False
+                if time.monotonic() > until_s:
+                    raise TimeoutError(f"{node} does not respond, and no other node knows a leader")
+            elif leader != node or not was_leader:
+                self._leader = leader
+                raise TimeoutError(f"{node} did not respond before {leader} became the leader")
+
+        return watch
+
+    def _find_leader(self) -> bool:
+        """Update the cached address of the leader, and return whether any node knows a leader.
+
+        If none does, move the cached address on to the next node in the configured list, as a guess.
+        """
+        leader, nodes = self._ask_for_leader(self._in_order()), self._nodes
+        position = nodes.index(self._leader) if self._leader in nodes else -1
+        self._leader = leader or nodes[(position + 1) % len(nodes)]
+        return bool(leader)
+
+    def _ask_for_leader(self, nodes: Sequence[str]) -> str:
+        """Return the address of the first leader that one of these nodes names and can reach, or ""."""
+        has_response = False
+        for node in nodes:
+            if has_response and self._is_silent(node):
+                break
+            try:
+                members = json.loads(self._send(node, "GET", _NODES, None, CHECK_MAX_S).body)["nodes"]
+            except (OSError, ValueError, KeyError, TypeError):
+                continue
+            has_response = True
+            for member in members:
+                if member.get("leader") and member.get("api_addr"):
+                    leader = self._confirmed = str(member["api_addr"])
+                    return leader
+        return ""
 
     def _in_order(self) -> list[str]:
         """Return the nodes in their configured order, with those that timed out recently at the end."""
-        now_s = time.monotonic()
-        return sorted(self._nodes, key=lambda node: self._silent_until_s.get(node, 0.0) > now_s)
+        return sorted(self._nodes, key=self._is_silent)
+
+    def _is_silent(self, node: str) -> bool:
+        return self._silent_until_s.get(node, 0.0) > time.monotonic()
 
     def _send(
-        self, node: str, method: str, path: str, body: bytes | None, wait_max_s: float = REPLY_MAX_S
-    ) -> _Response:
-        connection = self._borrow(node)
-        connection.timeout = wait_max_s
-        if connection.sock is not None:
-            connection.sock.settimeout(wait_max_s)
+        self,
+        node: str,
+        method: str,
+        path: str,
+        body: bytes | None,
+        wait_max_s: float = REPLY_MAX_S,
+        *,
+        on_silence: Callable[[], None] | None = None,
+    ) -> Response:
+        connection = None
         try:
-            connection.request(method, path, body, self._headers)
-            response = connection.getresponse()
-            reply = _Response(response.status, response.headers.get("Location", ""), response.read())
+            connection = self._borrow(node, min(wait_max_s, CONNECT_MAX_S))
+            reply = connection.exchange(f"{method} {path}", self._headers, body or b"", wait_max_s, on_silence)
         except BaseException as error:
-            connection.close()
+            if connection is not None:
+                connection.abort()
             # The idle connections may be dead too, and a write sent on a dead connection has an unknown outcome.
             self._close_idle(node)
-            if isinstance(error, TimeoutError):
+            if isinstance(error, TimeoutError) or isinstance(error.__cause__, TimeoutError):
                 self._silent_until_s[node] = time.monotonic() + SILENT_S
             raise
+        self._silent_until_s.pop(node, None)
         with self._lock:
             idle = self._idle.setdefault(node, [])
-            if len(idle) < IDLE_MAX:
+            if connection.is_reusable and len(idle) < IDLE_MAX:
                 idle.append(connection)
                 return reply
         connection.close()
@@ -247,21 +302,31 @@ class RqliteClient:
         for connection in idle:
             connection.close()
 
-    def _borrow(self, node: str) -> HTTPConnection:
+    def _borrow(self, node: str, wait_max_s: float) -> Connection:
         with self._lock:
             idle = self._idle.get(node)
             if idle:
                 return idle.pop()
-        parts = urlsplit(node)
-        kind = HTTPSConnection if parts.scheme == "https" else HTTPConnection
-        return kind(parts.hostname or "", parts.port)
+        if urlsplit(node).scheme == "https":
+            self._tls = self._tls or _tls("", self._server_name)
+            return Connection(node, self._tls, wait_max_s)
+        if self._needs_tls:
+            raise NotSent(f"{node} does not use HTTPS, which metadata.raft.ca_file requires")
+        return Connection(node, None, wait_max_s)
+
+
+def _tls(ca_file: str, server_name: str) -> Tls:
+    """Return settings that trust only the authority in `ca_file`, or the system's authorities if it is empty."""
+    import ssl
+
+    return Tls(ssl.create_default_context(cafile=ca_file or None), server_name)
 
 
 def _body(statements: Sequence[Query]) -> bytes:
     return json.dumps([[sql, named] if named else [sql] for sql, named in statements]).encode()
 
 
-def _results(reply: _Response) -> tuple[str, list[dict[str, Any]] | None]:
+def _results(reply: Response) -> tuple[str, list[dict[str, Any]] | None]:
     """Parse an rqlite response. Return ("", results) on success, and (error message, None) otherwise."""
     if reply.status in (401, 403):
         raise MetadataUnavailable("rqlite rejects the user in metadata.raft.username.")
@@ -269,6 +334,8 @@ def _results(reply: _Response) -> tuple[str, list[dict[str, Any]] | None]:
         parsed = json.loads(reply.body)
     except ValueError:
         return reply.body.decode(errors="replace").strip()[:200] or f"status {reply.status}", None
+    if not isinstance(parsed, dict):
+        return f"status {reply.status}", None
     if "error" in parsed or "results" not in parsed:
         return str(parsed.get("error", f"status {reply.status}")), None
     return "", parsed["results"]

@@ -6,10 +6,12 @@ import json
 import secrets
 import threading
 import urllib.request
-from collections.abc import Iterator
-from contextlib import closing
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, nullcontext
 from itertools import count
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -19,6 +21,7 @@ from bleepstore.metadata.engines import rqlite_client
 from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from tests.contract.metadata.scene import Scene
+from tests.contract.patience import set_default
 from tests.support.databases import Rqlite, RqliteCluster, wait_for_leader
 from tests.support.ports import free_port
 from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, let_pass, wait_until
@@ -104,16 +107,29 @@ def test_each_commit_is_applied_exactly_once_while_leaders_are_killed(cluster: R
     store.close()
 
 
-def test_a_commit_goes_to_the_new_leader_if_the_old_one_is_frozen(cluster: RqliteCluster) -> None:
-    leader = cluster.leader()
-    urls = sorted(cluster.urls, key=lambda url: url != leader.url)
-    with closing(RqliteStore(RqliteClient(urls))) as store:
-        assert store.put_note("frozen", "before", None)
-        with leader.frozen():
-            assert store.put_note("frozen", "meanwhile", "before")
+def work_past_a_frozen_leader(cluster: RqliteCluster, timed: Callable[[], Any] = nullcontext) -> None:
+    """Freeze the leader, and then write and read through a client that knows it and through two new clients."""
+    leader, name = cluster.leader(), secrets.token_hex(4)
+    followers = [url for url in cluster.urls if url != leader.url]
+    orders = ([leader.url, *followers], [*followers, leader.url], [*reversed(followers), leader.url])
+    with ExitStack() as stack, ThreadPoolExecutor(6) as pool:
+        stores = [stack.enter_context(closing(RqliteStore(RqliteClient(urls)))) for urls in orders]
+        assert stores[0].put_note(name, "before", None)
+        with leader.frozen(), timed():
+            writes = [pool.submit(store.put_note, f"{name}-{at}", "new", None) for at, store in enumerate(stores)]
+            reads = [pool.submit(store.note, name) for store in stores]
+            assert [each.result(PATIENCE_S) for each in (*writes, *reads)] == [True] * 3 + ["before"] * 3
         for url in cluster.urls:
             wait_for_leader(url)
-        assert store.note("frozen") == "meanwhile"
+        assert stores[0].note(f"{name}-2") == "new"
+
+
+def test_requests_go_to_the_new_leader_without_waiting_for_a_frozen_one_to_time_out(
+    cluster: RqliteCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """C-07. Fails if a waiting request does not ask who leads, or keeps waiting for a follower that is elected."""
+    set_default(monkeypatch, RqliteClient._send, "wait_max_s", 2 * PATIENCE_S)
+    work_past_a_frozen_leader(cluster)
 
 
 def test_reads_work_after_a_membership_change_without_an_intervening_write(tmp_path: Path) -> None:
