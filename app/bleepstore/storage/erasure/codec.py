@@ -1,0 +1,99 @@
+"""Computes parity and recovers lost blocks, with the Cauchy Reed-Solomon code of ISA-L. code.py draws the stripes.
+
+PyECLib puts a header in front of each block that it returns, and expects that header on each block that it is given.
+The disks store bare blocks, so the stored format depends only on the code's arithmetic. A header depends only on the
+code, the position and the block's length, so this module obtains it by encoding a stripe of zeros.
+
+All functions are thread-safe. Copies do not need PyECLib.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final
+
+from bleepstore.config.kinds import ConfigError
+from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
+
+if TYPE_CHECKING:
+    from pyeclib.ec_iface import ECDriver
+
+ALGORITHM: Final = "isa_l_rs_cauchy"  # part of the stored format
+HEADERS_CACHED: Final = 16  # combinations of code and block length
+
+
+def require(code: Code) -> None:
+    """Raise ConfigError if `code` needs PyECLib and the package is not usable."""
+    if code.data > 1:
+        _driver(code)
+
+
+def encode(code: Code, data: bytes | memoryview) -> list[bytes]:
+    """Return, for each position of `code`, its blocks of the stripes in `data`.
+
+    `data` must start at a stripe, and must end at a stripe or at the end of the blob.
+    """
+    if code.data == 1:
+        return [bytes(data)] * code.width
+    driver, view, stripe_bytes = _driver(code), memoryview(data), code.data * BLOCK_BYTES
+    blocks: list[list[memoryview]] = [[] for _ in range(code.width)]
+    for start in range(0, len(view), stripe_bytes):
+        stripe = view[start : start + stripe_bytes]
+        block_bytes = code.fragment_bytes(len(stripe))
+        encoded = driver.encode(bytes(stripe).ljust(block_bytes * code.data, b"\0"))
+        for position, block in enumerate(encoded):
+            blocks[position].append(memoryview(block)[-block_bytes:])
+    return [b"".join(each) for each in blocks]
+
+
+def decode(code: Code, blocks: Mapping[int, bytes], size_bytes: int) -> bytes:
+    """Return the `size_bytes` bytes of a blob that are in consecutive stripes.
+
+    `blocks` maps at least `code.data` positions to their blocks of these stripes.
+    """
+    if code.data == 1:
+        return next(iter(blocks.values()))[:size_bytes]
+    driver, chosen = _driver(code), _choose(code, blocks)
+    stripes = [driver.decode(_with_headers(code, chosen, start)) for start in _block_starts(chosen)]
+    return b"".join(stripes)[:size_bytes]
+
+
+def _choose(code: Code, blocks: Mapping[int, bytes]) -> dict[int, memoryview]:
+    """Return the blocks of `code.data` positions. Data positions are preferred, because they need no arithmetic."""
+    chosen = {position: memoryview(blocks[position]) for position in sorted(blocks)[: code.data]}
+    if len(chosen) < code.data or len(set(map(len, chosen.values()))) != 1:
+        raise ValueError(f"the code {code} needs equally many blocks from {code.data} positions")
+    return chosen
+
+
+def _block_starts(blocks: Mapping[int, memoryview]) -> range:
+    return range(0, len(next(iter(blocks.values()))), BLOCK_BYTES)
+
+
+def _with_headers(code: Code, blocks: Mapping[int, memoryview], start: int) -> list[bytes]:
+    """Return the block at offset `start` of each position, in the form that PyECLib expects."""
+    stripe = {position: each[start : start + BLOCK_BYTES] for position, each in blocks.items()}
+    return [_headers(code, len(block))[position] + block for position, block in stripe.items()]
+
+
+@functools.lru_cache(HEADERS_CACHED)
+def _headers(code: Code, block_bytes: int) -> tuple[bytes, ...]:
+    return tuple(block[:-block_bytes] for block in _driver(code).encode(bytes(block_bytes * code.data)))
+
+
+@functools.cache
+def _driver(code: Code) -> ECDriver:
+    try:
+        from pyeclib.ec_iface import ECDriver, ECDriverError
+    except ImportError as error:
+        raise ConfigError(
+            f"storage.erasure: the code {code} needs a package that is not installed ({error.name}): "
+            "pip install 'bleepstore[erasure]'"
+        ) from error
+    try:
+        return ECDriver(k=code.data, m=code.parity, ec_type=ALGORITHM)
+    except ECDriverError as error:
+        raise ConfigError(
+            f"storage.erasure: the code {code} needs ISA-L, which this build of PyECLib lacks: install PyECLib's wheel"
+        ) from error
