@@ -1,0 +1,78 @@
+"""The addresses, names and credentials of the rqlite that `serve` runs."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from bleepstore.cluster import state
+from bleepstore.config.kinds import ConfigError, host_and_port
+from bleepstore.storage.peers import credentials
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+    from bleepstore.config.metadata import Raft
+    from bleepstore.storage.erasure.layout import Node
+
+USER: Final = "bleepstore"
+
+
+def connected(config: Config) -> Config:
+    """Return `config` with the settings `metadata.raft` that reach the rqlite of `serve`, this node's first.
+
+    Any other configuration is returned unchanged. Raises: ConfigError.
+    """
+    if not config.manages_rqlite:
+        return config
+    try:
+        layout = state.load_layout(config.cluster.data_dir)
+        others = [each.address for each in (layout.nodes if layout else ()) if each.id != config.cluster.node_id]
+        raft = raft_settings(config, [config.cluster.advertise_addr, *others])
+    except OSError as error:
+        raise ConfigError(f"cluster.data_dir: {error}") from error
+    return replace(config, metadata=replace(config.metadata, raft=raft))
+
+
+def raft_settings(config: Config, addresses: list[str]) -> Raft:
+    """Return the settings that reach rqlite on the nodes with these addresses. Raises: OSError."""
+    return replace(
+        config.metadata.raft,
+        urls=tuple(map(http_url, addresses)),
+        username=USER,
+        password=credentials.password(config.cluster.secret),
+        ca_file=certificates(config).ca,
+        tls_server_name=credentials.SERVER_NAME,
+    )
+
+
+def certificates(config: Config) -> credentials.CertificateFiles:
+    return credentials.ensure_files(config.cluster.secret, os.path.join(config.cluster.data_dir, "tls"))
+
+
+def raft_id(node: Node | state.NodeState) -> str:
+    """Return a node's id in Raft. It includes the incarnation, because a wiped voter has forgotten its votes."""
+    return f"{node.node if isinstance(node, state.NodeState) else node.id}-{node.incarnation[:8]}"
+
+
+def http_url(address: str) -> str:
+    """Return the URL of rqlite's HTTP API on the node with this address."""
+    return f"https://{http_address(address)}"
+
+
+def http_address(address: str) -> str:
+    return with_port_offset(address, 1)
+
+
+def raft_address(address: str) -> str:
+    """Return the address of the Raft port of the node with this address."""
+    return with_port_offset(address, 2)
+
+
+def with_port_offset(address: str, offset: int) -> str:
+    host, port = host_and_port(address)
+    return joined(host, port + offset)
+
+
+def joined(host: str, port: int) -> str:
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -1,0 +1,110 @@
+"""What a node remembers about itself and its cluster. Only the node's supervisor changes these files while it runs.
+
+DATA_DIR/node.json     {"format": 1, and the fields of NodeState by name}
+DATA_DIR/layout.json   the newest layout that the node knows, in case its disks are lost
+DATA_DIR/raft/         rqlite's directory
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import secrets
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field, fields
+from typing import Final
+
+from bleepstore.storage.erasure.layout import Layout, UnreadableLayout
+from bleepstore.storage.local import files
+from bleepstore.util import file_modes
+
+FORMAT: Final = 1
+STATE_FILE: Final = "node.json"
+LAYOUT_FILE: Final = "layout.json"
+RAFT_DIRECTORY: Final = "raft"
+CONVERTING: Final = "converting"  # a file that exists while `bleepstore cluster init` is unfinished
+
+
+class Refusal(Exception):
+    """The node refuses to start, or to do what it was asked. The message names the cause and the remedy."""
+
+
+@dataclass(frozen=True, slots=True)
+class NodeState:
+    """The content of node.json. The fields are stored by name, so they must not be renamed."""
+
+    node: str  # the setting `cluster.node_id`
+    incarnation: str  # a random id of this data directory
+    pool: str = ""  # the cluster's id; empty until a layout lists this incarnation
+    counter: int = 0  # grows while the node is in service, and is stored before any other node is told
+    seen: Mapping[str, int] = field(default_factory=dict)  # the highest counter heard of, for each incarnation
+    is_formed: bool = False  # whether all the nodes of the first layout have joined
+    is_outdated: bool = False  # whether another node has proved that this directory is an old copy
+    is_founder: bool = False  # whether this node started the Raft cluster
+    raft_counter: int = 0  # the lowest value that the stamp in the Raft directory may have; 0: no Raft state yet
+    raft_address: str = ""  # the address at which Raft knows this node; empty: it has yet to join
+    voters: tuple[str, ...] = ()  # the Raft ids of the voters, as last seen
+
+
+def new(node_id: str) -> NodeState:
+    """Return the state of a node that belongs to no cluster."""
+    return NodeState(node_id, secrets.token_hex(16))
+
+
+def load(directory: str) -> NodeState | None:
+    """Return the state in a data directory, or None if there is none. Raises: Refusal, OSError."""
+    path = os.path.join(directory, STATE_FILE)
+    if (text := read(path)) is None:
+        return None
+    try:
+        found = json.loads(text)
+        if found["format"] > FORMAT:
+            raise Refusal(f"{path} was written by a newer version of BleepStore: run that version")
+        values = {each.name: found[each.name] for each in fields(NodeState)}
+        values["voters"] = tuple(values["voters"])
+        state, example = NodeState(**values), new("")
+        if any(type(value) is not type(getattr(example, name)) for name, value in values.items()):
+            raise TypeError
+    except (ValueError, TypeError, KeyError):
+        raise Refusal(
+            f"{path} is damaged. Move it away, start the node, and run `bleepstore cluster replace` on another node"
+        ) from None
+    return state
+
+
+def save(directory: str, state: NodeState) -> None:
+    """Store the state durably, creating the directory if necessary. Raises: OSError."""
+    file_modes.make_directories(directory)
+    write(os.path.join(directory, STATE_FILE), json.dumps({"format": FORMAT, **asdict(state)}, indent=1).encode())
+
+
+def load_layout(directory: str) -> Layout | None:
+    """Return the node's copy of the layout. Return None if it is missing or unreadable. Raises: OSError."""
+    text = read(os.path.join(directory, LAYOUT_FILE))
+    try:
+        return None if text is None else Layout.load(text)
+    except UnreadableLayout:
+        return None  # the disks and the other nodes have copies
+
+
+def save_layout(directory: str, layout: Layout) -> None:
+    write(os.path.join(directory, LAYOUT_FILE), layout.dump())
+
+
+def read(path: str) -> bytes | None:
+    """Return the content of a small file, or None if it does not exist. Raises: OSError."""
+    try:
+        with open(path, "rb") as file:
+            return file.read()
+    except FileNotFoundError:
+        return None
+
+
+def write(path: str, content: bytes) -> None:
+    """Replace a file atomically and durably. Only one thread at a time may write to a path. Raises: OSError."""
+    files.unlink(f"{path}.new")
+    try:
+        files.replace(path, content, f"{path}.new")
+    except OSError as error:
+        error.filename = path
+        raise
