@@ -191,7 +191,7 @@ def _new(algorithm: str) -> _Digest:
         return hashlib.new(_HASHES[algorithm], usedforsecurity=False)
     if algorithm.startswith("XXHASH"):
         return _XxHash(algorithm)
-    return _RunningCrc(_crc_function(algorithm), DIGEST_BYTES[algorithm])
+    return _RunningCrc(crc_function(algorithm), DIGEST_BYTES[algorithm])
 
 
 _HASHES = {"SHA1": "sha1", "SHA256": "sha256", "SHA512": "sha512", "MD5": "md5"}
@@ -238,7 +238,7 @@ class _XxHash:
 
 
 @cache
-def _crc_function(algorithm: str) -> Crc:
+def crc_function(algorithm: str) -> Crc:
     """Return a function that updates a running CRC: `f(data, previous_crc)`. Raises: KeyError."""
     if algorithm == "CRC32":
         return zlib.crc32

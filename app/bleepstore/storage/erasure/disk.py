@@ -24,6 +24,10 @@ class DiskUnavailable(ServiceUnavailable):
     """The disk is not mounted, has failed or is on a node that does not respond. Its fragments may still exist."""
 
 
+class PoolRefused(ServiceUnavailable):
+    """The disks, the settings or a requested change are mistaken. The message tells the operator what to do."""
+
+
 class FragmentMissing(Exception):
     """The disk works, but does not have the fragment."""
 
@@ -38,6 +42,7 @@ class Fragment(NamedTuple):
     code: Code
     position: int  # the fragment's index among the blob's fragments
     blob_bytes: int
+    is_legacy: bool = False  # True for a file of the `local` backend, which has no checksums
 
 
 class Listed(NamedTuple):
@@ -47,6 +52,7 @@ class Listed(NamedTuple):
     code: Code
     size_bytes: int
     modified_ms: int
+    is_legacy: bool = False
 
 
 class DiskState(NamedTuple):
@@ -63,7 +69,7 @@ PENDING_COUNT_MAX: Final = 100_000
 class FragmentWriter(ABC):
     """Writes one fragment sequentially. The caller must call `discard` in the end, even after `commit`.
 
-    `write`, `finish` and `commit` raise DiskUnavailable, or SlowDown if the disk is full.
+    `write`, `finish` and `commit` raise DiskUnavailable, or SlowDown if the disk is full or read-only.
     """
 
     @abstractmethod
@@ -98,7 +104,10 @@ class Disk(ABC):
 
     @abstractmethod
     def create(self, ref: BlobRef, code: Code, position: int, size_hint: int | None = None) -> FragmentWriter:
-        """Return a writer for a fragment of about `size_hint` bytes. Raises: SlowDown if the disk is full."""
+        """Return a writer for a fragment of about `size_hint` bytes.
+
+        Raises: SlowDown if the disk is full or read-only.
+        """
 
     @abstractmethod
     def read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes]:
@@ -106,6 +115,10 @@ class Disk(ABC):
 
         The result has fewer blocks if the fragment ends earlier. Raises: FragmentMissing, FragmentDamaged.
         """
+
+    def read_at_once(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
+        """Read like `read`, but return None if the read would block or fail. The caller then uses `read`."""
+        return None
 
     @abstractmethod
     def find(self, ref: BlobRef) -> Sequence[Fragment]:
@@ -141,5 +154,6 @@ class Disk(ABC):
     def write_document(self, name: str, content: bytes) -> None:
         """Replace a document, atomically and durably. `content` has at most DOCUMENT_MAX_BYTES.
 
-        A LAYOUT that is not newer than the disk's is ignored, and one of another pool raises DiskUnavailable.
+        A LAYOUT that is not newer than the disk's is ignored. One that is damaged or of another pool raises
+        DiskUnavailable, and so does a disk's first layout if it does not list the disk.
         """

@@ -2,24 +2,39 @@
 
 A *pool* is the group of disks that one `erasure` backend uses. The first two hexadecimal digits of a blob's reference
 select one of 256 *sets*, and the layout lists the disks of each set. Every disk keeps a copy of the layout, and the
-copy with the highest version applies.
+copy with the highest version applies. It is stored as a sealed document (sealed.py):
+
+    {"format": 1, "checksum": "…", "pool": "9c1e…", "version": 7, "code": [4, 2],
+     "nodes": [{"id": "a", "address": "10.0.0.1:9300", "incarnation": "77d0…"}, …],
+     "disks": [{"id": "5be2…", "node": "a", "path": "/disk1", "size_bytes": 4000787030016}, …],
+     "sets": ["000305010402", …]}
 """
 
 from __future__ import annotations
 
-import json
-from dataclasses import asdict, dataclass
-from typing import Any, Final
+import functools
+from collections import Counter
+from dataclasses import asdict, astuple, dataclass
+from typing import Final
 
+from bleepstore.config.cluster import DATA_MAX, PARITY_MAX
 from bleepstore.domain.types import BlobRef
+from bleepstore.storage.erasure import sealed
 from bleepstore.storage.erasure.code import Code
 
 FORMAT: Final = 1
 SETS: Final = 256
+DISKS_MAX: Final = 256  # a set stores each index in one byte
+NODES_MAX: Final = 64
+_INTEGER_MAX: Final = (1 << 63) - 1
 
 
 class UnreadableLayout(ValueError):
     """The layout is damaged, or was written by a newer release."""
+
+
+class NewerLayout(UnreadableLayout):
+    """The layout is intact, but was written by a newer release. It must not be overwritten."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +77,12 @@ class Layout:
         width = len(self.sets[0])
         return self.code if width == self.code.width else Code(1, width - 1)
 
+    @property
+    def draining(self) -> tuple[Member, ...]:
+        """The disks that are in no set."""
+        used = set().union(*self.sets)
+        return tuple(disk for index, disk in enumerate(self.disks) if index not in used)
+
     def disks_of(self, set_number: int) -> tuple[Member, ...]:
         """Return the disks of a set, in the order of their fragments."""
         return tuple(self.disks[index] for index in self.sets[set_number])
@@ -72,17 +93,19 @@ class Layout:
 
     def dump(self) -> bytes:
         """Return the layout as JSON. Each set is written as a string, with two hexadecimal digits for each disk."""
-        document = asdict(self) | {"format": FORMAT, "sets": [bytes(each).hex() for each in self.sets]}
-        return json.dumps(document, separators=(",", ":")).encode()
+        return sealed.dump(asdict(self) | {"sets": [bytes(each).hex() for each in self.sets]}, FORMAT)
 
     @classmethod
     def load(cls, text: bytes) -> Layout:
-        """Parse the result of `dump`. Raises: UnreadableLayout."""
+        """Parse and validate the result of `dump`. Raises: UnreadableLayout."""
+        return cls._parse(bytes(text))
+
+    @classmethod
+    @functools.lru_cache(maxsize=4)  # every commit and every refresh reads the layout, which seldom changes
+    def _parse(cls, text: bytes) -> Layout:
         try:
-            found: dict[str, Any] = json.loads(text)
-            if found["format"] > FORMAT:
-                raise UnreadableLayout("the layout was written by a newer version of BleepStore: run that version")
-            return cls(
+            found = sealed.load(text, FORMAT)
+            layout = cls(
                 found["pool"],
                 found["version"],
                 Code(*found["code"]),
@@ -90,12 +113,64 @@ class Layout:
                 tuple(tuple(bytes.fromhex(each)) for each in found["sets"]),
                 tuple(Node(**each) for each in found["nodes"]),
             )
-        except UnreadableLayout:
-            raise
+        except sealed.NewerFormat as error:
+            raise NewerLayout(f"the layout {error}") from error
         except (ValueError, TypeError, KeyError) as error:
             raise UnreadableLayout("the layout is damaged") from error
+        if fault := layout.fault():
+            raise UnreadableLayout(f"the layout is invalid: {fault}")
+        return layout
+
+    def fault(self) -> str | None:
+        """Return the first rule that the layout breaks, or None if it is valid."""
+        return self._fault_in_fields() or self._fault_in_members() or self._fault_in_sets()
+
+    def _fault_in_fields(self) -> str | None:
+        names = [self.pool, *(disk.id for disk in self.disks), *(text for node in self.nodes for text in astuple(node))]
+        texts = [text for disk in self.disks for text in (disk.node, disk.path)]
+        if not all(isinstance(each, str) for each in names + texts) or not all(names):
+            return "an id, an address or a path is missing or is not text"
+        if not _is_between(self.version, 1, _INTEGER_MAX):
+            return "the version is not a positive integer"
+        if not all(_is_between(disk.size_bytes, 0, _INTEGER_MAX) for disk in self.disks):
+            return "the size of a disk is not a number of bytes"
+        if not (_is_between(self.code.data, 1, DATA_MAX) and _is_between(self.code.parity, 0, PARITY_MAX)):
+            return f"a code has 1 to {DATA_MAX} data fragments and at most {PARITY_MAX} parity fragments"
+        return None
+
+    def _fault_in_members(self) -> str | None:
+        if not 1 <= len(self.disks) <= DISKS_MAX or len(self.nodes) > NODES_MAX:
+            return f"a pool has 1 to {DISKS_MAX} disks and at most {NODES_MAX} nodes"
+        for what, values in (
+            ("disks have the id", [disk.id for disk in self.disks]),
+            ("nodes have the id", [node.id for node in self.nodes]),
+            ("nodes have the address", [node.address for node in self.nodes]),
+        ):
+            for value, count in Counter(values).items():
+                if count > 1:
+                    return f"{count} {what} {value}"
+        nodes = {node.id for node in self.nodes} or {""}
+        for disk in self.disks:
+            if disk.node not in nodes:
+                return f"the disk {disk.path} belongs to the node {disk.node!r}, which is not listed"
+        return None
+
+    def _fault_in_sets(self) -> str | None:
+        if len(self.sets) != SETS:
+            return f"there are {len(self.sets)} sets instead of {SETS}"
+        width = len(self.sets[0])
+        if width != self.code.width and not 1 <= width <= self.code.parity + 1:
+            return f"sets of {width} disks do not suit the code {self.code}"
+        for number, indexes in enumerate(self.sets):
+            if not len(indexes) == len(set(indexes)) == width or max(indexes) >= len(self.disks):
+                return f"set {number} does not consist of {width} different disks of the pool"
+        return None
 
 
 def set_of(ref: BlobRef) -> int:
     """Return the number of the set that stores a blob."""
     return int(ref[:2], 16)
+
+
+def _is_between(value: object, least: int, most: int) -> bool:
+    return type(value) is int and least <= value <= most

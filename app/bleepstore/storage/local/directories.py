@@ -152,7 +152,7 @@ class LocalDirectories:
         Raises: OSError, ServiceUnavailable.
         """
         directory = os.path.dirname(path)
-        below_blobs = os.path.dirname(directory), directory
+        below_blobs = self._created_on_demand(directory)
         for _ in range(_TRIES_MAX):
             try:
                 for each in below_blobs:
@@ -175,6 +175,10 @@ class LocalDirectories:
         self._sync_directory(directory)
 
     # -- directories ---------------------------------------------------------------------------------------------
+
+    def _created_on_demand(self, directory: str) -> tuple[str, ...]:
+        """Return the directories that `move_in` may create to reach `directory`, the outermost first."""
+        return os.path.dirname(directory), directory
 
     def _make(self, directory: str) -> None:
         """Durably create a directory and any missing parents. Raises: OSError."""

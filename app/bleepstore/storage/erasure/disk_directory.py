@@ -1,0 +1,177 @@
+"""The directory of a disk: how it gets its identity, and how the server recognises it.
+
+    disk.json                   a sealed document (sealed.py): {"checksum": "…", "format": 1, "id": "5be2…"}
+    documents/layout            the layout, and other small documents
+    fragments/4+2/4/f/4f0c…     a fragment (fragment.py); copies are in fragments/copies
+    pending/4f/4f0c…            an empty file for each blob that needs healing
+    tmp/812-9b1f…/              temporary files of one process (local/temp_dir.py)
+    blobs/4/f/4f0c…             only if the directory belonged to the `local` backend: a copy without checksums
+
+An unmounted disk leaves an empty mount point. The top-level entries are therefore created only by `prepare`, or beside
+a `disk.json` that has the expected id. All other writes go below those entries, and fail if they are missing.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import re
+import secrets
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from bleepstore.storage.base import MARK_NAME
+from bleepstore.storage.erasure import sealed
+from bleepstore.storage.erasure.disk import DOCUMENT_MAX_BYTES, DiskUnavailable, PoolRefused
+from bleepstore.storage.local import files
+from bleepstore.storage.local.directories import LocalDirectories
+from bleepstore.storage.local.temp_dir import LockedDirectory
+from bleepstore.util import file_modes
+
+FORMAT: Final = 1
+IDENTITY: Final = "disk.json"
+DOCUMENTS, FRAGMENTS, PENDING, TMP, BLOBS = "documents", "fragments", "pending", "tmp", "blobs"
+
+_TOP_LEVEL: Final = (DOCUMENTS, FRAGMENTS, PENDING, TMP)
+# Entries that a file system or the server itself may put in a directory before it becomes a disk.
+_HARMLESS: Final = re.compile(r"lost\+found|\.zfs|\.snapshots?|metadata\.db.*|raft|(\.[a-z.-]*)?\.lock")
+_TEMPORARY: Final = re.compile(r"[0-9]+-[0-9a-f]{16}")
+_NAMES_SHOWN_MAX: Final = 3
+
+
+class DiskDirectories(LocalDirectories):
+    """The directory tree of one disk. It is current while its `disk.json` has the disk's id. Thread-safe."""
+
+    def __init__(self, root: str, disk_id: str) -> None:
+        super().__init__(root, files.sync_directory)
+        self.blobs = os.path.join(root, FRAGMENTS)
+        self._id = disk_id
+        self._identity_file = os.path.join(root, IDENTITY)
+        self._verified: tuple[int, int, int] | None = None  # device, inode and change time of `disk.json`
+
+    def is_current(self) -> bool:
+        try:
+            status = os.stat(self._identity_file)
+            found = status.st_dev, status.st_ino, status.st_ctime_ns
+            if found != self._verified:
+                if read_id(self.root) != self._id:
+                    return False
+                self._durable.clear()
+                self._verified = found
+        except (FileNotFoundError, NotADirectoryError, PoolRefused):
+            return False
+        return True
+
+    def require(self) -> None:
+        if not self.is_current():
+            raise DiskUnavailable("A disk is gone or has been exchanged. Is it mounted?")
+
+    def restore_top_level(self) -> None:
+        """Recreate the top-level directories that a clean-up job or a copy has left out. Raises: OSError."""
+        self.require()
+        _make_top_level(self.root)
+
+    def _created_on_demand(self, directory: str) -> tuple[str, ...]:
+        parent = os.path.dirname(directory)
+        return () if parent == self.root else (*self._created_on_demand(parent), directory)
+
+
+def read_id(root: str) -> str | None:
+    """Return the id of the disk in a directory, or None if there is none. Raises: OSError, PoolRefused."""
+    path = os.path.join(root, IDENTITY)
+    text = read_small(path)
+    if text is None:
+        return None
+    try:
+        disk_id = sealed.load(text, FORMAT).get("id")
+    except sealed.NewerFormat as error:
+        raise PoolRefused(f"{path} {error}") from error
+    except ValueError:
+        disk_id = None
+    if not disk_id or not isinstance(disk_id, str):
+        raise PoolRefused(f"{path} is damaged: empty the directory, then run `bleepstore disk replace`")
+    return disk_id
+
+
+def read_small(path: str) -> bytes | None:
+    """Return the first DOCUMENT_MAX_BYTES of a file, or None if it does not exist. Raises: OSError."""
+    try:
+        fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    try:
+        return os.read(fd, DOCUMENT_MAX_BYTES)
+    finally:
+        os.close(fd)
+
+
+def require_empty(root: str, *, adopts_blobs: bool = False) -> None:
+    """Raise PoolRefused unless a directory without a `disk.json` may become a disk. May also raise OSError."""
+    names = {name for name in files.names(root) if not _HARMLESS.fullmatch(name)}
+    if IDENTITY in names:
+        return  # another process has just prepared the directory
+    if ".minio.sys" in names:
+        raise PoolRefused(
+            f"{root} holds MinIO's data, which BleepStore cannot read: use empty directories, and copy the objects "
+            "with an S3 client"
+        )
+    if files.names(os.path.join(root, FRAGMENTS)):
+        raise PoolRefused(f"{root} has fragments but no {IDENTITY}: restore that file, or empty the directory")
+    if adopts_blobs:
+        names -= {BLOBS, MARK_NAME}
+    elif MARK_NAME in names and BLOBS in names:
+        raise PoolRefused(f"{root} holds the objects of a store with the `local` backend: use an empty directory")
+    # An interrupted `prepare` leaves the top-level directories behind.
+    foreign = sorted(name for name in names if name not in _TOP_LEVEL or not _is_unused(os.path.join(root, name)))
+    if foreign:
+        shown = ", ".join(foreign[:_NAMES_SHOWN_MAX]) + (", …" if len(foreign) > _NAMES_SHOWN_MAX else "")
+        raise PoolRefused(f"{root} contains other files ({shown}): use an empty directory")
+
+
+def prepare(root: str, *, adopts_blobs: bool = False) -> str:
+    """Make an empty or missing directory a disk, unless it is one, and return its id. Raises: OSError, PoolRefused.
+
+    If `adopts_blobs` is true, the directory may hold the blobs of the `local` backend.
+    """
+    file_modes.make_directories(root)
+    with locked(root):
+        if disk_id := read_id(root):
+            return disk_id
+        require_empty(root, adopts_blobs=adopts_blobs)
+        _make_top_level(root)
+        disk_id = secrets.token_hex(16)
+        own = LockedDirectory(os.path.join(root, TMP))
+        try:
+            content = sealed.dump({"id": disk_id}, FORMAT)
+            files.replace(os.path.join(root, IDENTITY), content, os.path.join(own.path, disk_id))
+        finally:
+            own.close()
+        return disk_id
+
+
+@contextmanager
+def locked(directory: str) -> Iterator[None]:
+    """Exclude other threads and processes that lock the same directory. The lock needs no file. Raises: OSError."""
+    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(fd)
+
+
+def _is_unused(directory: str) -> bool:
+    return os.path.isdir(directory) and all(_TEMPORARY.fullmatch(name) for name in files.names(directory))
+
+
+def _make_top_level(root: str) -> None:
+    missing = [path for name in _TOP_LEVEL if not os.path.isdir(path := os.path.join(root, name))]
+    for path in missing:
+        try:
+            file_modes.make_directory(path)
+        except FileExistsError:
+            if not os.path.isdir(path):  # otherwise another process has just created it
+                raise
+    if missing:
+        files.sync_directory(root)

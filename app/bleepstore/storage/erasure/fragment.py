@@ -1,0 +1,150 @@
+"""The file format of a fragment. specs/erasure.md specifies it. All integers are big-endian.
+
+    blocks     the fragment's bytes, from offset 0, in blocks of 64 KiB; the last block may be shorter
+    table      4 bytes for each block: its CRC-32C
+    footer     "BSFR" | format (1) | data (1) | parity (1) | position (1) | blob size (8) | reference (16) | CRC-32C (4)
+
+The CRC of a block starts from a value that depends on the reference, the code, the position and the block's number. A
+block and its table entry therefore verify only in the place for which they were written. The table needs no checksum
+of its own, and a reader fetches only the entries that it uses.
+
+Every format must end with 36 bytes that start with the magic and the format number, and end with their CRC. A reader
+can then tell a newer format from damage.
+"""
+
+from __future__ import annotations
+
+import os
+import struct
+import sys
+from typing import Final
+
+from bleepstore.domain.digests import crc_function
+from bleepstore.domain.types import BlobRef
+from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
+from bleepstore.storage.erasure.disk import DiskUnavailable, Fragment, FragmentDamaged
+
+FORMAT: Final = 1
+MAGIC: Final = b"BSFR"
+
+_FIELDS: Final = struct.Struct(">4sBBBBQ16s")
+_CRC_BYTES: Final = 4
+FOOTER_BYTES: Final = _FIELDS.size + _CRC_BYTES
+_TAIL_BYTES: Final = 4_096  # read together with the footer; this covers the table of a fragment of up to 63 MiB
+
+
+class Trailer:
+    """Computes the table and the footer of a fragment while its bytes are written."""
+
+    def __init__(self, ref: BlobRef, code: Code, position: int) -> None:
+        self._ref, self._code, self._position = ref, code, position
+        self._crc32c = crc_function("CRC32C")
+        self._seed = self._crc = _seed(ref, code, position)
+        self._table = bytearray()
+        self._size_bytes = 0
+
+    def update(self, chunk: bytes | memoryview) -> None:
+        left = memoryview(chunk)
+        while left:
+            part = left[: BLOCK_BYTES - self._size_bytes % BLOCK_BYTES]
+            self._crc = self._crc32c(part, self._crc)
+            self._size_bytes += len(part)
+            left = left[len(part) :]
+            if self._size_bytes % BLOCK_BYTES == 0:
+                self._table += self._crc.to_bytes(_CRC_BYTES)
+                self._crc = self._seed ^ (self._size_bytes // BLOCK_BYTES)
+
+    def finish(self, blob_bytes: int) -> bytes:
+        """Return the table and the footer. Raises: ValueError if the fragment's size does not suit `blob_bytes`."""
+        if blob_bytes < 0 or self._size_bytes != self._code.fragment_bytes(blob_bytes):
+            raise ValueError(f"{self._size_bytes} bytes are not a {self._code} fragment of {blob_bytes} bytes")
+        last = self._crc.to_bytes(_CRC_BYTES) if self._size_bytes % BLOCK_BYTES else b""
+        fields = _FIELDS.pack(MAGIC, FORMAT, *self._code, self._position, blob_bytes, bytes.fromhex(self._ref))
+        return b"".join((self._table, last, fields, self._crc32c(fields, 0).to_bytes(_CRC_BYTES)))
+
+
+def read(
+    fd: int, ref: BlobRef, code: Code, first_block: int, count: int, *, may_block: bool = True
+) -> tuple[Fragment, bytes]:
+    """Return the description of the fragment in an open file, and up to `count` of its blocks, verified.
+
+    If `may_block` is false, a read that the page cache cannot serve raises OSError.
+
+    Raises: FragmentDamaged, OSError; DiskUnavailable if a newer release wrote the fragment.
+    """
+    size_bytes = os.fstat(fd).st_size
+    tail_start = max(0, size_bytes - _TAIL_BYTES)
+    read_at = _read_exactly if may_block else _read_cached
+    tail = read_at(fd, tail_start, size_bytes - tail_start)
+    fragment = _parse_footer(tail[-FOOTER_BYTES:], ref, code)
+    table_start = code.fragment_bytes(fragment.blob_bytes)
+    if size_bytes != file_bytes(table_start):
+        raise FragmentDamaged(f"the file has {size_bytes} bytes instead of {file_bytes(table_start)}")
+    count = min(count, code.blocks(fragment.blob_bytes) - first_block)
+    if count <= 0:
+        return fragment, b""
+
+    def fetch(start: int, length: int) -> bytes:
+        offset = start - tail_start
+        return tail[offset : offset + length] if offset >= 0 else read_at(fd, start, length)
+
+    table = fetch(table_start + first_block * _CRC_BYTES, count * _CRC_BYTES)
+    start = first_block * BLOCK_BYTES
+    blocks = fetch(start, min(count * BLOCK_BYTES, table_start - start))
+    view, seed, crc32c = memoryview(blocks), _seed(ref, code, fragment.position), crc_function("CRC32C")
+    for index, expected in enumerate(struct.unpack(f">{count}I", table)):
+        if crc32c(view[index * BLOCK_BYTES : (index + 1) * BLOCK_BYTES], seed ^ (first_block + index)) != expected:
+            raise FragmentDamaged(f"block {first_block + index} does not match its checksum")
+    return fragment, blocks
+
+
+def read_legacy(fd: int, first_block: int, count: int) -> tuple[Fragment, bytes]:
+    """Like `read`, but for a file of the `local` backend, which is a copy without a table or a footer."""
+    size_bytes = os.fstat(fd).st_size
+    start = min(first_block * BLOCK_BYTES, size_bytes)
+    blocks = _read_exactly(fd, start, min(count * BLOCK_BYTES, size_bytes - start))
+    return Fragment(COPY, 0, size_bytes, is_legacy=True), blocks
+
+
+def file_bytes(fragment_bytes: int) -> int:
+    """Return the size of the file that stores a fragment."""
+    return fragment_bytes + -(-fragment_bytes // BLOCK_BYTES) * _CRC_BYTES + FOOTER_BYTES
+
+
+def content_bytes(size_bytes: int) -> int:
+    """Return the size of the fragment in a file of `size_bytes`. This is the inverse of `file_bytes`."""
+    rest = max(0, size_bytes - FOOTER_BYTES)
+    return max(0, rest - -(-rest // (BLOCK_BYTES + _CRC_BYTES)) * _CRC_BYTES)
+
+
+def _parse_footer(footer: bytes, ref: BlobRef, code: Code) -> Fragment:
+    fields, crc = footer[:-_CRC_BYTES], int.from_bytes(footer[-_CRC_BYTES:])
+    if len(footer) != FOOTER_BYTES or not fields.startswith(MAGIC) or crc_function("CRC32C")(fields, 0) != crc:
+        raise FragmentDamaged("the footer is missing or does not match its checksum")
+    _, number, data, parity, position, blob_bytes, raw_ref = _FIELDS.unpack(fields)
+    if number > FORMAT:
+        # This is not reported as damage, because the healer would overwrite the fragment.
+        raise DiskUnavailable(
+            f"A fragment has format {number} and was written by a newer version of BleepStore: run that version."
+        )
+    if (number, raw_ref.hex(), (data, parity)) != (FORMAT, ref, code) or position >= code.width:
+        raise FragmentDamaged(f"the file holds fragment {position} of blob {raw_ref.hex()} in {data}+{parity}")
+    return Fragment(code, position, blob_bytes)
+
+
+def _seed(ref: BlobRef, code: Code, position: int) -> int:
+    return crc_function("CRC32C")(bytes.fromhex(ref) + bytes((*code, position)), 0)
+
+
+def _read_exactly(fd: int, start: int, length: int) -> bytes:
+    content = os.pread(fd, length, start)
+    if len(content) != length:
+        raise FragmentDamaged("the file ends too early")
+    return content
+
+
+def _read_cached(fd: int, start: int, length: int) -> bytes:
+    content = bytearray(length)
+    if sys.platform != "linux" or os.preadv(fd, [content], start, os.RWF_NOWAIT) != length:
+        raise BlockingIOError
+    return bytes(content)

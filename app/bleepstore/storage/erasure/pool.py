@@ -1,0 +1,410 @@
+"""The pool: finds this machine's disks, keeps the newest layout, and knows which disks are worth calling.
+
+Disks are recognised by their ids, so their paths and their order do not matter. Each directory is inspected in a
+thread of its own, so a hung disk delays neither the caller nor the other disks. An idle pool runs no threads.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+import secrets
+import threading
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from logging import getLogger
+from typing import TYPE_CHECKING, Final, NoReturn, Self
+
+from bleepstore.config.kinds import chosen
+from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+from bleepstore.storage.buffers import Buffers
+from bleepstore.storage.erasure import disk_directory, placement
+from bleepstore.storage.erasure.assembly import Assembly, Finding, assemble, overlaps, unlisted_paths
+from bleepstore.storage.erasure.background import Job, run_all
+from bleepstore.storage.erasure.disk import LAYOUT, Disk, DiskUnavailable, FragmentDamaged, FragmentMissing, PoolRefused
+from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout
+from bleepstore.storage.erasure.local_disk import HUNG_S, LocalDisk
+from bleepstore.storage.erasure.mount_point import MountPoint
+from bleepstore.storage.local import files
+from bleepstore.util import file_modes
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+    from bleepstore.storage.erasure.remote_disk import RemoteDisks
+
+LAYOUT_FILE: Final = "layout.json"  # in the data directory of a node, whose supervisor writes it
+REFRESH_EVERY_S: Final = 1.0  # how often a busy pool looks at its directories and probes the disks that have failed
+REFRESH_WAIT_MAX_S: Final = 2.0
+WAIT_MAX_S: Final = 15.0  # how long `open`, `prepare` and `publish` wait for a disk
+FULL_S: Final = 5.0  # a disk that refused a write for lack of space is avoided for this long
+
+_log = getLogger("bleepstore.erasure")
+
+
+class PoolMissing(ServiceUnavailable):
+    """No disk has a layout: the pool has not been created, or none of its disks is mounted."""
+
+
+class Pool:
+    """The disks of one `erasure` backend. Thread-safe. It can be read before `open`.
+
+    `data` and `parity` are the settings, or None for `auto`. Without `remote`, the disks of other nodes count as
+    missing. `layout_file` is a further source of the layout, which lets a node serve while its own disks are missing.
+    """
+
+    def __init__(
+        self,
+        paths: Sequence[str],
+        *,
+        node: str = "",
+        data: int | None = None,
+        parity: int | None = None,
+        remote: RemoteDisks | None = None,
+        layout_file: str | None = None,
+        reserve_bytes: int | None = None,
+        writes_directly: bool = True,
+        monotonic: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self.node = node
+        self.paths = tuple(os.path.abspath(path) for path in paths)
+        self._remote = remote
+        self._layout_file = layout_file
+        self._data, self._parity = data, parity
+        self._monotonic = monotonic
+        self._make_disk = functools.partial(
+            LocalDisk,
+            reserve_bytes=reserve_bytes,
+            writes_directly=writes_directly,
+            buffers=Buffers(),
+            monotonic=monotonic,
+        )
+        self._mounts = tuple(MountPoint(path, self._make_disk, self._seen, is_listed=True) for path in self.paths)
+        self._file_look = Job(self._read_layout_file)
+        self._from_file: Layout | None = None
+        self._lock = threading.Lock()  # never held during I/O
+        self._assembly = Assembly()
+        self._is_open = False
+        self._refreshed_s = monotonic()
+        self._down: dict[str, Job] = {}  # the probe of each disk that has failed, by its id
+        self._full_until_s: dict[str, float] = {}
+
+    @classmethod
+    def from_config(cls, config: Config, *, local_only: bool = False) -> Self:
+        storage, remote = config.storage, None
+        if config.is_cluster and not local_only:
+            from bleepstore.storage.erasure.remote_disk import RemoteDisks  # imported late: one machine needs no TLS
+
+            remote = RemoteDisks(config)
+        return cls(
+            storage.erasure.disks,
+            node=config.cluster.node_id if config.is_cluster else "",
+            data=chosen(storage.erasure.data, None),
+            parity=chosen(storage.erasure.parity, None),
+            remote=remote,
+            layout_file=os.path.join(config.cluster.data_dir, LAYOUT_FILE) if config.is_cluster else None,
+            reserve_bytes=chosen(storage.reserve_bytes, None),
+            writes_directly=storage.local.direct_writes,
+        )
+
+    # -- opening and the layout ----------------------------------------------------------------------------------
+
+    def open(self) -> None:
+        """Find the local disks and log the warnings. The pool need not exist yet. Raises: PoolRefused for a mistake."""
+        self._inspect(WAIT_MAX_S, is_strict=True)
+        if not self._is_open:
+            self._is_open = True
+            _log_warnings(self.warnings())
+
+    def close(self) -> None:
+        self._is_open = False
+        if self._remote:
+            self._remote.close()
+        run_all([Job(mount.close) for mount in self._mounts], REFRESH_WAIT_MAX_S)
+
+    @property
+    def layout(self) -> Layout:
+        """The newest layout known. Once there is one, this never blocks. Raises: PoolMissing, PoolRefused."""
+        layout = self.known_layout()
+        if layout is None:
+            raise PoolMissing("No disk has the layout of the storage pool. Are the disks mounted?")
+        return layout
+
+    def known_layout(self) -> Layout | None:
+        """Return the newest layout known, or None if no local disk has one. Raises: PoolRefused."""
+        if self._assembly.layout is None:
+            self._inspect(WAIT_MAX_S)
+        else:
+            self.refresh_soon()
+        return self._assembly.layout
+
+    def refresh(self) -> Layout:
+        """Look at the local directories again. Only the first call waits for a hung disk. Raises: as `layout`."""
+        if self._assembly.layout is not None:
+            self._inspect(REFRESH_WAIT_MAX_S)
+        return self.layout
+
+    def refresh_soon(self) -> None:
+        """Start a refresh, and probe the failed disks, unless that was done within REFRESH_EVERY_S. Never blocks."""
+        now_s = self._monotonic()
+        if now_s - self._refreshed_s >= REFRESH_EVERY_S:
+            self._refreshed_s = now_s
+            for job in (*self._looks(), *self._down.copy().values()):
+                if not job.is_running:
+                    job.request()
+
+    def adopt(self, layout: Layout) -> None:
+        """Use a layout from elsewhere if it is newer, without storing it. Raises: PoolRefused for another pool's."""
+        self._require_same_pool(layout)
+        self._settle(offered=layout)
+
+    def publish(self, layout: Layout) -> int:
+        """Write a layout to its disks, and return how many of them have it or a newer one. Raises: PoolRefused."""
+        self._inspect(WAIT_MAX_S)
+        self._require_same_pool(layout)
+        content, stored = layout.dump(), set()
+
+        def write(disk: Disk) -> None:
+            with suppress(ServiceUnavailable, SlowDown):
+                disk.write_document(LAYOUT, content)
+                stored.add(disk.id)
+
+        disks = {member.id: self._disk(member, layout) for member in layout.disks}
+        # A local disk that is being removed gets the layout too, so that it cannot pass for a member later.
+        leaving = [disk for disk in self.local_disks() if disk.id not in disks]
+        run_all([Job(functools.partial(write, disk)) for disk in (*disks.values(), *leaving)], WAIT_MAX_S)
+        count = sum(disk_id in stored for disk_id in disks)
+        if count:
+            self._settle(offered=layout)
+            self._inspect(REFRESH_WAIT_MAX_S)
+        return count
+
+    def warnings(self) -> list[str]:
+        """Return what the operator should know about the local directories, as of the last refresh."""
+        assembly = self._assembly
+        return assembly.mistakes + assembly.warnings
+
+    # -- disks ---------------------------------------------------------------------------------------------------
+
+    def disk(self, member: Member) -> Disk:
+        """Return a member's disk. If the disk is missing, the methods of the result raise DiskUnavailable."""
+        return self._disk(member, self._assembly.layout or self.known_layout())
+
+    def local_disks(self) -> list[LocalDisk]:
+        """Return the usable disks of this machine, including those that are prepared but not yet in the layout."""
+        self.known_layout()
+        return [found.disk for found in self._assembly.usable.values() if found.disk]
+
+    def local_disk(self, disk_id: str) -> Disk:
+        """Return a disk of `local_disks` by its id, or a missing disk. Another process may just have prepared it."""
+        self.refresh_soon()
+        if disk_id not in self._assembly.usable:
+            self._inspect(REFRESH_WAIT_MAX_S)
+        return self._local(disk_id) or _MissingDisk(disk_id, is_local=True)
+
+    def is_up(self, member: Member) -> bool:
+        """Return whether a disk is worth calling. Never blocks."""
+        self.refresh_soon()
+        if member.id in self._down:
+            return False
+        if member.node != self.node:
+            return self._remote is not None
+        disk = self._local(member.id)
+        return disk is not None and disk.waiting_s() <= HUNG_S
+
+    def is_writable(self, member: Member) -> bool:
+        """Return whether a disk is up, and is not known to be full or read-only. Never blocks."""
+        found, until_s = self._assembly.usable.get(member.id), self._full_until_s.get(member.id)
+        is_full = (found and not found.is_writable) or (until_s is not None and self._monotonic() < until_s)
+        return self.is_up(member) and not is_full
+
+    def failed(self, member: Member, error: BaseException) -> None:
+        """Record that a call to a disk failed or timed out. The disk counts as down until a probe succeeds.
+
+        SlowDown only marks the disk as full, and an error that concerns one fragment is ignored.
+        """
+        if isinstance(error, SlowDown):
+            self._full_until_s[member.id] = self._monotonic() + FULL_S
+        elif not isinstance(error, FragmentMissing | FragmentDamaged) and member.id not in self._down:
+            self._down[member.id] = Job(functools.partial(self.probe, member))
+            _log.warning("disk.down", extra={"disk": member.id, "node": member.node, "reason": str(error)})
+
+    def probe(self, member: Member) -> bool:
+        """Ask a disk whether it works, and update `is_up` accordingly. This blocks if the disk hangs."""
+        disk = self.disk(member)
+        try:
+            disk.state()
+        except (ServiceUnavailable, SlowDown) as error:
+            self.failed(member, error)
+            return False
+        return self._recovered(disk)
+
+    # -- new disks -----------------------------------------------------------------------------------------------
+
+    def prepare(self, path: str, *, adopts_blobs: bool = False) -> Member:
+        """Give an empty directory the id of a disk, and return it as a member for a layout. Repeating this is safe.
+
+        Only the formation of a pool and operators' commands may call this, because an empty directory is otherwise an
+        unmounted disk. If `adopts_blobs` is true, the directory may hold this store's blobs in the `local` backend.
+
+        Raises: PoolRefused.
+        """
+        path = os.path.abspath(path)
+        self._inspect(WAIT_MAX_S, is_strict=True)
+        if path not in self.paths:
+            self._require_findable(path)
+            self._watch({path})
+        try:
+            disk_id = disk_directory.prepare(path, adopts_blobs=adopts_blobs)
+            status = os.statvfs(path)
+        except OSError as error:
+            raise _unusable(path, error) from error
+        self._inspect(WAIT_MAX_S, is_strict=True)
+        if disk_id not in self._assembly.usable:
+            raise PoolRefused(
+                f"{path} holds a disk that was replaced or removed, or that belongs to another pool or node: check "
+                "that it is the intended disk, and empty it"
+            )
+        return Member(disk_id, self.node, path, status.f_blocks * status.f_frsize)
+
+    def create(self) -> Layout:
+        """Form a pool of this machine's empty directories, unless one exists, and return its layout.
+
+        Several processes may call this at once, and a call completes an earlier one that was interrupted.
+
+        Raises: PoolRefused.
+        """
+        if layout := self.known_layout():
+            return layout
+        if len(self.paths) < 2:
+            raise PoolRefused("the erasure backend needs at least two disks: list more, or use the local backend")
+        code = placement.default_code(len(self.paths), data=self._data, parity=self._parity)
+        placement.require_enough_disks(code, len(self.paths))
+        self._require_blank()
+        first = self.prepare(min(self.paths)).path
+        try:
+            with disk_directory.locked(os.path.join(first, disk_directory.PENDING)):
+                if layout := self.known_layout():
+                    return layout
+                members = [self.prepare(path) for path in self.paths]
+                if self.publish(placement.first_layout(secrets.token_hex(16), code, members)) < len(members):
+                    _log_warnings(["the new pool's layout could not be written to every disk"])
+        except OSError as error:
+            raise _unusable(first, error) from error
+        return self.layout
+
+    def _require_findable(self, path: str) -> None:
+        """Raise PoolRefused unless other processes would find a disk at a path that the settings do not list."""
+        layout = self._assembly.layout
+        if not layout or not any(member.node == self.node and member.path in self.paths for member in layout.disks):
+            raise PoolRefused(f"{path} is not listed in storage.erasure.disks: add it there, and restart the server")
+        if mistakes := overlaps([Finding(each) for each in (*self.paths, path)]):
+            raise PoolRefused(mistakes[0])
+
+    def _require_blank(self) -> None:
+        """Raise PoolRefused, before anything is written, unless each directory is empty or is an unused disk."""
+        for found in (mount.finding for mount in self._mounts):
+            if found.warning:
+                raise PoolRefused(found.warning)
+            if files.names(os.path.join(found.path, disk_directory.FRAGMENTS)) and not self.known_layout():
+                raise PoolRefused(f"{found.path} has fragments, but no disk has the layout: mount the other disks")
+
+    # -- internals -----------------------------------------------------------------------------------------------
+
+    def _inspect(self, wait_max_s: float, *, is_strict: bool = False) -> None:
+        """Look at all directories. Raises: PoolRefused for a mistake, if `is_strict` or no layout is in use yet."""
+        self._refreshed_s = self._monotonic()
+        watched = len(self._mounts)
+        run_all(self._looks(), wait_max_s)
+        self._settle(is_strict=is_strict)
+        run_all([mount.look for mount in self._mounts[watched:]], wait_max_s)  # paths that the layout has revealed
+
+    def _looks(self) -> list[Job]:
+        return [mount.look for mount in self._mounts] + ([self._file_look] if self._layout_file else [])
+
+    def _watch(self, paths: set[str]) -> None:
+        with self._lock:
+            new = sorted(paths.difference(mount.path for mount in self._mounts))
+            self._mounts += tuple(MountPoint(path, self._make_disk, self._seen, is_listed=False) for path in new)
+
+    def _read_layout_file(self) -> None:
+        with suppress(OSError, UnreadableLayout):  # the disks have the layout too
+            if self._layout_file and (content := disk_directory.read_small(self._layout_file)):
+                before, self._from_file = self._from_file, Layout.load(content)
+                if before != self._from_file and self._assembly.layout is not None:
+                    self._settle()
+
+    def _seen(self, before: Finding, found: Finding) -> None:
+        # The first layout is chosen by `_inspect`, which has seen all directories and can refuse a mixture.
+        if found != before and self._assembly.layout is not None:
+            self._settle()
+        if found.disk:
+            self._recovered(found.disk)
+
+    def _settle(self, *, offered: Layout | None = None, is_strict: bool = False) -> None:
+        with self._lock:
+            previous = self._assembly
+            findings = [mount.finding for mount in self._mounts]
+            assembly = assemble(findings, self.node, previous, (self._from_file, offered))
+            mistakes = assembly.mistakes + self._contradictions(assembly.layout)
+            if mistakes and (is_strict or previous.layout is None):
+                raise PoolRefused(mistakes[0])
+            self._assembly = assembly
+        if assembly.layout:
+            self._watch(unlisted_paths(assembly.layout, self.node, self.paths))
+        if self._is_open:
+            known = previous.mistakes + previous.warnings
+            _log_warnings([each for each in assembly.mistakes + assembly.warnings if each not in known])
+
+    def _contradictions(self, layout: Layout | None) -> list[str]:
+        if layout is None:
+            return []
+        return [
+            f"storage.erasure.{name} is {wanted}, but the pool was created with the code {layout.code}, which cannot "
+            f"be changed: set it to {actual} or auto"
+            for name, wanted, actual in zip(("data", "parity"), (self._data, self._parity), layout.code, strict=True)
+            if wanted not in (None, actual)
+        ]
+
+    def _require_same_pool(self, layout: Layout) -> None:
+        known = self.known_layout()
+        if known and known.pool != layout.pool:
+            raise PoolRefused(f"the layout belongs to the pool {layout.pool}, but the disks to the pool {known.pool}")
+
+    def _recovered(self, disk: Disk) -> bool:
+        if isinstance(disk, LocalDisk) and disk.waiting_s() >= REFRESH_EVERY_S:
+            return False  # the probe was answered from the kernel's cache, while another call is still stuck
+        if self._down.pop(disk.id, None):
+            _log.info("disk.up", extra={"disk": disk.id})
+        return True
+
+    def _local(self, disk_id: str) -> LocalDisk | None:
+        found = self._assembly.usable.get(disk_id)
+        return found.disk if found else None
+
+    def _disk(self, member: Member, layout: Layout | None) -> Disk:
+        if member.node == self.node:
+            return self._local(member.id) or _MissingDisk(member.id, is_local=True)
+        if self._remote and layout and any(node.id == member.node for node in layout.nodes):
+            return self._remote.disk(layout, member)
+        return _MissingDisk(member.id, is_local=False)
+
+
+class _MissingDisk(Disk):
+    def __init__(self, disk_id: str, *, is_local: bool) -> None:
+        self.id, self.is_local = disk_id, is_local
+
+    def _refuse(self, *args: object, **kwargs: object) -> NoReturn:
+        raise DiskUnavailable(f"The disk {self.id} is missing. Is it mounted?")
+
+    state = create = read = find = delete = fragments = _refuse
+    add_pending = remove_pending = pending = read_document = write_document = _refuse
+
+
+def _unusable(path: str, error: OSError) -> PoolRefused:
+    return PoolRefused(f"{path} cannot become a disk: {file_modes.with_user_advice(error.strerror or str(error))}")
+
+
+def _log_warnings(warnings: Sequence[str]) -> None:
+    for warning in warnings:
+        _log.warning("pool.warning", extra={"reason": warning})
