@@ -34,6 +34,7 @@ ERROR: Final = b"HTTP/1.1 500 Error"
 HEARTBEAT: Final = b"HTTP/1.1 102 Processing"
 
 _JOIN_MAX_BYTES: Final = 1 << 15  # copying this much is cheaper than another system call
+_CHUNKS_MAX: Final = 64  # more chunks than this are joined too
 _REQUEST: Final = re.compile(rb"POST /([!-~]{1,100}) HTTP/1\.1")
 _encode: Final = json.JSONEncoder(separators=(",", ":")).encode
 
@@ -86,11 +87,10 @@ class Wire:
             head += b"Host: bleepstore-node\r\n"
         if not self.is_tls:
             head += b"Checksum: %d\r\n" % _checksum(first_line, text, *data)
-        if data_bytes <= _JOIN_MAX_BYTES:
+        if data_bytes <= _JOIN_MAX_BYTES or len(data) > _CHUNKS_MAX:
             self._send(b"".join((head, b"\r\n", text, *data)))
         else:
-            for chunk in (b"".join((head, b"\r\n", text)), *data):
-                self._send(chunk)
+            self._send(b"".join((head, b"\r\n", text)), *filter(len, data))
 
     def send_heartbeat(self) -> None:
         self._send(HEARTBEAT + b"\r\n\r\n")
@@ -131,11 +131,15 @@ class Wire:
             on_progress()
         return _verified(head, text, data)
 
-    def _send(self, chunk: Chunk) -> None:
-        # `sendall` would apply the socket's timeout to the whole chunk, and so fail on a slow network that works.
-        view, sent = memoryview(chunk), 0
-        while sent < len(view):
-            sent += self.socket.send(view[sent:])
+    def _send(self, *chunks: Chunk) -> None:
+        # `sendall` would apply the socket's timeout to a whole chunk, and so fail on a slow network that works.
+        unsent = list(chunks)
+        while unsent:
+            sent_bytes = self.socket.send(unsent[0]) if self.is_tls else self.socket.sendmsg(unsent)
+            while unsent and sent_bytes >= len(unsent[0]):
+                sent_bytes -= len(unsent.pop(0))
+            if sent_bytes:
+                unsent[0] = memoryview(unsent[0])[sent_bytes:]
 
     def _read(self, size_bytes: int) -> bytes:
         content = self._reader.read(size_bytes)
