@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 from tests.support import emulators
-from tests.support.servers import ACCESS_KEY, SECRET_KEY, STORAGE_PREFIX, RunningServer, boto_client
+from tests.support.servers import ACCESS_KEY, OWN, SECRET_KEY, STORAGE_PREFIX, RunningServer, boto_client
 
 VARIABLE = "BLEEPSTORE_TEST_STORAGE"
 BUCKET = "blobs-of-a-run"
@@ -30,6 +30,17 @@ def running(name: str, directory: Path) -> Iterator[Environment]:
 @contextlib.contextmanager
 def _own(name: str) -> Iterator[Environment]:
     yield {"BACKEND": name}
+
+
+@contextlib.contextmanager
+def _erasure(directory: Path) -> Iterator[Environment]:
+    """Give each server six directories, on which it creates a pool with the code 4+2."""
+    disks = f"{STORAGE_PREFIX}ERASURE_DISKS"
+    OWN[disks] = lambda server: f"{directory}/{server}/disk{{1...6}}"
+    try:
+        yield {"BACKEND": "erasure", "ERASURE_DISKS": OWN[disks]("tests")}
+    finally:
+        del OWN[disks]
 
 
 @contextlib.contextmanager
@@ -77,6 +88,7 @@ SERVICES: dict[str, Callable[[Path], Running]] = {
     "local": lambda _: _own("local"),
     "memory": lambda _: _own("memory"),
     "sqlite": lambda _: _own("sqlite"),
+    "erasure": _erasure,
     "aws": _bleepstore,
     "aws-moto": _moto,
     "gcp": _gcp,

@@ -69,9 +69,8 @@ def _is_store_file(config: Config, path: str) -> bool:
     target = os.path.realpath(path)
     if config.metadata.path and target.startswith(os.path.realpath(config.metadata.path)):
         return True
-    return config.storage.backend == "local" and Path(target).is_relative_to(
-        Path(config.storage.local.root_dir).resolve()
-    )
+    directories = [config.storage.local.root_dir] if config.storage.backend == "local" else config.storage.erasure.disks
+    return any(Path(target).is_relative_to(Path(each).resolve()) for each in directories)
 
 
 __all__ = ["is_stream", "require_replaceable", "write_file", "write_stream"]

@@ -39,6 +39,12 @@ def config_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
         name = composed(user.name)
         line = f'{{name: "{name}", id: {user.id}, …}}'
         yield "config.user_name_decomposed", {"user": name, "write_into_the_configuration": line}
+    if config.storage.backend == "erasure" and config.metadata.path:
+        reason = (
+            "the metadata and the small objects are on one disk, and the erasure backend does not protect them. If that "
+            "disk is lost, only a backup can restore the store. Put it on RAID, or use the metadata engine raft"
+        )
+        yield "metadata.not_redundant", {"path": config.metadata.path, "reason": reason}
 
 
 def announce(config: Config, binds: Sequence[str]) -> None:

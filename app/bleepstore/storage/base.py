@@ -52,6 +52,8 @@ class BlobInfo:
     ref: BlobRef
     size_bytes: int
     modified_ms: int
+    # True if only a small part of the blob's copies or fragments exists, as after a delete that a disk has missed.
+    is_remnant: bool = False
 
 
 class BlobWriter(ABC):
@@ -154,6 +156,8 @@ class ObjectStorage(ABC):
     * `keeps_mark`: whether the backend stores an ownership marker (`read_mark`, `write_mark`), a small document that
       identifies the metadata database that the blobs belong to. Without a marker, the server cannot tell one directory
       or bucket from another. A backend that sets this must also support `read()` and `scan()` before `open()`.
+    * `replicates_mark`: whether the marker has several copies, so that `read_mark` may return an earlier marker than
+      the last one written.
     """
 
     name: str
@@ -163,6 +167,7 @@ class ObjectStorage(ABC):
     verifies_reads = False
     cleans_at_start = True
     keeps_mark = False
+    replicates_mark = False
 
     def stand_before(self, below: ObjectStorage) -> None:
         """Give this wrapper the same attributes as the backend that it wraps (`below`)."""
@@ -173,6 +178,7 @@ class ObjectStorage(ABC):
         self.verifies_reads = below.verifies_reads
         self.cleans_at_start = below.cleans_at_start
         self.keeps_mark = below.keeps_mark
+        self.replicates_mark = below.replicates_mark
 
     @abstractmethod
     def open(self) -> None:
@@ -295,6 +301,10 @@ class ObjectStorage(ABC):
         A backend that sets the attribute `keeps_mark` must support this method even before `open()` has been called. If
         its directory or bucket is missing at that point, the scan yields nothing and does not create it.
         """
+
+    def scan_roughly(self, before_ms: int) -> Iterator[BlobInfo]:
+        """Scan like `scan`, for a caller that does not need exact sizes. Override this if they are costly to obtain."""
+        return self.scan(before_ms)
 
     @abstractmethod
     def clean_up(self) -> int:

@@ -115,6 +115,9 @@ class GuardedBackend(ObjectStorage):
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
         return (self._below if self._is_available else self._require_available()).scan(before_ms)
 
+    def scan_roughly(self, before_ms: int) -> Iterator[BlobInfo]:
+        return (self._below if self._is_available else self._require_available()).scan_roughly(before_ms)
+
     def clean_up(self) -> int:
         return (self._below if self._is_available else self._require_available()).clean_up()
 

@@ -90,10 +90,16 @@ class Measured(ObjectStorage):
         counted(self._watch, "delete", self._below.delete, ref)
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
+        return self._timed(self._below.scan, before_ms)
+
+    def scan_roughly(self, before_ms: int) -> Iterator[BlobInfo]:
+        return self._timed(self._below.scan_roughly, before_ms)
+
+    def _timed(self, scan: Callable[[int], Iterator[BlobInfo]], before_ms: int) -> Iterator[BlobInfo]:
         began_s = _monotonic()
         outcome = "ok"
         try:
-            yield from self._below.scan(before_ms)
+            yield from scan(before_ms)
         except Exception as error:
             outcome = outcome_of(error)
             raise

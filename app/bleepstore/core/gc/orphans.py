@@ -102,8 +102,10 @@ class OrphanScanner:
                 "Nothing was deleted."
             )
         if self._census is not None:
-            self._census.add(len(self._batch), orphans)
-        elif orphans and not self._delete(orphans, now):
+            remnants = {blob.ref for blob in self._batch if blob.is_remnant}.intersection(orphans)
+            self._census.add(len(self._batch) - len(remnants), [blob for blob in orphans if blob not in remnants])
+            orphans = self._census.add_remnants(sorted(remnants))
+        if orphans and not self._delete(orphans, now):
             return False
         self._batch = ()
         return True
@@ -111,7 +113,7 @@ class OrphanScanner:
     def _next_batch(self, now: Moment) -> Sequence[BlobInfo]:
         if self._scan is None:
             self._census = Census(self._store, self._name, now) if self._store.limits.orphan_keep_s else None
-            self._scan = self._storage.scan(now.before(self._store.limits.orphan_grace_s))
+            self._scan = self._storage.scan_roughly(now.before(self._store.limits.orphan_grace_s))
         try:
             return self._offload_scan(_take, self._scan)
         except BaseException:

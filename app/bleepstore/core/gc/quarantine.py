@@ -7,9 +7,14 @@ backend's orphans, called the quarantine. It deletes an orphan only after it has
 While a blob is in quarantine, it can still be recovered: a restored row, or a row created by `fsck --adopt`, may refer
 to it. Each complete scan of the backend rewrites the list, and leaves out the blobs that have a row again.
 
+A *remnant* is what remains of a deleted blob on a disk that was away during the delete (`BlobInfo.is_remnant`). An
+outage can leave any number of them, so remnants are not listed and do not suspend anything. They share one quarantine,
+which begins when a scan first finds any.
+
 The list is stored in the metadata as a system property (a named string) that contains JSON:
 
-    {"found": {STEADY_MS: DIGESTS, …}, "unlisted": N, "expected": N, "expected_ms": STEADY_MS, "is_suspended": BOOL}
+    {"found": {STEADY_MS: DIGESTS, …}, "unlisted": N, "expected": N, "expected_ms": STEADY_MS, "is_suspended": BOOL,
+     "remnants_ms": STEADY_MS}
 
 "found" groups the orphans by the time at which they were found. Each blob reference is hashed to DIGEST_CHARS
 characters, and DIGESTS is a group's hashes joined without separators. The class `Quarantine` explains the other fields.
@@ -52,6 +57,7 @@ class Quarantine(NamedTuple):
     expected: int = 0  # garbage blobs left on the backend while it was not configured; they will appear as orphans
     expected_ms: int = 0  # when `expected` was last increased
     is_suspended: bool = False
+    remnants_ms: int = 0  # when the quarantine of the remnants began, or 0 if the last scan left none
 
     @property
     def orphans(self) -> int:
@@ -89,6 +95,16 @@ class Census:
         self._orphans = 0
         self._listed: list[BlobRef] = []
         self._others: list[BlobRef] = []
+        self._has_kept_remnants = False
+        began_ms, keep_s = self._before.remnants_ms, store.limits.orphan_keep_s
+        self._are_remnants_due = bool(began_ms and now.before(keep_s)) and began_ms <= now.steady_ms - keep_s * 1_000
+
+    def add_remnants(self, remnants: Sequence[BlobRef]) -> Sequence[BlobRef]:
+        """Record the unreferenced remnants of one batch, and return those whose quarantine has ended."""
+        if self._are_remnants_due:
+            return remnants
+        self._has_kept_remnants |= bool(remnants)
+        return ()
 
     def add(self, blobs: int, orphans: Sequence[BlobRef]) -> None:
         """Record the result of scanning one batch of blobs.
@@ -122,6 +138,7 @@ class Census:
                 unlisted=self._orphans - len(blobs),
                 expected=max(old.expected - new, 0) if may_follow else 0,
                 is_suspended=is_many or (old.is_suspended and self._orphans > 0),
+                remnants_ms=(old.remnants_ms or now.steady_ms) if self._has_kept_remnants else 0,
             )
 
         state = change(self._store.metadata, self._name, updated)
@@ -226,6 +243,7 @@ def _loaded(text: str | None) -> Quarantine:
             for found_ms, digests in fields["found"].items()
             for start in range(0, len(digests), DIGEST_CHARS)
         }
+        fields.setdefault("remnants_ms", 0)  # earlier releases do not write this field
         return Quarantine(*(fields[name] for name in Quarantine._fields))
     except (ValueError, TypeError, KeyError, AttributeError):
         return Quarantine()

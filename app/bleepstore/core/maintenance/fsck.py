@@ -275,7 +275,7 @@ class _Run:
         if kept.is_suspended:
             self._report.add(Finding(Severity.WARNING, "suspended", f"back end {name}", kept.advice()))
         now_ms = self._store.now_ms()
-        scan = storage.scan(now_ms)
+        scan = storage.scan_roughly(now_ms)
         while batch := self._next_blobs(name, scan):
             free = self._store.metadata.unreferenced([blob.ref for blob in batch])
             others = {

@@ -80,6 +80,8 @@ class OwnershipRecord(NamedTuple):
     * `location`: the location as it was configured when `session` took ownership.
     * `unsettled`: the reason why deletes are suspended in the location, or "" if they are not.
     * `token`: the value that the operator must pass to `--storage.adopt` to resume deletes.
+    * `earlier`: the sessions that owned the location before, separated by spaces, with the latest last. They are
+      recorded only if the marker has several copies, because a copy on a disk that was away names one of them.
     """
 
     place: str
@@ -88,6 +90,11 @@ class OwnershipRecord(NamedTuple):
     location: str = ""
     unsettled: str = ""
     token: str = ""
+    earlier: str = ""
+
+    def is_late(self, marker: OwnershipMarker) -> bool:
+        """Return whether `marker` was written by a session that preceded this record's session."""
+        return marker.session == self.previous or marker.session in self.earlier.split()
 
 
 def dump(document: OwnershipMarker | ServerRun | OwnershipRecord) -> str:

@@ -45,6 +45,7 @@ ALLOWED_TTL_S: Final = 10.0  # how long the result "deletes allowed" is cached
 ALLOWED_REMOTE_TTL_S: Final = 60.0  # how long that result is cached for a remote backend
 BLOCKED_TTL_S: Final = 1.0  # how long the result "deletes blocked" is cached
 FIRST_CONTACT_MAX_S: Final = 5.0
+EARLIER_MAX: Final = 100  # sessions in `OwnershipRecord.earlier`
 LEASE: Final = "places"
 LEASE_TTL_MS: Final = 90_000
 LEASE_EVERY_S: Final = 20.0
@@ -393,9 +394,7 @@ class OwnershipMonitor:
             self._suspend_deletes(location, record, WENT_BACK)
             self._begin_again()
             return
-        if (is_last and (record.unsettled or not marker.is_disputed)) or (
-            is_ours and marker.session == record.previous
-        ):
+        if (is_last and (record.unsettled or not marker.is_disputed)) or (is_ours and record.is_late(marker)):
             beats = marker.beats + 1 if is_last else 0
             is_current = not self._ticks.is_needed and marker.progress == self._metadata.progress()
             if beats > HEARTBEATS_MIN and is_current and not self._is_old(location):
@@ -446,13 +445,15 @@ class OwnershipMonitor:
         elif reason := self._suspension_reason(record, marker):
             record = self._suspend_deletes(location, record, reason)
         renewed = record._replace(session=run.session, previous=marker.session, location=location.address)
+        if location.storage.replicates_mark:
+            renewed = renewed._replace(earlier=" ".join([*record.earlier.split(), record.session][-EARLIER_MAX:]))
         record = self._change(location, record, renewed)
         self._write(location, record, beats=beats if _is_dead(marker, run) else 0, is_disputed=marker.is_disputed)
 
     def _suspension_reason(self, record: OwnershipRecord, marker: OwnershipMarker) -> str:
         if marker.is_disputed:
             return _used_by_another(marker)
-        if marker.session not in (record.session, record.previous):
+        if marker.session != record.session and not record.is_late(marker):
             return (
                 f"the metadata is older than the blobs: the location was last used on {marker.seen} by "
                 f"{marker.metadata}"

@@ -37,7 +37,7 @@ class Sources:
 
     * `usage(n)` returns the total usage, and the usage of each of the `n` largest buckets.
     * `files()` returns the sizes of the metadata engine's files, keyed by "database" and "wal".
-    * `disks` maps the labels "metadata", "storage" and "storage.NAME" to directories.
+    * `disks` maps the labels "metadata", "storage", "storage.NAME" and "storage:PATH" to directories.
     """
 
     def __init__(
@@ -89,6 +89,9 @@ def disks_of(config: Config) -> dict[str, str]:
             found[name] = storage.local.root_dir
         elif storage.backend == "sqlite":
             found[name] = os.path.dirname(storage.sqlite.path)
+        elif storage.backend == "erasure":
+            # The mount point of a missing disk lacks this directory, so the file system below it is not reported.
+            found |= {f"{name}:{path}": os.path.join(path, "fragments") for path in storage.erasure.disks}
     return {name: path or "." for name, path in found.items()}
 
 

@@ -1,0 +1,185 @@
+"""The `erasure` backend: the `ObjectStorage` interface on top of a pool of disks. See DESIGN.md."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Final, Self
+
+from bleepstore.config.kinds import chosen
+from bleepstore.domain.errors import BlobMissing, ServiceUnavailable
+from bleepstore.domain.types import BlobRef, Body, Health
+from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobInfo, ObjectStorage, PlaceGone
+from bleepstore.storage.buffers import Buffers
+from bleepstore.storage.erasure import codec, marker
+from bleepstore.storage.erasure.calls import Batch, DiskCalls, successes
+from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
+from bleepstore.storage.erasure.disk import LAYOUT, READ_BLOCKS_MAX
+from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
+from bleepstore.storage.erasure.local_disk import LocalDisk
+from bleepstore.storage.erasure.pool import Pool
+from bleepstore.storage.erasure.reader import BlobReader
+from bleepstore.storage.erasure.scan import scan
+from bleepstore.storage.erasure.writer import ErasureWriter, plan_for
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+GARBAGE_GRACE_S: Final = 3_600  # a download holds no file open, so it has this long to finish after a delete
+CHECK_EVERY_S: Final = 2.0
+CHECK_WAIT_MAX_S: Final = 0.7
+NAMED_MAX: Final = 8  # disks that a health report names
+
+_REFERENCE: Final = re.compile(r"[0-9a-f]{32}")
+
+
+class ErasureStorage(ObjectStorage):
+    """Stores each blob as fragments or copies on the disks of `pool`.
+
+    On one machine, the first `write_mark` or `open` forms the pool from empty directories. On a node of a cluster, the
+    supervisor has formed it.
+    """
+
+    name = "erasure"
+    shared = True
+    keeps_mark = True
+    replicates_mark = True
+
+    def __init__(self, pool: Pool, *, garbage_grace_s: int = GARBAGE_GRACE_S) -> None:
+        self.garbage_grace_s = garbage_grace_s
+        self.pool = pool
+        self._calls = DiskCalls(pool)
+        self._buffers = Buffers()
+        self._health = Health(ok=True)
+        self._health_until_s = 0.0
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        """Raises: ConfigError if the pool's code needs PyECLib, and the package is missing."""
+        storage = config.storage
+        pool = Pool.from_config(config)
+        if isinstance(storage.erasure.data, int):
+            codec.require(Code(storage.erasure.data, chosen(storage.erasure.parity, 1)))
+        return cls(pool, garbage_grace_s=chosen(storage.garbage_grace_s, GARBAGE_GRACE_S))
+
+    def open(self) -> None:
+        """Raises: PoolRefused for a mistake in the disks or settings, PlaceGone if no disk answers, and ConfigError."""
+        self.pool.open()
+        codec.require(self._formed().code)
+        self._require_any_disk()
+
+    def close(self) -> None:
+        self._health_until_s = 0.0
+        self.pool.close()
+
+    def is_current(self) -> bool:
+        return any(map(self.pool.is_up, self.pool.layout.disks))
+
+    def check(self) -> Health:
+        """Report whether a new blob can be stored safely, and name the disks that are missing or full."""
+        if time.monotonic() >= self._health_until_s:
+            self._health = self._examine()
+            self._health_until_s = time.monotonic() + CHECK_EVERY_S
+        return self._health
+
+    def read_mark(self) -> bytes | None:
+        layout = self.pool.known_layout()
+        if layout is None:
+            return None
+        codec.require(layout.code)  # the server reads the marker at start-up, so it refuses to start without PyECLib
+        return marker.read(self._calls, layout)
+
+    def write_mark(self, mark: bytes) -> None:
+        layout = self._formed()
+        codec.require(layout.code)
+        marker.write(self._calls, layout, mark)
+
+    def create(self, size_hint: int | None = None) -> ErasureWriter:
+        return ErasureWriter(self._calls, self._buffers, None, size_hint)
+
+    def restore(self, ref: BlobRef, size_hint: int | None = None) -> ErasureWriter:
+        return ErasureWriter(self._calls, self._buffers, _checked(ref), size_hint)
+
+    def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
+        if self.pool.known_layout() is None and not self.pool.node:
+            raise PlaceGone("No disk of the storage pool is available.")
+        reader = BlobReader(self._calls, _checked(ref), start, length)
+        return next(reader, b"") if reader.has_one_chunk else reader
+
+    def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
+        """Return a short range of a local copy, if it is in the page cache."""
+        layout, (first, skipped) = self.pool.layout, divmod(start, BLOCK_BYTES)
+        if layout.target.data > 1 or length is None or not 0 < length <= CHUNK_MAX_BYTES or start < 0:
+            return None
+        count = COPY.blocks(skipped + length)
+        if count <= READ_BLOCKS_MAX:
+            for member in layout.disks_of(set_of(_checked(ref))):
+                found = self.pool.disk(member).read_at_once(ref, COPY, first, count)
+                if found is not None and len(found[1]) >= skipped + length:
+                    return found[1][skipped : skipped + length]
+        return None
+
+    def delete(self, ref: BlobRef) -> None:
+        """Delete a blob from the disks that answer. The sweep later finds what remains on the others as a remnant.
+
+        Raises: ServiceUnavailable if so many disks are missing that the sweep would take the rest for a whole blob.
+        """
+        layout, members = self.pool.layout, self.pool.layout.disks_of(set_of(_checked(ref)))
+        # The blob may not have been moved to its set's disks yet, so every disk is asked.
+        done = successes(self._calls.each(layout.disks, lambda disk: disk.delete(ref)))
+        if sum(member not in done for member in members) > min(layout.target.data, len(members) - 1):
+            raise ServiceUnavailable("A blob cannot be deleted, because too many disks are not available.")
+
+    def scan(self, before_ms: int) -> Iterator[BlobInfo]:
+        if self.pool.known_layout() is not None:
+            self._require_any_disk()
+            yield from scan(self._calls, before_ms, needs_sizes=True)
+
+    def scan_roughly(self, before_ms: int) -> Iterator[BlobInfo]:
+        return scan(self._calls, before_ms, needs_sizes=False)
+
+    def clean_up(self) -> int:
+        """Remove the temporary files of dead processes from this machine's disks. Each node cleans its own."""
+        local = [member for member in self.pool.layout.disks if member.node == self.pool.node]
+        counts = self._calls.each(local, lambda disk: disk.clean_up() if isinstance(disk, LocalDisk) else 0)
+        return sum(successes(counts).values())
+
+    def _formed(self) -> Layout:
+        return self.pool.layout if self.pool.node else self.pool.create()
+
+    def _require_any_disk(self) -> None:
+        if not successes(self._calls.each(self.pool.refresh().disks, lambda disk: disk.read_document(LAYOUT))):
+            raise PlaceGone("No disk of the storage pool is available.")
+
+    def _examine(self) -> Health:
+        try:
+            layout = self.pool.layout
+        except ServiceUnavailable as error:
+            return Health(ok=False, detail=error.message)
+        members = [member for member in layout.disks if member not in layout.draining]
+        batch, answered = Batch[object](self._calls), set[Member]()
+        for member in members:
+            batch.start(member, lambda disk: disk.read_document(LAYOUT))
+        while batch.running and (answer := batch.next(CHECK_WAIT_MAX_S)):
+            answered.update(successes(dict([answer])))
+        batch.give_up(())
+        missing = [member for member in members if member not in answered]
+        full = [member for member in members if member not in missing and not self.pool.is_writable(member)]
+        usable = set(members).difference(missing, full)
+        is_ready = any(plan_for(layout, number, usable) for number in range(SETS))
+        details = [] if is_ready else ["too few disks can be written"]
+        details += [_describe(what, disks) for what, disks in (("missing", missing), ("full", full)) if disks]
+        return Health(ok=is_ready, detail="; ".join(details))
+
+
+def _describe(condition: str, members: Sequence[Member]) -> str:
+    names = [f"{member.node}:{member.path}" if member.node else member.path for member in members]
+    more = f" and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else ""
+    return f"{condition}: {', '.join(names[:NAMED_MAX])}{more}"
+
+
+def _checked(ref: BlobRef) -> BlobRef:
+    if not _REFERENCE.fullmatch(ref):
+        raise BlobMissing("not a reference of this backend")
+    return ref

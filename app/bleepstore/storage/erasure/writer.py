@@ -1,0 +1,197 @@
+"""Writes a new blob to a pool, so that it survives the loss of one more disk or node when it is acknowledged."""
+
+from __future__ import annotations
+
+import secrets
+from collections import Counter
+from collections.abc import Callable, Collection
+from functools import partial
+from typing import Final, NamedTuple, TypeVar
+
+from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+from bleepstore.domain.types import BlobRef
+from bleepstore.storage.base import RoomWriter
+from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
+from bleepstore.storage.erasure.calls import DiskCalls, successes
+from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
+from bleepstore.storage.erasure.fan_out import FanOut, Targets, too_few_disks
+from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
+from bleepstore.storage.erasure.placement import survives_loss
+
+ATTEMPTS_MAX: Final = 3  # each attempt to begin a blob leaves out the disks that failed in the earlier ones
+PENDING_COPIES_MIN: Final = 2
+SET_CHOICES_MAX: Final = 32  # random sets that are tried for one whose disks all work
+
+T = TypeVar("T")
+
+
+class Plan(NamedTuple):
+    """How to store a blob with the disks that work."""
+
+    code: Code
+    targets: Targets
+
+
+def plan_for(layout: Layout, set_number: int, usable: Collection[Member]) -> Plan | None:
+    """Return the plan for a blob of a set, or None if the `usable` disks cannot store it safely.
+
+    The plan has the layout's code if the blob then survives one more loss. Otherwise it has copies.
+    """
+    targets = {member: position for position, member in enumerate(layout.disks_of(set_number)) if member in usable}
+    if survives_loss(layout, layout.target, targets):
+        return Plan(layout.target, targets)
+    seen = Counter[str]()
+    rounds = {}
+    for member in targets:
+        rounds[member] = seen[layout.domain(member)]
+        seen[layout.domain(member)] += 1
+    # Every failure domain gets one copy before any gets a second.
+    copies = dict.fromkeys(sorted(targets, key=rounds.__getitem__)[: layout.target.parity + 1], 0)
+    code = Code(1, layout.target.parity)
+    return Plan(code, copies) if survives_loss(layout, code, copies) else None
+
+
+class ErasureWriter(RoomWriter):
+    """Writes one blob, under the reference `ref` or under a new one. Only one thread at a time may use it.
+
+    The writer chooses the disks when it first needs them. As long as no byte has left its buffer, it can start again
+    with other disks or with copies. A blob that fits in the buffer therefore never fails because of one disk.
+    """
+
+    def __init__(self, calls: DiskCalls, buffers: Buffers, ref: BlobRef | None, size_hint: int | None) -> None:
+        """Raises: SlowDown or ServiceUnavailable if the blob cannot be stored safely."""
+        self._calls = calls
+        self._buffers = buffers
+        self._ref = ref
+        self._size_hint = size_hint
+        self._layout = calls.pool.layout
+        self._stripe_bytes = self._layout.target.data * BLOCK_BYTES
+        self._capacity_bytes = BUFFER_BYTES - BUFFER_BYTES % self._stripe_bytes
+        self._buffer: memoryview | None = None
+        self._buffered_bytes = 0
+        self._remainder = b""  # less than a stripe, kept here while the writer has no buffer
+        self._fan_out: FanOut | None = None
+        self._failures: dict[Member, Exception] = {}
+        self._is_closed = False
+        if size_hint is not None and size_hint > self._capacity_bytes:
+            self._begin(self._open)  # a pool that is full then refuses the blob before the client sends it
+
+    def room(self) -> memoryview:
+        if self._is_closed:
+            raise ValueError("this writer is closed")
+        if self._buffer is None:
+            self._buffer = self._buffers.take()
+            self._buffered_bytes = len(self._remainder)
+            self._buffer[: self._buffered_bytes], self._remainder = self._remainder, b""
+        return self._buffer[self._buffered_bytes : self._capacity_bytes]
+
+    def wrote(self, count: int) -> None:
+        self._buffered_bytes += count
+        if self._buffered_bytes == self._capacity_bytes:
+            self._flush()
+
+    def pause(self) -> None:
+        """Release the buffer if it is empty or if buffers are scarce."""
+        if self._buffer is not None and (not self._buffered_bytes or self._buffers.are_scarce):
+            self._flush()
+            self._remainder = bytes(self._buffer[: self._buffered_bytes])
+            self._give_back()
+
+    def commit(self) -> BlobRef:
+        if self._is_closed:
+            raise ValueError("this writer is closed")
+        rest = self._remainder if self._buffer is None else self._buffer[: self._buffered_bytes]
+        if self._fan_out is None:
+            self._size_hint = len(rest)
+            ref = self._begin(partial(self._commit, rest))
+        else:
+            ref = self._commit(rest, self._fan_out)
+        self._give_back()
+        self.discard()
+        return ref
+
+    def discard(self) -> None:
+        self._is_closed = True
+        buffer, self._buffer = self._buffer, None
+        if buffer is not None:
+            self._buffers.lose(buffer)  # another thread may still be filling it
+        if self._fan_out is not None:
+            self._fan_out.discard()
+
+    def _flush(self) -> None:
+        """Write the whole stripes in the buffer, and move the rest to the buffer's start."""
+        buffer, rest = self._buffer, self._buffered_bytes % self._stripe_bytes
+        whole = self._buffered_bytes - rest
+        if buffer is not None and whole:
+            (self._fan_out or self._begin(self._open)).write(buffer[:whole])
+            buffer[:rest] = buffer[whole : whole + rest]
+            self._buffered_bytes = rest
+
+    def _give_back(self) -> None:
+        buffer, self._buffer, self._buffered_bytes = self._buffer, None, 0
+        if buffer is not None:
+            self._buffers.give_back(buffer)
+
+    def _begin(self, step: Callable[[FanOut], T]) -> T:
+        """Choose the disks and call `step` for them. If too many of them fail, choose again."""
+        for _ in range(ATTEMPTS_MAX):
+            ref, plan = self._choose()
+            if plan is None:
+                break
+            is_enough = partial(survives_loss, self._layout, plan.code)
+            fan_out = self._fan_out = FanOut(self._calls, ref, *plan, self._size_hint, is_enough)
+            try:
+                return step(fan_out)
+            except (SlowDown, ServiceUnavailable):
+                self._fan_out = None
+                self._failures |= fan_out.failures
+                fan_out.discard()
+        raise too_few_disks(self._failures.values())
+
+    def _choose(self) -> tuple[BlobRef, Plan | None]:
+        """Return the blob's reference and plan. A new blob gets a set whose disks all work, if one is found."""
+        layout = self._layout = self._calls.pool.layout
+        if self._stripe_bytes % (layout.target.data * BLOCK_BYTES):
+            raise ServiceUnavailable("The code of the storage pool changed during the upload.")
+        usable = {member for member in layout.disks if self._calls.pool.is_up(member) and member not in self._failures}
+        if self._ref is not None:
+            return self._ref, plan_for(layout, set_of(self._ref), usable)
+        good = set(filter(self._calls.pool.is_writable, usable))
+        best, best_count = 0, -1
+        for _ in range(SET_CHOICES_MAX):
+            number = secrets.randbelow(SETS)
+            count = len(good.intersection(layout.disks_of(number)))
+            if count > best_count:
+                best, best_count = number, count
+            if count == min(layout.target.width, len(good)):
+                break
+        return BlobRef(f"{best:02x}{secrets.token_hex(15)}"), plan_for(layout, best, usable)
+
+    def _open(self, fan_out: FanOut) -> FanOut:
+        fan_out.write(b"")
+        fan_out.wait()
+        return fan_out
+
+    def _commit(self, rest: bytes | memoryview, fan_out: FanOut) -> BlobRef:
+        ref = fan_out.ref
+        try:
+            versions = fan_out.commit(rest)
+            is_outdated = max(versions.values()) > self._layout.version
+            if is_outdated:
+                self._require_current(fan_out)
+            if is_outdated or fan_out.code != self._layout.target or len(versions) < fan_out.code.width:
+                noted = successes(self._calls.each(versions, lambda disk: disk.add_pending(ref)))
+                if len(noted) < min(PENDING_COPIES_MIN, len(versions)):
+                    raise too_few_disks()
+        except (SlowDown, ServiceUnavailable):
+            self._calls.each(fan_out.targets, lambda disk: disk.delete(ref, fan_out.code.stored))
+            raise
+        return ref
+
+    def _require_current(self, fan_out: FanOut) -> None:
+        """Check that the fragments are safe in the newest layout, which may have lost a disk during the upload."""
+        layout = self._calls.pool.refresh()
+        members = {member.id: member for member in layout.disks}
+        targets = {members[old.id]: position for old, position in fan_out.targets.items() if old.id in members}
+        if not survives_loss(layout, fan_out.code, targets):
+            raise too_few_disks()
