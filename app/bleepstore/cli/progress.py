@@ -5,6 +5,8 @@ from __future__ import annotations
 import shutil
 import sys
 import time
+from collections.abc import Callable
+from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Final, Self
 
@@ -17,7 +19,7 @@ BAR_CELLS: Final = 24
 
 
 class Display:
-    """Displays the progress of a backup, restore, export or import.
+    """Displays the progress of a backup, restore, export, import or scrub.
 
     Call the instance with a progress report as often as you like. It limits how often it prints.
     """
@@ -30,16 +32,20 @@ class Display:
         self._is_drawn = False
 
     def __call__(self, report: BackupReport) -> None:
+        self.show(report.step, share_of(report), partial(_text, report))
+
+    def show(self, step: str, share: float, describe: Callable[[float], str]) -> None:
+        """Show that the fraction `share` of a step is done. `describe` gets the seconds since the step began."""
         now_s = time.monotonic()
-        if now_s - self._shown_s < self._every_s and report.step == self._step:
+        if now_s - self._shown_s < self._every_s and step == self._step:
             return
-        if report.step != self._step:
-            self._step, self._began_s = report.step, now_s
+        if step != self._step:
+            self._step, self._began_s = step, now_s
         self._shown_s = now_s
-        text = _text(report, now_s - self._began_s)
+        text = describe(now_s - self._began_s)
         if self._is_terminal:
             width = max(shutil.get_terminal_size().columns - 1, 20)
-            print(f"\r\x1b[K{_bar(share_of(report))} {text}"[: width + 4], end="", file=sys.stderr, flush=True)
+            print(f"\r\x1b[K{_bar(share)} {text}"[: width + 4], end="", file=sys.stderr, flush=True)
             self._is_drawn = True
         else:
             print(f"… {text}", file=sys.stderr, flush=True)

@@ -13,13 +13,15 @@ from typing import Final
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.healing import survey_state
+from bleepstore.healing.parallel import in_parallel
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.storage.erasure.disk import LAYOUT, Disk
+from bleepstore.storage.erasure.disk import LAYOUT, Disk, DiskUnavailable, PoolRefused
 from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout
 from bleepstore.storage.erasure.pool import Pool
 
 NOTE: Final = "layout"
 TRIES_MAX: Final = 20
+ANSWER_MAX_S: Final = 5.0
 
 
 class StaleLayout(ServiceUnavailable):
@@ -34,11 +36,14 @@ def change(metadata: MetadataStore, pool: Pool, edit: Callable[[Layout], Layout]
     `edit` is called again if another change comes first. It can raise to refuse the change, or return its argument to
     leave the layout as it is.
     """
+    _learn_from_all_disks(pool)
     for _ in range(TRIES_MAX):
         layout, text = _newest(metadata, pool)
         edited = edit(layout)
         if edited == layout:
             return layout
+        if fault := edited.fault():
+            raise PoolRefused(f"the layout would be invalid: {fault}")
         # Blobs may have been stored by this version, even if it is replaced before any surveyor has seen it.
         survey_state.update(metadata, layout)
         edited = replace(edited, version=layout.version + 1)
@@ -53,16 +58,16 @@ def synchronise(metadata: MetadataStore, pool: Pool) -> Layout:
     return _newest(metadata, pool)[0]
 
 
-def fence(disk: Disk, layout: Layout) -> None:
-    """Make sure that a disk has exactly this layout, by writing it if the disk has an older one.
+def fence(disk: Disk, layout: Layout) -> bool:
+    """Write a layout to a disk that has an older one. Return False if the disk has a newer one instead.
 
     Afterwards, every writer and healer that uses an older layout learns of this one from the disk.
 
-    Raises: StaleLayout if the disk has a newer layout; DiskUnavailable; SlowDown if the disk is full.
+    Raises: DiskUnavailable; SlowDown if the disk is full.
     """
     text = disk.read_document(LAYOUT)
     if text == layout.dump():
-        return
+        return True
     try:
         found = None if text is None else Layout.load(text)
     except UnreadableLayout:
@@ -70,14 +75,7 @@ def fence(disk: Disk, layout: Layout) -> None:
     if found is None or found.version < layout.version:
         disk.write_document(LAYOUT, layout.dump())
         found = Layout.load(disk.read_document(LAYOUT) or b"")
-    if found != layout:
-        raise StaleLayout
-
-
-def draining(layout: Layout) -> tuple[Member, ...]:
-    """Return the disks that are in no set. They leave the layout when no blob needs them."""
-    used = {index for each in layout.sets for index in each}
-    return tuple(each for index, each in enumerate(layout.disks) if index not in used)
+    return found == layout
 
 
 def replacing(layout: Layout, old: Member, new: Member) -> Layout:
@@ -92,6 +90,21 @@ def without(layout: Layout, gone: Collection[Member]) -> Layout:
     disks = tuple(each for each in layout.disks if each not in gone)
     sets = tuple(tuple(disks.index(layout.disks[index]) for index in each) for each in layout.sets)
     return replace(layout, disks=disks, sets=sets)
+
+
+def _learn_from_all_disks(pool: Pool) -> None:
+    """Fetch a newer layout from other nodes' disks, in case both this node and the metadata are out of date."""
+
+    def read(member: Member) -> Layout | None:
+        try:
+            return Layout.load(pool.disk(member).read_document(LAYOUT) or b"")
+        except (DiskUnavailable, UnreadableLayout):
+            return None
+
+    layout = pool.refresh()
+    for found in in_parallel(read, layout.disks, timeout_s=ANSWER_MAX_S).values():
+        if found is not None and found.pool == layout.pool and found.version > pool.layout.version:
+            pool.publish(found)
 
 
 def _newest(metadata: MetadataStore, pool: Pool) -> tuple[Layout, str]:

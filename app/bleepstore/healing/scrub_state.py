@@ -19,8 +19,8 @@ class ScrubState(NamedTuple):
     since_ms: int  # the steady time (core/clock) from which the interval until the next scrub is counted
     finished_ms: int | None = None  # the store's date when the last scrub finished
     after: str | None = None  # the running scrub has verified the blobs up to this reference; None if none is running
-    block: int = 0  # it has also verified this many blocks of the blob that follows `after`, which is `partial`
-    partial: str = ""
+    block: int = 0  # it has also verified this many blocks of the fragment `partial`
+    partial: str = ""  # CODE/REFERENCE
 
     @property
     def share(self) -> float | None:

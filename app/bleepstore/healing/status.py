@@ -10,7 +10,7 @@ from typing import Any, Final, Literal
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.types import BlobRef
 from bleepstore.healing import lost, scrub_state, survey_state
-from bleepstore.healing.layout_changes import draining
+from bleepstore.healing.layout_changes import ANSWER_MAX_S
 from bleepstore.healing.parallel import in_parallel
 from bleepstore.healing.scrub_state import ScrubState
 from bleepstore.healing.survey_state import SurveyState
@@ -19,8 +19,6 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.erasure.disk import DiskState, DiskUnavailable
 from bleepstore.storage.erasure.layout import SETS, Layout, Member
 from bleepstore.storage.erasure.pool import Pool
-
-ANSWER_MAX_S: Final = 5.0
 
 Condition = Literal["up", "missing", "full", "draining", "rebuilding"]
 CONDITIONS: Final[tuple[Condition, ...]] = ("up", "missing", "full", "draining", "rebuilding")
@@ -103,7 +101,7 @@ def pool_status(pool: Pool, metadata: MetadataStore | None) -> PoolStatus:
     survey = None if metadata is None else survey_state.read(metadata, layout)
     answers = in_parallel(partial(_ask, pool, layout), layout.disks, timeout_s=ANSWER_MAX_S)
     silent = f"It did not answer within {ANSWER_MAX_S:g} seconds."
-    leaving, rebuilding = draining(layout), set() if survey is None else _rebuilding(survey)
+    leaving, rebuilding = layout.draining, set() if survey is None else _rebuilding(survey)
     disks = tuple(
         _classified(answers.get(each) or DiskStatus(each, "missing", silent), each in leaving, each.id in rebuilding)
         for each in layout.disks

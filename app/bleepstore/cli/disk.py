@@ -1,0 +1,150 @@
+"""The commands `bleepstore disk status`, `add`, `replace` and `remove`, for the `erasure` backend."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from typing import Any
+
+from bleepstore.cli import tables
+from bleepstore.cli.failures import print_error, reason_of
+from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
+from bleepstore.cli.store import opened
+from bleepstore.config import Config, ConfigError
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import S3Error
+from bleepstore.healing import disk_changes
+from bleepstore.healing.lost import LOST_MAX
+from bleepstore.healing.status import DiskStatus, PoolStatus, pool_status
+from bleepstore.storage.erasure.layout import SETS, Member
+from bleepstore.storage.erasure.pool import Pool
+
+LOST_SHOWN_MAX = 10
+FOLLOW = "A running server does this in the background, and so does `bleepstore scrub`. See `bleepstore disk status`."
+
+
+def status(invocation: Invocation) -> int:
+    """Return 0 if the pool is healthy, otherwise 1."""
+    config = invocation.config
+    with opened_pool(config) as pool:
+        try:
+            with opened(config) as store:
+                found = pool_status(pool, store.metadata)
+        except (ConfigError, S3Error) as error:
+            print(f"bleepstore: only the disks can be shown: {reason_of(error)}", file=sys.stderr)
+            found = pool_status(pool, None)
+    print(json.dumps(found.to_json(), indent=2) if invocation.options.json else rendered(found))
+    return OK if found.is_healthy else PROBLEMS
+
+
+def add(invocation: Invocation) -> int:
+    def change(store: Store, pool: Pool) -> str:
+        new = disk_changes.add(store.metadata, pool, invocation.options.path)
+        _warn_about(invocation.config, pool, new)
+        return f"Added {new.path}. A share of the fragments will be moved to it.\n{FOLLOW}"
+
+    return _change(invocation.config, change)
+
+
+def replace(invocation: Invocation) -> int:
+    def change(store: Store, pool: Pool) -> str:
+        old, new = disk_changes.replace(store.metadata, pool, invocation.options.path)
+        _warn_about(invocation.config, pool, new)
+        return f"{new.path} replaces the missing disk {old.id[:8]}. Its fragments will be rebuilt.\n{FOLLOW}"
+
+    return _change(invocation.config, change)
+
+
+def remove(invocation: Invocation) -> int:
+    def change(store: Store, pool: Pool) -> str:
+        if invocation.options.force:
+            gone = disk_changes.abandon(store.metadata, pool, invocation.options.path)
+            return f"The disk {gone.id[:8]} has left the pool. Run `bleepstore scrub` to learn whether blobs are lost."
+        member = disk_changes.remove(store.metadata, pool, invocation.options.path)
+        return f"{member.path} will be drained. Keep it mounted until it is gone from the list of disks.\n{FOLLOW}"
+
+    return _change(invocation.config, change)
+
+
+@contextmanager
+def opened_pool(config: Config) -> Iterator[Pool]:
+    """Find the disks of an existing pool. Raises: ConfigError."""
+    if config.storage.backend != "erasure":
+        raise ConfigError(f"storage.backend is {config.storage.backend}, but this command needs the erasure backend")
+    with closing(Pool.from_config(config)) as pool:
+        try:
+            pool.refresh()
+        except S3Error as error:
+            raise ConfigError(reason_of(error)) from error
+        yield pool
+
+
+def rendered(found: PoolStatus) -> str:
+    """Return a table of the disks, followed by what the operator needs to know about the blobs."""
+    columns = ["node", "disk", "id", "state", "size_bytes", "free_bytes", "last_scrub"][not found.layout.nodes :]
+    problems = [f"{_name(each.member)} ({each.member.id[:8]}): {each.reason}" for each in found.disks if each.reason]
+    return "\n".join([tables.table(map(_row, found.disks), columns), *problems, *summary(found)])
+
+
+def summary(found: PoolStatus) -> Iterator[str]:
+    """Yield sentences about the redundancy of the blobs and about the work that remains."""
+    code = found.layout.target
+    how = f"as {_count(code.width, 'copy', 'copies')}" if code.data == 1 else f"with the code {code}"
+    if found.has_unreadable:
+        yield f"Blobs are stored {how}. So many disks are missing that some blobs cannot be read."
+    elif found.tolerated is None or found.tolerated_disks is None:
+        yield f"Blobs are stored {how}. Without the metadata, it is unknown how many more failures they survive."
+    else:
+        disks = _count(found.tolerated_disks, "more disk")
+        nodes = f"{_count(found.tolerated, 'more node')}, or " if found.tolerated_unit == "node" else ""
+        yield f"Blobs are stored {how}. {nodes}{disks} can be lost now."
+    if found.survey is not None and found.survey_sets_left:
+        caveat = "" if found.survey.is_known else " Until it has finished, no redundancy is assumed."
+        yield f"The survey has compared {SETS - found.survey_sets_left} of {SETS} sets.{caveat}"
+    if found.waiting:
+        yield f"Waiting for healing: {_count(found.waiting, 'blob')}."
+    if found.lost:
+        more = " or more" if len(found.lost) >= LOST_MAX else ""
+        yield f"LOST: {_count(len(found.lost), 'blob')}{more} cannot be repaired. `bleepstore fsck` names the objects."
+        yield from (f"  {ref}" for ref in found.lost[:LOST_SHOWN_MAX])
+
+
+def _change(config: Config, change: Callable[[Store, Pool], str]) -> int:
+    with opened_pool(config) as pool, opened(config) as store:
+        try:
+            print(change(store, pool))
+        except S3Error as error:
+            return print_error(error)
+    return OK
+
+
+def _warn_about(config: Config, pool: Pool, new: Member) -> None:
+    if new.path not in map(os.path.abspath, config.storage.erasure.disks):
+        print(f"bleepstore: also add {new.path} to storage.erasure.disks; no restart is needed", file=sys.stderr)
+    for warning in pool.warnings():
+        print(f"bleepstore: {warning}", file=sys.stderr)
+
+
+def _row(disk: DiskStatus) -> dict[str, Any]:
+    scrub, row = disk.scrub, disk.to_json()
+    last = None if scrub is None or scrub.finished_ms is None else tables.short_date(scrub.finished_ms)
+    return row | {
+        "disk": disk.member.path,
+        "id": disk.member.id[:8],
+        "state": "draining, missing" if disk.condition == "draining" and disk.state is None else disk.condition,
+        "last_scrub": last if scrub is None or scrub.share is None else f"running, {scrub.share:.0%}",
+    }
+
+
+def _name(member: Member) -> str:
+    return f"{member.node}:{member.path}" if member.node else member.path
+
+
+def _count(count: int, one: str, many: str = "") -> str:
+    return f"{count} {one if count == 1 else many or one + 's'}"
+
+
+COMMANDS = {"status": status, "add": add, "replace": replace, "remove": remove}

@@ -1,0 +1,53 @@
+"""The `bleepstore scrub` command."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict
+from functools import partial
+
+from bleepstore.cli.disk import opened_pool, summary
+from bleepstore.cli.failures import print_error
+from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
+from bleepstore.cli.progress import Display, size
+from bleepstore.cli.store import opened
+from bleepstore.domain.errors import S3Error
+from bleepstore.healing.full_scrub import FullScrub
+from bleepstore.healing.repairs import HealReport
+from bleepstore.healing.status import pool_status
+
+DATA_LOST = 3
+
+
+def scrub(invocation: Invocation) -> int:
+    """Return 0 if all blobs have their full redundancy, DATA_LOST if some cannot be repaired, and otherwise 1."""
+    with opened_pool(invocation.config) as pool, opened(invocation.config) as store, Display() as display:
+        work = FullScrub(store, pool, partial(_show, display))
+        try:
+            work.run()
+            status = pool_status(pool, store.metadata)
+        except S3Error as error:
+            display.end()
+            return print_error(error, "scrub")
+    unverified = [each.path for each in work.unverified if each in status.layout.disks]
+    if invocation.options.json:
+        print(json.dumps(asdict(work.report) | {"unverified_disks": unverified} | status.to_json(), indent=2))
+    else:
+        print(f"scrub: {_counts(work.report)}")
+        for path in unverified:
+            print(f"{path} could not be verified. See `bleepstore disk status`.")
+        print("\n".join(summary(status)))
+    if status.lost:
+        return DATA_LOST
+    return OK if status.is_healthy and not unverified else PROBLEMS
+
+
+def _show(display: Display, phase: str, share: float, report: HealReport) -> None:
+    display.show(phase, share, lambda _: f"{phase}: {share:.0%}, {_counts(report)}")
+
+
+def _counts(report: HealReport) -> str:
+    return (
+        f"verified {size(report.bytes_verified)}, damaged fragments {report.fragments_damaged}, "
+        f"blobs healed {report.blobs_healed}, written {size(report.bytes_written)}"
+    )

@@ -1,0 +1,113 @@
+"""Starts a survey when a disk returns or was rolled back, and removes drained disks from the layout.
+
+A disk that was restored from a snapshot looks intact. To reveal it, a counter is regularly written to each disk, as the
+field `tick` of the record (records.py) in the document `tick`, and then to the survey's state. The two differ by at
+most one, unless the disk or the metadata was rolled back.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final
+
+from bleepstore.core.clock.moment import Moment
+from bleepstore.healing import layout_changes, records, survey_state
+from bleepstore.healing.fenced_disks import FencedDisks
+from bleepstore.healing.repairs import Repairs
+from bleepstore.healing.status import pool_status
+from bleepstore.healing.survey import is_full
+from bleepstore.healing.survey_state import SurveyState
+from bleepstore.storage.erasure.layout import SETS, Member
+
+DOCUMENT: Final = "tick"
+TICK_EVERY_MS: Final = 60_000
+
+_log = logging.getLogger("bleepstore.survey")
+
+
+class DiskWatch:
+    def __init__(self, repairs: Repairs) -> None:
+        self._repairs = repairs
+        self._ticked_ms: int | None = None
+
+    def run(self, now: Moment) -> bool:
+        """Look at every disk once. Always return False, because no work remains."""
+        disks = self._repairs.disks()
+        state = self._notice_returns(disks, now)
+        is_current = state.layouts[-1].version == disks.layout.version
+        if is_current and state.is_settled and disks.layout.draining:
+            self._remove_drained(disks, state)
+        return False
+
+    def _notice_returns(self, disks: FencedDisks, now: Moment) -> SurveyState:
+        pool_id, metadata = disks.layout.pool, self._repairs.metadata
+        before = survey_state.read(metadata, disks.layout)
+        texts = disks.ask(disks.ready, lambda disk: disk.read_document(DOCUMENT))
+        found: dict[str, int] = {each.id: records.load(pool_id, text).get("tick", 0) for each, text in texts.items()}
+        changed = {disk for disk, tick in found.items() if not 0 <= tick - before.ticks.get(disk, tick) <= 1}
+        is_due = self._ticked_ms is None or not 0 <= now.steady_ms - self._ticked_ms < TICK_EVERY_MS
+        # The survey is restarted before the counters are overwritten, so that a crash cannot hide a rollback.
+        state = survey_state.update(metadata, disks.layout, lambda state: _observed(state, found, changed))
+        for member in disks.layout.disks:
+            fields = {"node": member.node, "path": member.path}
+            if member.id in state.absent and member.id not in before.absent:
+                _log.warning("survey.disk_missing", extra=fields)
+            elif member.id in found and member.id in {*before.absent, *changed}:
+                _log.warning("survey.disk_returned", extra=fields | {"rolled_back": member.id in changed})
+        if not is_due and found.keys() <= state.ticks.keys():
+            return state
+        written = disks.ask(
+            texts,
+            lambda disk: disk.write_document(DOCUMENT, records.dump(pool_id, {"tick": found[disk.id] + 1}).encode()),
+        )
+        ticks = {each.id: found[each.id] + 1 for each in written}
+        self._ticked_ms = now.steady_ms
+        return survey_state.update(metadata, disks.layout, lambda state: replace(state, ticks={**state.ticks, **ticks}))
+
+    def _remove_drained(self, disks: FencedDisks, state: SurveyState) -> None:
+        """Remove the draining disks that no blob needs. The caller has checked that the survey is settled."""
+        layout, leaving = disks.layout, disks.layout.draining
+        if not {*state.absent} <= {each.id for each in leaving}:
+            return  # the survey could not fill every disk that replaces them
+        status = pool_status(self._repairs.pool, self._repairs.metadata)
+        if status.waiting or any(each.state is None and each.member.id not in state.absent for each in status.disks):
+            return
+        gone = [each for each in leaving if each.id in state.absent or self._holds_only_orphans(disks, each)]
+        if gone:
+            changed = layout_changes.change(
+                self._repairs.metadata,
+                self._repairs.pool,
+                lambda newest: layout_changes.without(layout, gone) if newest == layout else newest,
+            )
+            for member in {*gone} - {*changed.disks}:
+                _log.info("survey.disk_removed", extra={"node": member.node, "path": member.path})
+
+    def _holds_only_orphans(self, disks: FencedDisks, member: Member) -> bool:
+        """Check a drained disk once more. The survey leaves nothing on it but parts of blobs that cannot be read."""
+        for number in range(SETS):
+            after: str | None = ""
+            while after is not None:
+                page = disks.ask([member], lambda disk, at=(number, after): disk.fragments(*at)).get(member)
+                if page is None:
+                    return False
+                refs = {each.ref for each in page}
+                if needed := refs - (self._repairs.orphans(refs) or set()):
+                    disks.add_pending(min(needed))  # a healer with an older layout may have crashed after writing it
+                    return False
+                after = page[-1].ref if is_full(page) else None
+        return True
+
+
+def _observed(state: SurveyState, found: Mapping[str, int], changed: set[str]) -> SurveyState:
+    """Record which disks answered with which counters. The disks with the ids `changed` had unexpected counters."""
+    ids = {each.id for each in state.layouts[-1].disks}
+    returned = changed | (found.keys() & state.absent)
+    state = replace(
+        state,
+        absent=tuple(sorted(ids - found.keys())),
+        doubted=tuple(sorted(ids & {*state.doubted, *returned})),
+        ticks={disk: tick for disk, tick in state.ticks.items() if disk in ids - changed},
+    )
+    return state.restarted() if returned else state

@@ -1,0 +1,74 @@
+"""The disks that one batch of healing works with."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Final, TypeVar
+
+from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+from bleepstore.domain.types import BlobRef
+from bleepstore.healing.layout_changes import StaleLayout, fence
+from bleepstore.storage.erasure.calls import Batch, DiskCalls
+from bleepstore.storage.erasure.disk import Disk, DiskUnavailable
+from bleepstore.storage.erasure.layout import Layout, Member, set_of
+
+R = TypeVar("R")
+
+PENDING_COPIES: Final = 2
+SILENCE_MAX_S: Final = 120.0  # longer than a request would wait, because listing a set on a cold disk is slow
+
+
+class FencedDisks:
+    """A layout, and those of its disks that are known to have it. The other disks count as absent.
+
+    A healer with an older layout checks a disk's layout before it removes a fragment from that disk. The holder of this
+    object can therefore rely on the fragments that it finds on the disks in `ready`.
+
+    Raises: StaleLayout if a disk has a newer layout.
+    """
+
+    def __init__(self, calls: DiskCalls, layout: Layout) -> None:
+        self.calls = calls
+        self.layout = layout
+        self.ready = self.confirm(layout.disks)
+
+    @property
+    def absent(self) -> list[Member]:
+        return [each for each in self.layout.disks if each not in self.ready]
+
+    def confirm(self, members: Iterable[Member]) -> list[Member]:
+        """Check again that the disks have this layout, and return those that answered. Raises: StaleLayout."""
+        answers = self.ask(members, partial(fence, layout=self.layout))
+        if not all(answers.values()):
+            raise StaleLayout
+        return list(answers)
+
+    def ask(self, members: Iterable[Member], call: Callable[[Disk], R]) -> dict[Member, R]:
+        """Call several disks in parallel, and return the results of those that are neither unavailable nor full."""
+        answers: dict[Member, R] = {}
+        batch = Batch[R](self.calls)
+        for member in members:
+            batch.start(member, call)
+        while batch.running:
+            found = batch.next(SILENCE_MAX_S)
+            if found is None:
+                batch.give_up(batch.running)
+                break
+            member, result = found
+            if not isinstance(result, Exception):
+                answers[member] = result
+            elif not isinstance(result, DiskUnavailable | SlowDown):
+                raise result
+        return answers
+
+    def add_pending(self, ref: BlobRef) -> None:
+        """Put a blob on the pending lists of two disks. Raises: ServiceUnavailable if no disk accepts it."""
+        places = self.layout.disks_of(set_of(ref))
+        added = 0
+        for member in sorted(self.ready, key=lambda each: each not in places):
+            added += len(self.ask([member], lambda disk: disk.add_pending(ref)))
+            if added == PENDING_COPIES:
+                break
+        if not added:
+            raise ServiceUnavailable(f"No disk can record that the blob {ref} needs healing.")

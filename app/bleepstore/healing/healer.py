@@ -1,0 +1,111 @@
+"""Runs healing, the survey and the scrub in the background of a worker."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import asdict
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from bleepstore import runtime
+from bleepstore.core.background import LEASE_TTL_MS, Background
+from bleepstore.core.clock.moment import Moment
+from bleepstore.core.gc.sweep_steps import Step, StepObserver
+from bleepstore.core.store import Store
+from bleepstore.healing.disk_watch import DiskWatch
+from bleepstore.healing.layout_changes import StaleLayout
+from bleepstore.healing.pending import PendingBlobs
+from bleepstore.healing.repairs import HealReport, Repairs
+from bleepstore.healing.scrub import Scrub
+from bleepstore.healing.survey import Survey
+from bleepstore.storage.erasure.calls import DiskCalls
+from bleepstore.storage.erasure.pool import Pool
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+    from bleepstore.observe.metrics.registry import Metrics
+
+LOOK_EVERY_S: Final = 5.0
+SCRUB_LOOK_EVERY_S: Final = 60.0
+
+
+def start(config: Config, store: Store, holder: str, counters: Metrics | None) -> None:
+    """Start the background tasks in this worker. `holder` identifies the worker in their leases."""
+    for task in tasks(config, store, Pool.from_config(config), holder, counters):
+        runtime.spawn(task.run_forever)
+
+
+def tasks(config: Config, store: Store, pool: Pool, holder: str, counters: Metrics | None = None) -> list[Task]:
+    """Return the tasks `heal` and `scrub`, which run once on each node, and `survey`, which runs once in the pool."""
+    calls, settings = DiskCalls(pool), config.storage.erasure
+
+    def task(name: str, lease: str) -> tuple[Task, Repairs]:
+        repairs, watch = Repairs(store, pool, calls), None if counters is None else counters.background(name)
+        return Task(name, lease, store, holder, repairs.report, watch), repairs
+
+    healer, repairs = task("heal", f"heal:{pool.node}")
+    healer.add("pending", PendingBlobs(repairs).run, LOOK_EVERY_S)
+    surveyor, repairs = task("survey", "survey")
+    surveyor.add("disks", DiskWatch(repairs).run, LOOK_EVERY_S)
+    surveyor.add("sets", Survey(repairs, store.limits.orphan_grace_s).run, LOOK_EVERY_S)
+    if not settings.scrub_every_days:
+        return [healer, surveyor]
+    scrubber, repairs = task("scrub", f"scrub:{pool.node}")
+    scrub = Scrub(repairs, settings.scrub_every_days, settings.scrub_bytes_per_s)
+    scrubber.add("fragments", scrub.run, SCRUB_LOOK_EVERY_S, lambda: scrub.duration_s)
+    return [healer, surveyor, scrubber]
+
+
+class Task(Background):
+    """A background task whose batches block, and therefore run in a thread of its own."""
+
+    def __init__(
+        self, name: str, lease: str, store: Store, holder: str, report: HealReport, watch: StepObserver | None
+    ) -> None:
+        # The base class would count the actions only at the end of a run, which can take days.
+        super().__init__(name, store, holder, report, watch=watch and _RunsOnly(watch))
+        self.steps: list[Step] = []
+        self._lease = lease
+        self._actions = watch
+        self._counted = asdict(report)
+        self._thread = runtime.Threads(1)
+        self._durations: dict[str, Callable[[], float]] = {}
+
+    def add(
+        self, name: str, run: Callable[[Moment], bool], every_s: float, duration_s: Callable[[], float] | None = None
+    ) -> None:
+        """Add a step. If `duration_s` is given, it returns the least time from the last batch's start to the next."""
+        self.steps.append(Step(name, partial(self._run, run), every_s))
+        if duration_s is not None:
+            self._durations[name] = duration_s
+
+    def _run(self, run: Callable[[Moment], bool], now: Moment) -> bool:
+        with self.renewing():
+            try:
+                return self._thread.offload(run, now)
+            except StaleLayout:
+                return self._thread.offload(run, now)  # each batch begins by reading the newest layout
+
+    def _take_lease(self, now: Moment) -> bool:
+        return self._store.metadata.lease(self._lease, self._holder, now.steady_ms, LEASE_TTL_MS)
+
+    def _attempt(self, step: Step, now_s: float) -> bool:
+        result = super()._attempt(step, now_s)
+        if step.name in self._durations:
+            step.due_s = max(step.due_s, now_s + self._durations[step.name]())
+        counts = asdict(self._counts)
+        for action, count in counts.items():
+            if self._actions is not None:
+                self._actions.did(action, count - self._counted[action])
+        self._counted = counts
+        return result
+
+
+class _RunsOnly:
+    """Passes on a task's runs, but not its actions."""
+
+    def __init__(self, watch: StepObserver) -> None:
+        self.ran, self.failed = watch.ran, watch.failed
+
+    def did(self, action: str, count: int) -> None:
+        pass

@@ -1,0 +1,68 @@
+"""The metrics of a pool that are read at scrape time. The background tasks count their own actions (healer.py)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cache
+from typing import TYPE_CHECKING
+
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+from bleepstore.healing.status import CONDITIONS, PoolStatus, pool_status
+from bleepstore.observe.metrics.store_collector import Samples, collect_or_skip, gauge
+from bleepstore.storage.erasure.pool import Pool
+
+if TYPE_CHECKING:
+    from prometheus_client import Metric
+
+    from bleepstore.config import Config
+
+
+class PoolCollector:
+    """Reports the status of the whole pool, so every node of a cluster reports the same values. Runs in a thread."""
+
+    def __init__(self, config: Config, store: Store) -> None:
+        self._pool = cache(lambda: Pool.from_config(config))  # built after the fork
+        self._store = store
+
+    def collect(self) -> Iterator[Metric]:
+        yield from collect_or_skip("erasure", self._read)
+
+    def _read(self) -> list[Metric]:
+        try:
+            status = pool_status(self._pool(), self._store.metadata)
+        except (ServiceUnavailable, SlowDown):
+            status = pool_status(self._pool(), None)  # the disks matter most while the metadata has no quorum
+        return [*_of_pool(status), *_of_disks(status)]
+
+
+def _of_pool(status: PoolStatus) -> Iterator[Metric]:
+    counts: Samples = {(name,): sum(each.condition == name for each in status.disks) for name in CONDITIONS}
+    yield gauge("erasure_disks", "Disks of the pool, by state", counts, "state")
+    lost = None if status.lost is None else len(status.lost)
+    for name, text, value in (
+        ("blobs_waiting", "Blobs on the pending lists, which wait for healing", status.waiting),
+        ("blobs_lost", "Blobs that cannot be repaired", lost),
+        (
+            "tolerated_failures",
+            "Further disks, or nodes in a cluster, whose loss every blob survives",
+            status.tolerated,
+        ),
+        ("survey_sets_remaining", "Sets, of 256, that the running survey has not finished", status.survey_sets_left),
+    ):
+        if value is not None:
+            yield gauge(f"erasure_{name}", text, {(): value})
+
+
+def _of_disks(status: PoolStatus) -> Iterator[Metric]:
+    disks = {(each.member.node, each.member.path): each for each in status.disks if each.state is not None}
+    sizes: Samples = {labels: each.state.size_bytes for labels, each in disks.items() if each.state}
+    free: Samples = {labels: each.state.free_bytes for labels, each in disks.items() if each.state}
+    scrubs: Samples = {
+        labels: each.scrub.finished_ms / 1_000
+        for labels, each in disks.items()
+        if each.scrub and each.scrub.finished_ms is not None
+    }
+    yield gauge("erasure_disk_size_bytes", "Size of a disk's file system", sizes, "node", "disk")
+    yield gauge("erasure_disk_free_bytes", "Free bytes that the server can use on a disk", free, "node", "disk")
+    yield gauge("erasure_last_scrub_timestamp_seconds", "End of a disk's last complete scrub", scrubs, "node", "disk")

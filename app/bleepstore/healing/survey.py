@@ -1,0 +1,136 @@
+"""The survey, which compares the listings of all disks, set by set, and heals every blob that is not where it belongs.
+
+It finds what the pending lists cannot know of: the blobs that a new layout moves, and those that a disk has forgotten.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from bleepstore.core.clock.moment import Moment
+from bleepstore.domain.types import BlobRef
+from bleepstore.healing import survey_state
+from bleepstore.healing.fenced_disks import FencedDisks
+from bleepstore.healing.repairs import BATCH_BLOBS_MAX, Repairs
+from bleepstore.healing.survey_state import Cursor, SurveyState
+from bleepstore.storage.erasure.disk import PAGE_MAX, Listed
+from bleepstore.storage.erasure.layout import SETS, Member
+
+BATCH_BYTES_MAX: Final = 1 << 30  # the size of one fragment of each blob, added up
+BATCH_LISTED_MAX: Final = 100_000
+
+Entries = Sequence[tuple[Member, Listed]]  # the files of one blob
+
+
+class _Page(NamedTuple):
+    """Part of a set: the blobs that differ from the layout, in descending order, and the cursor that follows them."""
+
+    differences: list[tuple[BlobRef, Entries]]
+    end: Cursor
+    listed: int
+
+
+class Survey:
+    """Continues the survey from its durable cursor. Several instances can run at once, but they repeat some work."""
+
+    def __init__(self, repairs: Repairs, orphan_grace_s: float) -> None:
+        self._repairs = repairs
+        self._orphan_grace_s = orphan_grace_s
+        self._rest: tuple[int, Cursor, _Page] | None = None  # what the last batch left of its page, by round and cursor
+
+    def run(self, now: Moment) -> bool:
+        """Compare and heal one batch of blobs, and return whether the survey continues."""
+        disks = self._repairs.disks()
+        state = survey_state.update(self._repairs.metadata, disks.layout)
+        if state.layouts[-1].version != disks.layout.version:
+            return True  # the layout has just changed again
+        if not state.cursor.sets_left:
+            return False
+        absent = {each.id for each in disks.absent}
+        rest, self._rest = self._rest, None
+        page = rest[2] if rest is not None and rest[:2] == (state.round, state.cursor) else None
+        differences, cursor, page = self._next_batch(disks, state.cursor, page)
+        needed = self._needed(disks, differences, now)
+        files = {ref: [(member, each.code) for member, each in differences[ref]] for ref in needed}
+        self._repairs.heal_or_queue(disks, files)
+        absent |= {each.id for each in disks.absent}
+
+        def advance(current: SurveyState) -> SurveyState:
+            is_same = (current.round, current.cursor) == (state.round, state.cursor)
+            return current.advanced(cursor, absent) if is_same else current
+
+        saved = survey_state.update(self._repairs.metadata, disks.layout, advance)
+        self._rest = None if page is None else (state.round, cursor, page)
+        return saved.cursor.sets_left > 0
+
+    def _next_batch(
+        self, disks: FencedDisks, cursor: Cursor, page: _Page | None
+    ) -> tuple[dict[BlobRef, Entries], Cursor, _Page | None]:
+        """Return the next blobs that differ from the layout, the cursor after them, and the rest of their page."""
+        differences: dict[BlobRef, Entries] = {}
+        size_bytes = listed = 0
+        while cursor.sets_left and listed < BATCH_LISTED_MAX:
+            page = page or _compare(disks, cursor)
+            while page.differences:
+                if len(differences) >= BATCH_BLOBS_MAX or size_bytes >= BATCH_BYTES_MAX:
+                    return differences, cursor, page
+                ref, entries = page.differences.pop()
+                differences[ref], cursor = entries, cursor._replace(after=ref)
+                size_bytes += entries[0][1].size_bytes
+            cursor, listed, page = page.end, listed + page.listed, None
+        return differences, cursor, None
+
+    def _needed(self, disks: FencedDisks, differences: Mapping[BlobRef, Entries], now: Moment) -> list[BlobRef]:
+        """Leave out the remains of deleted blobs, which the sweep removes.
+
+        An unreferenced blob is still healed if it is young, because its publish may be on its way. It is also healed if
+        a draining disk has a fragment of it, because only the sweep may decide to give up an orphan.
+        """
+        young_ms, leaving = now.before(self._orphan_grace_s), disks.layout.draining
+        old = [
+            ref
+            for ref, entries in differences.items()
+            if all(each.modified_ms < young_ms and member not in leaving for member, each in entries)
+        ]
+        orphans = self._repairs.orphans(old) or set()
+        return [ref for ref in differences if ref not in orphans]
+
+
+def _compare(disks: FencedDisks, cursor: Cursor) -> _Page:
+    """List the next page of a set on every disk. A disk that fails counts as absent for the rest of the batch."""
+    pages = disks.ask(disks.ready, lambda disk: disk.fragments(cursor.set_number, cursor.after))
+    disks.ready = list(pages)
+    # Beyond the end of the shortest full page, a blob that is missing from a listing may still be on that disk.
+    last = min((page[-1].ref for page in pages.values() if is_full(page)), default=None)
+    blobs: dict[BlobRef, list[tuple[Member, Listed]]] = defaultdict(list)
+    for member, page in pages.items():
+        for each in page:
+            if last is None or each.ref <= last:
+                blobs[each.ref].append((member, each))
+    differences = sorted(_differences(disks, cursor.set_number, blobs), key=lambda each: each[0], reverse=True)
+    next_set = Cursor((cursor.set_number + 1) % SETS, "", cursor.sets_left - 1)
+    return _Page(differences, next_set if last is None else cursor._replace(after=last), sum(map(len, pages.values())))
+
+
+def is_full(page: Sequence[Listed]) -> bool:
+    """Return whether more blobs may follow a result of `Disk.fragments`.
+
+    A full page has fewer than PAGE_MAX entries if blobs were deleted while it was listed.
+    """
+    return len(page) > PAGE_MAX // 2
+
+
+def _differences(
+    disks: FencedDisks, set_number: int, blobs: Mapping[BlobRef, Entries]
+) -> Iterator[tuple[BlobRef, Entries]]:
+    places = [each.id for each in disks.layout.disks_of(set_number) if each in disks.ready]
+    code = disks.layout.target.stored
+    for ref, entries in blobs.items():
+        size_bytes = entries[0][1].size_bytes
+        if len(entries) != len(places) or any(
+            member.id not in places or each.code != code or each.is_legacy or each.size_bytes != size_bytes
+            for member, each in entries
+        ):
+            yield ref, entries
