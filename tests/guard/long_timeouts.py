@@ -24,6 +24,8 @@ TIMEOUTS = {
     "core.ownership.monitor": ("FIRST_CONTACT_MAX_S",),
     "core.identities.issuers": ("SILENCE_MAX_S", "FETCH_MAX_S"),
     "core.encryption.data_keys": ("THREAD_WAIT_MAX_S",),
+    "healing.fenced_disks": ("SILENCE_MAX_S",),
+    "healing.layout_changes": ("ANSWER_MAX_S",),
     "keys.aws": ("TIMEOUT_S",),
     "keys.vault": ("TIMEOUT_S",),
     "metadata.engines.group_commit": ("CHECK_MAX_S",),

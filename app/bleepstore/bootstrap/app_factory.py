@@ -64,7 +64,13 @@ def create_app(config: Config) -> WsgiApp:
     probes = _health_checks(store) if config.observability.health_check else None
     # If several processes share the metadata, recovery has already created the default buckets.
     prepare = None if store.metadata.shared else partial(ensure_default_buckets, config, store)
-    lifecycle = Lifecycle(store, FastPath(pipeline) if config.server.short_way else None, prepare, metrics, traces)
+    start_healing = None
+    if config.storage.backend == "erasure":
+        from bleepstore.healing import healer
+
+        start_healing = partial(healer.start, config, store, counters=metrics)
+    fast_path = FastPath(pipeline) if config.server.short_way else None
+    lifecycle = Lifecycle(store, fast_path, prepare, metrics, traces, start_healing)
 
     if metrics is not None:
         _register_scraped(config, store, metrics)
@@ -145,6 +151,10 @@ def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
     metrics.register(OrphanCollector(partial(quarantines, store)))
     metrics.register(ClockCollector(lambda: StoreClock(store).difference_s()))
     metrics.register(ProcessCollector())
+    if config.storage.backend == "erasure":
+        from bleepstore.healing.metrics import PoolCollector
+
+        metrics.register(PoolCollector(config, store))
 
 
 def _health_checks(store: Store) -> HealthChecks:

@@ -38,16 +38,19 @@ class Lifecycle:
         prepare: Callable[[], object] | None = None,
         counters: Metrics | None = None,
         traces: Traces | None = None,
+        start_healing: Callable[[str], object] | None = None,
     ) -> None:
         """Keep references to the worker's resources, without opening them.
 
         `prepare` is a callback that `open()` runs after opening the metadata store and the storage backends, and before
-        the first request is served. `counters` is None if metrics are disabled.
+        the first request is served. `counters` is None if metrics are disabled. `start_healing` starts the background
+        tasks of the `erasure` backend, and gets the name under which this worker holds leases.
         """
         self.store = store
         self.counters = counters
         self._traces = traces
         self._prepare = prepare
+        self._start_healing = start_healing
         self.short_way = short_way  # the fast path, which serves data requests without WSGI
 
     def open(self) -> None:
@@ -89,6 +92,8 @@ class Lifecycle:
         for name, worker in (("sweep", Sweeper), ("lifecycle", LifecycleRunner)):
             watch = None if counters is None else counters.background(name)
             runtime.spawn(worker(self.store, holder, watch=watch).run_forever)
+        if self._start_healing is not None:
+            self._start_healing(holder)
         if self.store.access_logs is not None:
             watch = None if counters is None else counters.background("access_logs")
             runtime.spawn(_deliver_access_logs, self.store, self.store.access_logs, holder, watch)

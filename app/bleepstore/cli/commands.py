@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, TypeAlias
 
@@ -116,6 +116,18 @@ def sweep(invocation: Invocation) -> int:
     from bleepstore.cli import store
 
     return store.sweep(invocation.config, confirms_orphans=invocation.options.confirm_orphans)
+
+
+def scrub(invocation: Invocation) -> int:
+    from bleepstore.cli import scrub
+
+    return scrub.scrub(invocation)
+
+
+def disk(invocation: Invocation) -> int:
+    from bleepstore.cli import disk
+
+    return disk.COMMANDS[invocation.options.action](invocation)
 
 
 def move_bucket(invocation: Invocation) -> int:
@@ -243,6 +255,11 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
         help="first resume deletes that were suspended because of too many orphans; those orphans are deleted "
         "when their quarantine ends",
     )
+    add(
+        "scrub", scrub, "Verify and repair the disks of the erasure backend. Exits with 3 if data is lost."
+    ).add_argument("--json", action="store_true", help="print the result as JSON")
+    group = commands.add_parser("disk", help="Inspect and change the disks of the erasure backend.", allow_abbrev=False)
+    _add_disk(partial(add, command=disk, to=group.add_subparsers(metavar="COMMAND", required=True), prefix="disk "))
     move = add("move-bucket", move_bucket, "Move a bucket's data to another backend while the bucket is in use.")
     move.usage = "bleepstore move-bucket [OPTION …] BUCKET BACKEND"
     move.add_argument("bucket", metavar="BUCKET")
@@ -346,6 +363,24 @@ def _add_server(parser: _Parser) -> None:
         parser.add_argument(flag, action="store_true", help="accepted for compatibility; has no effect")
     parser.add_argument("--json", dest="server.log_format", action="store_const", const="json", help="log as JSON")
     parser.set_defaults(defaults=minio.DEFAULTS)
+
+
+def _add_disk(add: Callable[..., _Parser]) -> None:
+    status = add("status", text="Show each disk, and how many more can be lost. The exit code is 0 if all is well.")
+    status.add_argument("--json", action="store_true", help="print the status as JSON")
+    status.set_defaults(action="status")
+    for action, text, path in (
+        ("add", "Add a disk, and move a share of the data to it.", "an empty directory on the new disk"),
+        ("replace", "Rebuild a missing disk's data on a new disk.", "an empty directory on the new disk"),
+        ("remove", "Move a disk's data to the other disks, and then remove it.", "the disk's directory, or its id"),
+    ):
+        parser = add(action, text=text)
+        parser.usage = f"bleepstore disk {action} [OPTION …] PATH"
+        parser.add_argument("path", metavar="PATH", help=path)
+        parser.set_defaults(action=action)
+    parser.add_argument(
+        "--force", action="store_true", help="give up a missing, draining disk, and with it any data that needs it"
+    )
 
 
 class _ExplainSettings(argparse.Action):
