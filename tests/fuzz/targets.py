@@ -37,6 +37,7 @@ from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.iam import openid
 from bleepstore.iam.call import read_parameters
 from bleepstore.metadata.engines.memory import MemoryStore
+from tests.fuzz import peer_routes
 from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.s3.tars import tar
 
@@ -238,6 +239,7 @@ TARGETS: Final = {
         ],
         _JSON_WORDS,
     ),
+    "peer": Target(peer_routes.read_requests, peer_routes.SEEDS, (*_JSON_WORDS, *peer_routes.WORDS)),
     "policy": Target(
         read_policy,
         [

@@ -14,7 +14,8 @@ import pytest
 
 from bleepstore.config.cluster import Cluster
 from bleepstore.config.model import Config
-from bleepstore.storage.erasure import remote_disk
+from bleepstore.storage.erasure import disk_routes, remote_disk
+from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers import client, handshake, server, wire
 from bleepstore.storage.peers.handshake import Identity
 from tests.contract.patience import lift, set_default
@@ -62,6 +63,9 @@ class Listener(ExitStack):
         peer = client.Peer(config, address or self.address, lambda: own, expected)
         self.callback(peer.close)
         return peer
+
+    def serve_disks(self, pool: Pool) -> None:
+        disk_routes.add_routes(self.server, pool)
 
     def connect(self) -> socket.socket:
         return self.enter_context(socket.create_connection(("127.0.0.1", self.port), PATIENCE_S))

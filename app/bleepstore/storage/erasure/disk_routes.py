@@ -7,15 +7,17 @@ from __future__ import annotations
 
 import re
 import threading
+from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, Protocol
+from typing import Final
 
 from bleepstore.config.cluster import DATA_MAX, PARITY_MAX
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import Code
-from bleepstore.storage.erasure.disk import DOCUMENT_MAX_BYTES, READ_BLOCKS_MAX, Disk, DiskUnavailable, FragmentWriter
+from bleepstore.storage.erasure.disk import READ_BLOCKS_MAX, Disk, DiskUnavailable, FragmentWriter
 from bleepstore.storage.erasure.layout import SETS
+from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.erasure.remote_disk import DISK_ERRORS
 from bleepstore.storage.peers.server import PeerServer, Session
 from bleepstore.storage.peers.wire import Chunk, Fields
@@ -31,12 +33,7 @@ _DISK_ID: Final = re.compile(r"[!-~]{1,64}")
 _Response = tuple[Fields, Sequence[Chunk]]
 
 
-class LocalDisks(Protocol):
-    def local_disk(self, disk_id: str, /) -> Disk:
-        """Return one of this node's disks. Raises: DiskUnavailable."""
-
-
-def add_routes(server: PeerServer, pool: LocalDisks) -> None:
+def add_routes(server: PeerServer, pool: Pool) -> None:
     """Serve the pool's local disks."""
     routes = _Routes(pool)
     errors = (*DISK_ERRORS, ValueError)
@@ -62,21 +59,26 @@ class _Upload:
 
 
 class _Routes:
-    def __init__(self, pool: LocalDisks) -> None:
+    def __init__(self, pool: Pool) -> None:
         self._pool = pool
-        self._slots: dict[str, threading.Semaphore] = {}
+        self._lock = threading.Lock()
+        self._calls: Counter[str] = Counter()  # the unfinished calls of each disk that has any
 
     def call(
         self, operation: Callable[[Disk, Fields, memoryview], _Response], fields: Fields, data: memoryview, _: Session
     ) -> _Response:
         disk = self._pool.local_disk(_text(fields, "disk", _DISK_ID))
-        slots = self._slots.get(disk.id) or self._slots.setdefault(disk.id, threading.Semaphore(CALLS_PER_DISK_MAX))
-        if not slots.acquire(blocking=False):
-            raise DiskUnavailable(f"Disk {disk.id} has {CALLS_PER_DISK_MAX} unfinished operations.")
+        with self._lock:
+            if self._calls[disk.id] >= CALLS_PER_DISK_MAX:
+                raise DiskUnavailable(f"The disk {disk.id} has {CALLS_PER_DISK_MAX} unfinished operations.")
+            self._calls[disk.id] += 1
         try:
             return operation(disk, fields, data)
         finally:
-            slots.release()
+            with self._lock:
+                self._calls[disk.id] -= 1
+                if not self._calls[disk.id]:
+                    del self._calls[disk.id]
 
     def write(self, fields: Fields, data: memoryview, session: Session) -> _Response:
         try:
@@ -150,8 +152,6 @@ def _read_document(disk: Disk, fields: Fields, _data: memoryview) -> _Response:
 
 
 def _write_document(disk: Disk, fields: Fields, data: memoryview) -> _Response:
-    if len(data) > DOCUMENT_MAX_BYTES:
-        raise ValueError(f"a document may have at most {DOCUMENT_MAX_BYTES} bytes")
     disk.write_document(_text(fields, "name", _NAME), bytes(data))
     return {}, ()
 

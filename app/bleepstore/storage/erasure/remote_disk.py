@@ -91,7 +91,8 @@ class RemoteDisk(Disk):
 
     def fragments(self, set_number: int, after: str = "") -> Sequence[Listed]:
         found, _ = self._call("fragments", {"set": set_number, "after": after}, WORK_MAX_S)
-        return [Listed(ref, Code(*code), size, modified) for ref, code, size, modified, *_ in found["fragments"]]
+        # A later release may append items to an entry.
+        return [Listed(each[0], Code(*each[1]), *each[2:5]) for each in found["fragments"]]
 
     def add_pending(self, ref: BlobRef) -> None:
         self._call("add_pending", {"ref": ref}, WORK_MAX_S)
@@ -201,4 +202,4 @@ class _Writer(FragmentWriter):
 
 
 def _fragment(fields: Fields) -> Fragment:
-    return Fragment(Code(*fields["code"]), fields["position"], fields["blob_bytes"])
+    return Fragment(Code(*fields["code"]), fields["position"], fields["blob_bytes"], fields["is_legacy"])

@@ -5,12 +5,14 @@ from pathlib import Path
 
 import pytest
 
+from bleepstore.storage.peers import server
 from tests.support.peers import Listener, lift_peer_timeouts
 
 
 @pytest.fixture(autouse=True)
-def long_peer_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
+def long_timeouts_and_frequent_heartbeats(monkeypatch: pytest.MonkeyPatch) -> None:
     lift_peer_timeouts(monkeypatch)
+    monkeypatch.setattr(server, "HEARTBEAT_EVERY_S", 0.01)
 
 
 @pytest.fixture(scope="session")

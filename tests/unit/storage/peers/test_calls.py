@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from bleepstore.domain.errors import SlowDown
-from bleepstore.storage.peers import client, server, wire
+from bleepstore.storage.peers import client, wire
 from bleepstore.storage.peers.errors import PeerUnavailable, RemoteError, UnknownRoute
 from tests.support.peers import Listener
 from tests.support.waiting import NEVER_S, PATIENCE_S, takes_at_least, wait_until
@@ -146,34 +146,29 @@ def test_a_silent_node_fails_the_call(listener: Listener, monkeypatch: pytest.Mo
             peer.call("echo", {})
 
 
-def test_a_slow_handler_is_not_silent(node_dir, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_slow_handler_is_not_silent(listener: Listener) -> None:
     """The handler returns only after the relay has seen three heartbeats."""
-    monkeypatch.setattr(server, "HEARTBEAT_EVERY_S", 0.01)
-    for tls in (True, False):
-        with Listener(node_dir, tls=tls) as listener:
-            relay = listener.relay()
+    relay = listener.relay()
 
-            def slow(fields: wire.Fields, responses: bytearray = relay.responses) -> wire.Fields:
-                for _ in range(3):
-                    before = len(responses)
-                    wait_until(lambda before=before: len(responses) > before, "a heartbeat")
-                return fields
+    def slow(fields: wire.Fields) -> wire.Fields:
+        for _ in range(3):
+            before = len(relay.responses)
+            wait_until(lambda before=before: len(relay.responses) > before, "a heartbeat")
+        return fields
 
-            listener.server.route("slow", slow)
-            assert listener.peer(relay.address).call("slow", {"a": 1}) == {"a": 1}
+    listener.server.route("slow", slow)
+    assert listener.peer(relay.address).call("slow", {"a": 1}) == {"a": 1}
 
 
-def test_a_hanging_handler_fails_the_call_at_its_timeout(node_dir, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "HEARTBEAT_EVERY_S", 0.01)
-    with Listener(node_dir, tls=True) as listener:
-        released = threading.Event()
-        listener.callback(released.set)
-        listener.server.route("hang", lambda _: {"late": released.wait()})
-        peer = listener.peer()
-        with pytest.raises(PeerUnavailable, match=r"within 0\.05 s"), takes_at_least(0.05):
-            peer.call("hang", {}, 0.05)
-        released.set()
-        assert peer.call("echo", {}) == {}
+def test_a_hanging_handler_fails_the_call_at_its_timeout(listener: Listener) -> None:
+    released = threading.Event()
+    listener.callback(released.set)
+    listener.server.route("hang", lambda _: {"late": released.wait()})
+    peer = listener.peer()
+    with pytest.raises(PeerUnavailable, match=r"within 0\.05 s"), takes_at_least(0.05):
+        peer.call("hang", {}, 0.05)
+    released.set()
+    assert peer.call("echo", {}) == {}
 
 
 @pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")

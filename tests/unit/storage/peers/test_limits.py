@@ -10,11 +10,6 @@ from tests.support.peers import Listener, read_to_end
 from tests.support.waiting import takes_at_least, wait_until
 
 
-@pytest.fixture(autouse=True)
-def fast_watchdog(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "HEARTBEAT_EVERY_S", 0.01)
-
-
 def head(content_bytes: int, fields_bytes: int) -> bytes:
     lengths = b"Content-Length: %d\r\nFields-Length: %d\r\n" % (content_bytes, fields_bytes)
     return b"POST /hello HTTP/1.1\r\n" + lengths + b"Checksum: 0\r\n\r\n"
