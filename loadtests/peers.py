@@ -87,13 +87,18 @@ def bleepstore(directory: Path, flags: Sequence[str] = (), workers: str = "auto"
 
 
 @contextmanager
-def minio(directory: Path, program: str) -> Iterator[Server]:
-    """Run MinIO with one drive and without its console."""
+def minio(directory: Path, program: str, drives: int = 1) -> Iterator[Server]:
+    """Run MinIO without its console. Several drives are directories on one disk, and have two parity blocks."""
     port, secret_key = free_port(), secrets.token_hex(16)
     environ = {
         "MINIO_ROOT_USER": ACCESS_KEY, "MINIO_ROOT_PASSWORD": secret_key, "MINIO_BROWSER": "off", "MINIO_UPDATE": "off",
     }  # fmt: skip
-    command = [program, "server", "--address", f"127.0.0.1:{port}", str(directory / "data")]
+    data = str(directory / "data")
+    if drives > 1:
+        data += f"{{1...{drives}}}"
+        # Without MINIO_CI_CD, MinIO refuses drives that are on the root file system.
+        environ |= {"MINIO_STORAGE_CLASS_STANDARD": "EC:2", "MINIO_CI_CD": "1"}
+    command = [program, "server", "--address", f"127.0.0.1:{port}", data]
     with _process(command, directory, environ, port) as pid:
         yield _local("minio", f"MinIO {_go_version(program)}", port, pid, ACCESS_KEY, secret_key)
 

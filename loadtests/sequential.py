@@ -5,20 +5,22 @@ from __future__ import annotations
 import http.client
 import time
 from collections.abc import Sequence
+from urllib.parse import urlsplit
 
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import sign_headers
 from bleepstore.domain.principals import Principal
+from loadtests.prepare import Signer
 from tests.support.servers import RunningServer
 
 MIB = 1 << 20
 
 
 class Client:
-    def __init__(self, server: RunningServer) -> None:
+    def __init__(self, server: RunningServer | Signer) -> None:
         self._server = server
         self._credential = Credential(server.access_key, server.secret_key, Principal(id=""))
-        self._connection = http.client.HTTPConnection(server.host, server.port, timeout=60)
+        self._connection = http.client.HTTPConnection(urlsplit(server.endpoint).netloc, timeout=60)
         self._room = bytearray(4 * MIB)
 
     def ask(self, method: str, path: str, body: bytes = b"", headers: Sequence[tuple[str, str]] = ()) -> int:

@@ -34,6 +34,7 @@ pytestmark = [
 ]
 
 ENGINES: dict[str, type[Database] | None] = {"sqlite": None, "redis": Redis, "rqlite": Rqlite}
+ERASURE = "erasure"  # SQLite, with a main backend of 4+2 that loses a disk before the tool runs
 
 
 class Site:
@@ -42,7 +43,8 @@ class Site:
     `expected` is the content that the server must have. A tool that changes objects on purpose updates it.
     """
 
-    def __init__(self, folder: Path, engine: type[Database] | None, stack: ExitStack) -> None:
+    def __init__(self, folder: Path, engine: type[Database] | None, stack: ExitStack, *, is_erasure: bool) -> None:
+        self._is_erasure = is_erasure
         self.folder, self._engine, self._stack = folder, engine, stack
         self.database: Database | None = None
         self._databases = 0
@@ -53,6 +55,8 @@ class Site:
         self.s3 = self.server.start().client()
         kinds.fill(self.s3)
         self.expected: Held = kinds.read_all(self.s3)
+        if is_erasure:
+            (folder / "data-disk1").rename(folder / "unplugged")
 
     def use_empty_storage(self, name: str) -> None:
         self.server.data_dir = self.folder / name
@@ -66,6 +70,9 @@ class Site:
         }
         backends["cold"]["storage_class"] = COLD
         self._set({"BLEEPSTORE_STORAGE_BACKENDS": json.dumps(backends), "BLEEPSTORE_ENCRYPTION_KEYS": f"k:{'A' * 43}="})
+        if self._is_erasure:
+            disks = f"{self.server.data_dir}-disk{{1...6}}"
+            self._set({"BLEEPSTORE_STORAGE_BACKEND": "erasure", "BLEEPSTORE_STORAGE_ERASURE_DISKS": disks})
 
     def use_empty_metadata(self) -> None:
         self._databases += 1
@@ -140,6 +147,7 @@ def move_bucket(site: Site) -> None:
         site.run("move-bucket", bucket, "other")
     sweep(site.server)
     assert blob_files(site.server.data_dir) == set()
+    assert not list(site.folder.glob("data-disk*/fragments/*/*/*/*"))
 
 
 def mv(site: Site) -> None:
@@ -194,14 +202,14 @@ IN_EVERY_RUN = ("sqlite", export_and_import)
 @pytest.fixture
 def site(engine: str, tmp_path: Path) -> Iterator[Site]:
     with ExitStack() as stack:
-        yield Site(tmp_path, ENGINES[engine], stack)
+        yield Site(tmp_path, ENGINES.get(engine), stack, is_erasure=engine == ERASURE)
 
 
 @pytest.mark.parametrize(
     ("engine", "tool"),
     [
         pytest.param(engine, tool, marks=() if (engine, tool) == IN_EVERY_RUN else pytest.mark.full)
-        for engine in ENGINES
+        for engine in (*ENGINES, ERASURE)
         for tool in TOOLS
     ],
 )

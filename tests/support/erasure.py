@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from tempfile import mkdtemp
 from typing import Any
 
 import pytest
@@ -17,6 +18,8 @@ from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.layout import Member, set_of
 from tests.contract.patience import lift
 from tests.support.pools import Disks
+
+Arrays = Callable[..., "Array"]
 
 
 class Array(Disks):
@@ -55,6 +58,16 @@ class Array(Disks):
                 yield
             finally:
                 released.set()
+
+
+@pytest.fixture
+def arrays(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Arrays]:
+    """Provide a function that takes `data`, `parity` and optionally `count`, and returns a new `Array`."""
+    lift_timeouts(monkeypatch)
+    with ExitStack() as stack:
+        yield lambda data, parity, count=0: stack.enter_context(
+            Array(Path(mkdtemp(dir=tmp_path)), Code(data, parity), count)
+        )
 
 
 def lift_timeouts(patch: pytest.MonkeyPatch) -> None:

@@ -9,6 +9,7 @@ import pytest
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.support.erasure import arrays  # noqa: F401 - a fixture
 
 
 @pytest.fixture(params=["memory", "sqlite"])

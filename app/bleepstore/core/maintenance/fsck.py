@@ -307,6 +307,10 @@ class _Run:
             return ()
 
     def _orphan(self, blob: BlobInfo, now_ms: int, *, is_kept: bool) -> None:
+        if blob.is_remnant:
+            detail = "a disk was away when the blob was deleted; the sweep removes the rest"
+            self._report.add(Finding(Severity.INFO, "remnant", f"blob {blob.ref}", detail))
+            return
         age_s = (now_ms - blob.modified_ms) // 1_000
         is_old = age_s >= self._store.limits.orphan_grace_s
         if is_old:

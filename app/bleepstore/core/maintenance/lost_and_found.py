@@ -110,6 +110,10 @@ def _adopt(
             digests.update(chunk)
     except BlobMissing:
         return
+    except ServiceUnavailable:
+        if not blob.is_remnant:
+            raise
+        return  # too little of it is within reach, and an unrelated disk that is missing must not stop the others
     report.bucket = report.bucket or _bucket(store, owner_id)
     day = datetime.fromtimestamp(blob.modified_ms / 1_000, UTC).date().isoformat()
     version = NewVersion(

@@ -113,12 +113,12 @@ class ErasureStorage(ObjectStorage):
         if layout.target.data > 1 or length is None or not 0 < length <= CHUNK_MAX_BYTES or start < 0:
             return None
         count = COPY.blocks(skipped + length)
-        if count <= READ_BLOCKS_MAX:
-            for member in layout.disks_of(set_of(_checked(ref))):
-                found = self.pool.disk(member).read_at_once(ref, COPY, first, count)
-                if found is not None and len(found[1]) >= skipped + length:
-                    return found[1][skipped : skipped + length]
-        return None
+        # Only the copy that `read` would choose is tried, so that `read` gets to see its damage and reports it.
+        member = next((each for each in layout.disks_of(set_of(_checked(ref))) if each.node == self.pool.node), None)
+        if member is None or count > READ_BLOCKS_MAX:
+            return None
+        found = self.pool.disk(member).read_at_once(ref, COPY, first, count)
+        return found[1][skipped : skipped + length] if found and len(found[1]) >= skipped + length else None
 
     def delete(self, ref: BlobRef) -> None:
         """Delete a blob from the disks that answer. The sweep later finds what remains on the others as a remnant.

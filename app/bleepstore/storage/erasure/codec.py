@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from pyeclib.ec_iface import ECDriver
 
 ALGORITHM: Final = "isa_l_rs_cauchy"  # part of the stored format
+RETAINED_BYTES: Final = 6 << 20
 HEADERS_CACHED: Final = 16  # combinations of code and block length
 
 
@@ -91,6 +92,9 @@ def _driver(code: Code) -> ECDriver:
             f"storage.erasure: the code {code} needs a package that is not installed ({error.name}): "
             "pip install 'bleepstore[erasure]'"
         ) from error
+    # glibc keeps freed memory for reuse only up to twice the size of the largest block that has been freed. Without
+    # this, every stripe gets new pages from the kernel, and the page faults make encoding nine times slower.
+    bytes(RETAINED_BYTES // 2)
     try:
         return ECDriver(k=code.data, m=code.parity, ec_type=ALGORITHM)
     except ECDriverError as error:

@@ -1,0 +1,1 @@
+from tests.support.erasure import arrays  # noqa: F401 - a fixture
