@@ -88,6 +88,18 @@ def unlisted_paths(layout: Layout, node: str, listed: Collection[str]) -> set[st
     return set() if recorded.isdisjoint(listed) else recorded.difference(listed)
 
 
+def contradictions(layout: Layout | None, data: int | None, parity: int | None) -> list[str]:
+    """Return a mistake for each setting that differs from the pool's code. None stands for `auto`."""
+    if layout is None:
+        return []
+    return [
+        f"storage.erasure.{name} is {wanted}, but the pool was created with the code {layout.code}, which cannot be "
+        f"changed: set it to {actual} or auto"
+        for name, wanted, actual in zip(("data", "parity"), (data, parity), layout.code, strict=True)
+        if wanted not in (None, actual)
+    ]
+
+
 def overlaps(findings: Sequence[Finding]) -> list[str]:
     """Return a mistake for each pair of directories that are the same or are nested."""
     mistakes = []

@@ -6,6 +6,8 @@ import threading
 import time
 from collections.abc import Callable, Iterable
 
+from bleepstore import runtime
+
 
 class Job:
     """Runs a function in a thread on request. At most one run is in progress, so a hung disk holds only one thread."""
@@ -26,7 +28,7 @@ class Job:
         with self._changed:
             self._requested += 1
             if self._began_s is None:
-                threading.Thread(target=self._run, name="disk-check", daemon=True).start()
+                runtime.start_thread(self._run)
                 self._began_s = time.monotonic()
             return self._requested
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, NoReturn
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef
@@ -157,3 +157,16 @@ class Disk(ABC):
         A LAYOUT that is not newer than the disk's is ignored. One that is damaged or of another pool raises
         DiskUnavailable, and so does a disk's first layout if it does not list the disk.
         """
+
+
+class MissingDisk(Disk):
+    """Stands for a member whose disk has not been found."""
+
+    def __init__(self, disk_id: str, *, is_local: bool) -> None:
+        self.id, self.is_local = disk_id, is_local
+
+    def _refuse(self, *args: object, **kwargs: object) -> NoReturn:
+        raise DiskUnavailable(f"The disk {self.id} is missing. Is it mounted?")
+
+    state = create = read = find = delete = fragments = _refuse
+    add_pending = remove_pending = pending = read_document = write_document = _refuse

@@ -23,9 +23,8 @@ from typing import Final
 
 from bleepstore.storage.base import MARK_NAME
 from bleepstore.storage.erasure import sealed
-from bleepstore.storage.erasure.disk import DOCUMENT_MAX_BYTES, DiskUnavailable, PoolRefused
+from bleepstore.storage.erasure.disk import DOCUMENT_MAX_BYTES, PoolRefused
 from bleepstore.storage.local import files
-from bleepstore.storage.local.directories import LocalDirectories
 from bleepstore.storage.local.temp_dir import LockedDirectory
 from bleepstore.util import file_modes
 
@@ -35,46 +34,13 @@ DOCUMENTS, FRAGMENTS, PENDING, TMP, BLOBS = "documents", "fragments", "pending",
 
 _TOP_LEVEL: Final = (DOCUMENTS, FRAGMENTS, PENDING, TMP)
 # Entries that a file system or the server itself may put in a directory before it becomes a disk.
-_HARMLESS: Final = re.compile(r"lost\+found|\.zfs|\.snapshots?|metadata\.db.*|raft|(\.[a-z.-]*)?\.lock")
+_HARMLESS: Final = re.compile(r"lost\+found|\.zfs|\.snapshots?|metadata\.db.*|raft|.*\.lock")
 _TEMPORARY: Final = re.compile(r"[0-9]+-[0-9a-f]{16}")
 _NAMES_SHOWN_MAX: Final = 3
 
 
-class DiskDirectories(LocalDirectories):
-    """The directory tree of one disk. It is current while its `disk.json` has the disk's id. Thread-safe."""
-
-    def __init__(self, root: str, disk_id: str) -> None:
-        super().__init__(root, files.sync_directory)
-        self.blobs = os.path.join(root, FRAGMENTS)
-        self._id = disk_id
-        self._identity_file = os.path.join(root, IDENTITY)
-        self._verified: tuple[int, int, int] | None = None  # device, inode and change time of `disk.json`
-
-    def is_current(self) -> bool:
-        try:
-            status = os.stat(self._identity_file)
-            found = status.st_dev, status.st_ino, status.st_ctime_ns
-            if found != self._verified:
-                if read_id(self.root) != self._id:
-                    return False
-                self._durable.clear()
-                self._verified = found
-        except (FileNotFoundError, NotADirectoryError, PoolRefused):
-            return False
-        return True
-
-    def require(self) -> None:
-        if not self.is_current():
-            raise DiskUnavailable("A disk is gone or has been exchanged. Is it mounted?")
-
-    def restore_top_level(self) -> None:
-        """Recreate the top-level directories that a clean-up job or a copy has left out. Raises: OSError."""
-        self.require()
-        _make_top_level(self.root)
-
-    def _created_on_demand(self, directory: str) -> tuple[str, ...]:
-        parent = os.path.dirname(directory)
-        return () if parent == self.root else (*self._created_on_demand(parent), directory)
+class NewerDisk(PoolRefused):
+    """A newer release prepared the disk."""
 
 
 def read_id(root: str) -> str | None:
@@ -86,7 +52,7 @@ def read_id(root: str) -> str | None:
     try:
         disk_id = sealed.load(text, FORMAT).get("id")
     except sealed.NewerFormat as error:
-        raise PoolRefused(f"{path} {error}") from error
+        raise NewerDisk(f"{path} {error}") from error
     except ValueError:
         disk_id = None
     if not disk_id or not isinstance(disk_id, str):
@@ -108,25 +74,14 @@ def read_small(path: str) -> bytes | None:
 
 def require_empty(root: str, *, adopts_blobs: bool = False) -> None:
     """Raise PoolRefused unless a directory without a `disk.json` may become a disk. May also raise OSError."""
-    names = {name for name in files.names(root) if not _HARMLESS.fullmatch(name)}
-    if IDENTITY in names:
-        return  # another process has just prepared the directory
-    if ".minio.sys" in names:
-        raise PoolRefused(
-            f"{root} holds MinIO's data, which BleepStore cannot read: use empty directories, and copy the objects "
-            "with an S3 client"
-        )
-    if files.names(os.path.join(root, FRAGMENTS)):
-        raise PoolRefused(f"{root} has fragments but no {IDENTITY}: restore that file, or empty the directory")
-    if adopts_blobs:
-        names -= {BLOBS, MARK_NAME}
-    elif MARK_NAME in names and BLOBS in names:
-        raise PoolRefused(f"{root} holds the objects of a store with the `local` backend: use an empty directory")
-    # An interrupted `prepare` leaves the top-level directories behind.
-    foreign = sorted(name for name in names if name not in _TOP_LEVEL or not _is_unused(os.path.join(root, name)))
-    if foreign:
-        shown = ", ".join(foreign[:_NAMES_SHOWN_MAX]) + (", …" if len(foreign) > _NAMES_SHOWN_MAX else "")
-        raise PoolRefused(f"{root} contains other files ({shown}): use an empty directory")
+    objection = _objection(root, adopts_blobs)
+    if objection and not files.exists(os.path.join(root, IDENTITY)):  # another process may just have prepared it
+        raise PoolRefused(f"{root} {objection}")
+
+
+def is_used(root: str) -> bool:
+    """Return whether a disk has ever stored a document or a fragment. Raises: OSError."""
+    return any(files.names(os.path.join(root, name)) for name in (DOCUMENTS, FRAGMENTS))
 
 
 def prepare(root: str, *, adopts_blobs: bool = False) -> str:
@@ -139,7 +94,7 @@ def prepare(root: str, *, adopts_blobs: bool = False) -> str:
         if disk_id := read_id(root):
             return disk_id
         require_empty(root, adopts_blobs=adopts_blobs)
-        _make_top_level(root)
+        make_top_level(root)
         disk_id = secrets.token_hex(16)
         own = LockedDirectory(os.path.join(root, TMP))
         try:
@@ -161,11 +116,8 @@ def locked(directory: str) -> Iterator[None]:
         os.close(fd)
 
 
-def _is_unused(directory: str) -> bool:
-    return os.path.isdir(directory) and all(_TEMPORARY.fullmatch(name) for name in files.names(directory))
-
-
-def _make_top_level(root: str) -> None:
+def make_top_level(root: str) -> None:
+    """Create the missing top-level directories. Raises: OSError."""
     missing = [path for name in _TOP_LEVEL if not os.path.isdir(path := os.path.join(root, name))]
     for path in missing:
         try:
@@ -175,3 +127,23 @@ def _make_top_level(root: str) -> None:
                 raise
     if missing:
         files.sync_directory(root)
+
+
+def _objection(root: str, adopts_blobs: bool) -> str | None:
+    names = {name for name in files.names(root) if not _HARMLESS.fullmatch(name)}
+    if ".minio.sys" in names:
+        return "holds MinIO's data, which BleepStore cannot read: use an empty directory, and copy the objects over S3"
+    if FRAGMENTS in names and is_used(root):
+        return f"has the files of a disk but no {IDENTITY}: restore that file, or empty the directory"
+    if adopts_blobs:
+        names -= {BLOBS, MARK_NAME}
+    elif BLOBS in names and TMP in names:
+        return "holds the objects of a store with the `local` backend: use an empty directory"
+    # An interrupted `prepare` leaves the top-level directories behind.
+    foreign = sorted(name for name in names if name not in _TOP_LEVEL or not _is_left_over(os.path.join(root, name)))
+    shown = ", ".join(foreign[:_NAMES_SHOWN_MAX]) + (", …" if len(foreign) > _NAMES_SHOWN_MAX else "")
+    return f"contains other files ({shown}): use an empty directory" if foreign else None
+
+
+def _is_left_over(directory: str) -> bool:
+    return os.path.isdir(directory) and all(_TEMPORARY.fullmatch(name) for name in files.names(directory))

@@ -14,6 +14,7 @@ can then tell a newer format from damage.
 
 from __future__ import annotations
 
+import io
 import os
 import struct
 import sys
@@ -144,7 +145,8 @@ def _read_exactly(fd: int, start: int, length: int) -> bytes:
 
 
 def _read_cached(fd: int, start: int, length: int) -> bytes:
-    content = bytearray(length)
-    if sys.platform != "linux" or os.preadv(fd, [content], start, os.RWF_NOWAIT) != length:
-        raise BlockingIOError
-    return bytes(content)
+    content = io.BytesIO(bytes(length))  # unlike a bytearray, this yields its bytes without a copy
+    with content.getbuffer() as buffer:
+        if sys.platform != "linux" or os.preadv(fd, [buffer], start, os.RWF_NOWAIT) != length:
+            raise BlockingIOError
+    return content.getvalue()

@@ -9,15 +9,12 @@ import errno
 import heapq
 import itertools
 import os
-import re
-import secrets
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from typing import Final
 
-from bleepstore.config.cluster import DATA_MAX, PARITY_MAX
-from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.erasure import fragment
@@ -37,15 +34,8 @@ from bleepstore.storage.erasure.disk import (
     FragmentWriter,
     Listed,
 )
-from bleepstore.storage.erasure.disk_directory import (
-    BLOBS,
-    DOCUMENTS,
-    FRAGMENTS,
-    PENDING,
-    DiskDirectories,
-    locked,
-    read_small,
-)
+from bleepstore.storage.erasure.disk_directory import locked, read_small
+from bleepstore.storage.erasure.disk_files import DiskFiles, references
 from bleepstore.storage.erasure.layout import SETS, Layout, NewerLayout, UnreadableLayout
 from bleepstore.storage.local import files
 from bleepstore.storage.local.cached_open import open_cached
@@ -54,13 +44,6 @@ from bleepstore.storage.local.writer import LocalWriter
 
 HUNG_S: Final = 10.0  # a disk on which a call has taken this long counts as hung
 
-_REFERENCE: Final = re.compile(r"[0-9a-f]{32}")
-_DOCUMENT_NAME: Final = re.compile(r"[a-z]{1,32}")
-_FOLDERS: Final = {COPY: "copies"} | {
-    Code(data, parity): f"{data}+{parity}" for data in range(2, DATA_MAX + 1) for parity in range(PARITY_MAX + 1)
-}
-_CODES: Final = {folder: code for code, folder in _FOLDERS.items()}
-_READ_ONLY: Final = frozenset({errno.EROFS, errno.EACCES, errno.EPERM})
 # Errors that concern one file. Linux file systems report corrupt metadata as EBADMSG or as EUCLEAN (117).
 _UNREADABLE: Final = frozenset({errno.EIO, errno.EISDIR, errno.EBADMSG, 117})
 
@@ -86,32 +69,29 @@ class LocalDisk(Disk):
     ) -> None:
         self.id = disk_id
         self.path = os.path.abspath(path)
-        self.buffers = buffers or Buffers()
-        self.writes_directly = writes_directly
-        self._directories = DiskDirectories(self.path, disk_id)
+        self._buffers = buffers or Buffers()
+        self._writes_directly = writes_directly
+        self._files = DiskFiles(self.path, disk_id, monotonic)
         self._space = files.Space(self.path, reserve_bytes, monotonic)
-        self._monotonic = monotonic
-        self._calls: dict[object, float] = {}  # the start time of each call in progress
 
     def close(self) -> None:
         """Remove this process's temporary files. The disk can still be used afterwards."""
-        self._directories.close()
+        self._files.close()
 
     def clean_up(self) -> int:
         """Remove the temporary files of dead processes, and return their number."""
-        with self._errors(is_write=True):
-            self._directories.require()
-            return remove_dead(self._directories.tmp)
+        with self._files.errors(is_write=True):
+            self._files.require()
+            return remove_dead(self._files.tmp)
 
     def waiting_s(self) -> float:
         """Return for how long the oldest call in progress has been waiting for the disk. Never blocks."""
-        now_s = self._monotonic()
-        return now_s - min(self._calls.copy().values(), default=now_s)
+        return self._files.waiting_s()
 
     def state(self) -> DiskState:
         if (waiting_s := self.waiting_s()) > HUNG_S:
             raise DiskUnavailable(f"A disk has not answered for {waiting_s:.0f} s.")
-        with self._errors():
+        with self._files.errors():
             status = os.statvfs(self.path)
             pending = sum(1 for _ in itertools.islice(self._all_pending(), PENDING_COUNT_MAX))
             size_bytes, free_bytes = status.f_blocks * status.f_frsize, status.f_bavail * status.f_frsize
@@ -120,38 +100,39 @@ class LocalDisk(Disk):
     def is_writable(self) -> bool:
         """Return False if the disk is full or read-only."""
         try:
-            with self._call(is_write=True):
-                self._directories.restore_top_level()
+            with self._files.call(is_write=True):
+                self._files.restore_top_level()
                 self._space.require(0)
-                return os.access(self._directories.tmp, os.W_OK)
+                return os.access(self._files.tmp, os.W_OK)
         except SlowDown:
             return False
 
     # -- fragments -----------------------------------------------------------------------------------------------
 
     def create(self, ref: BlobRef, code: Code, position: int, size_hint: int | None = None) -> FragmentWriter:
-        path = self._fragment_path(ref, code)
+        self._files.fragment_path(ref, code)
         if not 0 <= position < code.width:
             raise ValueError(f"the code {code} has no fragment {position}")
         size_bytes = fragment.file_bytes(size_hint) if size_hint else 0
-        with self._call(is_write=True):
+        with self._files.call(is_write=True):
+            self._files.require()
             self._space.require(size_bytes)
-            target = _Target(self, path, self._legacy_path(ref) if code == COPY else None)
-            file = LocalWriter(target, ref, *self._directories.create(secrets.token_hex(16)), size_bytes)
-        return _Writer(self, file, fragment.Trailer(ref, code, position))
+            target = _Destination(self._buffers, self._writes_directly, self._space, self._files, code)
+            file = LocalWriter(target, ref, *self._files.create_temporary(), size_bytes)
+        return _Writer(self._files, file, fragment.Trailer(ref, code, position), self._layout_version)
 
     def read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes]:
         if first_block < 0 or not 0 <= count <= READ_BLOCKS_MAX:
             raise ValueError(f"cannot read {count} blocks from block {first_block}")
-        with self._call():
+        with self._files.call():
             found = self._read(ref, code, first_block, count)
             if found is None:
-                self._directories.require()
+                self._files.require()
                 raise FragmentMissing(f"the disk has no {code} fragment of blob {ref}")
             return found
 
     def read_at_once(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
-        fd = open_cached(self._fragment_path(ref, code))
+        fd = open_cached(self._files.fragment_path(ref, code))
         if fd is None:
             return None
         try:
@@ -163,82 +144,83 @@ class LocalDisk(Disk):
 
     def find(self, ref: BlobRef) -> Sequence[Fragment]:
         found, damage = [], None
-        with self._call():
-            for code in self._codes():
+        with self._files.call():
+            for code in self._files.codes():
                 try:
                     if result := self._read(ref, code, 0, 0):
                         found.append(result[0])
                 except FragmentDamaged as error:
                     damage = error
-            self._directories.require()
+            self._files.require()
         if damage and not found:
             raise damage
         return found
 
     def delete(self, ref: BlobRef, code: Code | None = None) -> None:
         # The directory is not fsynced. If a power cut brings the fragment back, the sweep finds it as an orphan.
-        with self._call(is_write=True):
-            self._directories.require()  # another disk at this path may hold a fragment that is still needed
-            for each in self._codes() if code is None else (code,):
+        with self._files.call(is_write=True):
+            self._files.require()  # another disk at this path may hold a fragment that is still needed
+            for each in self._files.codes() if code is None else (code,):
                 if each == COPY:
-                    files.unlink(self._legacy_path(ref))
-                files.unlink(self._fragment_path(ref, each))
+                    files.unlink(self._files.fragment_path(ref, None))
+                files.unlink(self._files.fragment_path(ref, each))
 
     def fragments(self, set_number: int, after: str = "") -> Sequence[Listed]:
         if not 0 <= set_number < SETS:
             raise ValueError(f"there is no set {set_number}")
         prefix = f"{set_number:02x}"
-        with self._errors():
+
+        def page(code: Code | None) -> list[BlobRef]:
+            return _page(self._files.set_directory(prefix, code), prefix, after, PAGE_MAX)
+
+        with self._files.errors():
             # Legacy files come first, so that the listing does not miss one that a fragment replaces meanwhile.
-            sources = [(COPY, BLOBS)] + [(code, f"{FRAGMENTS}/{_FOLDERS[code]}") for code in self._codes()]
-            pages = [_page(os.path.join(self.path, top, *prefix), prefix, after, PAGE_MAX) for _, top in sources]
-            refs = set(sorted(set().union(*pages))[:PAGE_MAX])
-            listed = {
-                (ref, code): entry
-                for (code, top), page in zip(sources, pages, strict=True)
-                for ref in page
-                if ref in refs and (entry := self._listed(ref, code, top))
-            }
-            self._directories.require()
+            pages: dict[Code | None, list[BlobRef]] = {None: page(None)}
+            pages.update((code, page(code)) for code in self._files.codes())
+            refs = set(sorted(set().union(*pages.values()))[:PAGE_MAX])
+            entries = (self._listed(ref, code) for code, names in pages.items() for ref in names if ref in refs)
+            listed = {(entry.ref, entry.code): entry for entry in entries if entry}
+            self._files.require()
         return sorted(listed.values())
 
     # -- blobs that need healing ---------------------------------------------------------------------------------
 
     def add_pending(self, ref: BlobRef) -> None:
-        self._write_file(self._pending_path(ref), b"")
+        with self._files.call(is_write=True):
+            self._files.replace(self._files.pending_path(ref), b"")
 
     def remove_pending(self, ref: BlobRef) -> None:
-        with self._call(is_write=True):
-            self._directories.require()
-            files.unlink(self._pending_path(ref))
+        with self._files.call(is_write=True):
+            self._files.require()
+            files.unlink(self._files.pending_path(ref))
 
     def pending(self, after: str = "") -> Sequence[BlobRef]:
         found: list[BlobRef] = []
-        with self._errors():
-            top = os.path.join(self.path, PENDING)
+        with self._files.errors():
+            top = self._files.pending
             for prefix in sorted(files.names(top)):
                 if prefix >= after[:2] and len(found) < PAGE_MAX:
                     found += _page(os.path.join(top, prefix), prefix, after, PAGE_MAX - len(found))
-            self._directories.require()
+            self._files.require()
         return found
 
     # -- documents -----------------------------------------------------------------------------------------------
 
     def read_document(self, name: str) -> bytes | None:
-        with self._call():
-            content = read_small(self._document_path(name))
-            self._directories.require()
+        with self._files.call():
+            content = read_small(self._files.document_path(name))
+            self._files.require()
         return content
 
     def write_document(self, name: str, content: bytes) -> None:
-        path = self._document_path(name)
+        path = self._files.document_path(name)
         if len(content) > DOCUMENT_MAX_BYTES:
             raise ValueError(f"a document has at most {DOCUMENT_MAX_BYTES} bytes, not {len(content)}")
-        with self._call(is_write=True):
-            self._directories.restore_top_level()
+        with self._files.call(is_write=True):
+            self._files.restore_top_level()
             with locked(os.path.dirname(path)):
                 if name != LAYOUT or self._accepts(content):
-                    self._write_file(path, content)
+                    self._files.replace(path, content)
 
     def layout(self) -> Layout | None:
         """Return the disk's copy of the layout, or None if it has none. Raises: UnreadableLayout."""
@@ -269,37 +251,10 @@ class LocalDisk(Disk):
 
     # -- files ---------------------------------------------------------------------------------------------------
 
-    @contextmanager
-    def _errors(self, *, is_write: bool = False) -> Iterator[None]:
-        """Convert OSError to DiskUnavailable, or to SlowDown if the disk can still be read."""
-        try:
-            with files.as_s3_errors():
-                yield
-        except DiskUnavailable:
-            raise
-        except ServiceUnavailable as error:
-            with suppress(OSError):
-                self._directories.require()
-            cause = error.__cause__
-            if is_write and isinstance(cause, OSError) and cause.errno in _READ_ONLY:
-                raise SlowDown(f"A disk is read-only: {cause.strerror}.") from cause
-            raise DiskUnavailable(error.message) from error
-
-    @contextmanager
-    def _call(self, *, is_write: bool = False) -> Iterator[None]:
-        """Like `_errors`, and count the call in `waiting_s`. Listings are not counted, because they may take long."""
-        token = object()
-        self._calls[token] = self._monotonic()
-        try:
-            with self._errors(is_write=is_write):
-                yield
-        finally:
-            del self._calls[token]
-
     def _read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
-        path = self._fragment_path(ref, code)
+        path = self._files.fragment_path(ref, code)
         # The fragment is tried again at the end, because it may have replaced the legacy file in the meantime.
-        for each in (path, self._legacy_path(ref), path) if code == COPY else (path,):
+        for each in (path, self._files.fragment_path(ref, None), path) if code == COPY else (path,):
             try:
                 fd = os.open(each, os.O_RDONLY | os.O_CLOEXEC)
                 try:
@@ -313,84 +268,48 @@ class LocalDisk(Disk):
             except OSError as error:
                 if error.errno not in _UNREADABLE:
                     raise
-                self._directories.require()
+                self._files.require()
                 raise FragmentDamaged(f"the file cannot be read: {error.strerror}") from error
         return None
 
-    def _write_file(self, path: str, content: bytes) -> None:
-        """Replace a small file durably. The write may use the reserve, so that a full disk can still be managed."""
-        with self._call(is_write=True):
-            temporary, fd = self._directories.create(secrets.token_hex(16))
-            try:
-                with open(fd, "wb") as file:
-                    file.write(content)
-                    file.flush()
-                    os.fsync(fd)
-                self._move_in(temporary, path)
-            except BaseException:
-                with suppress(OSError):
-                    os.unlink(temporary)
-                raise
-
-    def _move_in(self, temporary: str, path: str) -> None:
-        self._directories.require()
-        self._directories.move_in(temporary, path)
-
-    def _listed(self, ref: BlobRef, code: Code, top: str) -> Listed | None:
+    def _listed(self, ref: BlobRef, code: Code | None) -> Listed | None:
         try:
-            status = os.stat(f"{self.path}/{top}/{ref[0]}/{ref[1]}/{ref}")
+            status = os.stat(self._files.fragment_path(ref, code))
         except FileNotFoundError:
-            return None
-        size_bytes = status.st_size if top == BLOBS else fragment.content_bytes(status.st_size)
-        return Listed(ref, code, size_bytes, status.st_mtime_ns // 1_000_000, is_legacy=top == BLOBS)
-
-    def _codes(self) -> list[Code]:
-        """Return the codes in which the disk may have fragments."""
-        return sorted({COPY, *(_CODES[name] for name in files.names(self._directories.blobs) if name in _CODES)})
+            return self._listed(ref, COPY) if code is None else None
+        size_bytes = status.st_size if code is None else fragment.content_bytes(status.st_size)
+        return Listed(ref, code or COPY, size_bytes, status.st_mtime_ns // 1_000_000, is_legacy=code is None)
 
     def _all_pending(self) -> Iterator[str]:
-        top = os.path.join(self.path, PENDING)
-        for prefix in files.names(top):
-            yield from _references(os.path.join(top, prefix), prefix)
-
-    def _fragment_path(self, ref: BlobRef, code: Code) -> str:
-        if code not in _FOLDERS:
-            raise ValueError(f"fragments are not stored in the code {code}")
-        return f"{self.path}/{FRAGMENTS}/{_FOLDERS[code]}/{_checked(ref)[0]}/{ref[1]}/{ref}"
-
-    def _legacy_path(self, ref: BlobRef) -> str:
-        return f"{self.path}/{BLOBS}/{_checked(ref)[0]}/{ref[1]}/{ref}"
-
-    def _pending_path(self, ref: BlobRef) -> str:
-        return f"{self.path}/{PENDING}/{_checked(ref)[:2]}/{ref}"
-
-    def _document_path(self, name: str) -> str:
-        if not _DOCUMENT_NAME.fullmatch(name):
-            raise ValueError(f"{name!r} is not the name of a document")
-        return f"{self.path}/{DOCUMENTS}/{name}"
+        for prefix in files.names(self._files.pending):
+            yield from references(os.path.join(self._files.pending, prefix), prefix)
 
 
-class _Target:
-    """Tells a `LocalWriter` where its fragment belongs. `replaces` is the path of a legacy file of the same blob."""
+@dataclass(slots=True)
+class _Destination:
+    """Tells a `LocalWriter` where its file belongs."""
 
-    def __init__(self, disk: LocalDisk, path: str, replaces: str | None) -> None:
-        self._disk, self._path, self._replaces = disk, path, replaces
-        self.buffers = disk.buffers
-        self.writes_directly = disk.writes_directly
+    buffers: Buffers
+    writes_directly: bool
+    space: files.Space
+    disk_files: DiskFiles
+    code: Code
 
     def require_space(self, size_bytes: int) -> None:
-        self._disk._space.require(size_bytes)
+        self.space.require(size_bytes)
 
     def move_in(self, temporary: str, ref: BlobRef) -> None:
-        self._disk.writes_directly = self.writes_directly
-        self._disk._move_in(temporary, self._path)
-        if self._replaces:
-            files.unlink(self._replaces)
+        self.disk_files.move_in(temporary, self.disk_files.fragment_path(ref, self.code))
+        if self.code == COPY:
+            files.unlink(self.disk_files.fragment_path(ref, None))
 
 
 class _Writer(FragmentWriter):
-    def __init__(self, disk: LocalDisk, file: LocalWriter, trailer: fragment.Trailer) -> None:
-        self._disk, self._file, self._trailer = disk, file, trailer
+    def __init__(
+        self, disk_files: DiskFiles, file: LocalWriter, trailer: fragment.Trailer, layout_version: Callable[[], int]
+    ) -> None:
+        self._files, self._file, self._trailer = disk_files, file, trailer
+        self._layout_version = layout_version
         self._is_finished = False
 
     def write(self, chunk: bytes | memoryview) -> None:
@@ -404,9 +323,9 @@ class _Writer(FragmentWriter):
     def commit(self) -> int:
         if not self._is_finished:
             raise ValueError("the fragment is not finished")
-        with self._disk._call(is_write=True):
+        with self._files.call(is_write=True):
             self._file.commit()
-        return self._disk._layout_version()
+        return self._layout_version()
 
     def discard(self) -> None:
         self._file.discard()
@@ -414,23 +333,10 @@ class _Writer(FragmentWriter):
     def _append(self, chunk: bytes | memoryview) -> None:
         if self._is_finished:
             raise ValueError("the fragment is already finished")
-        with self._disk._call(is_write=True):
+        with self._files.call(is_write=True):
             self._file.write(chunk)
             self._file.pause()  # the next chunk may be long in coming
 
 
-def _checked(ref: BlobRef) -> BlobRef:
-    if not _REFERENCE.fullmatch(ref):
-        raise ValueError(f"{ref!r} is not the reference of a blob")
-    return ref
-
-
 def _page(directory: str, prefix: str, after: str, count: int) -> list[BlobRef]:
-    return heapq.nsmallest(count, (ref for ref in _references(directory, prefix) if ref > after))
-
-
-def _references(directory: str, prefix: str) -> Iterator[BlobRef]:
-    with suppress(FileNotFoundError, NotADirectoryError), os.scandir(directory) as entries:
-        for entry in entries:
-            if entry.name[:2] == prefix and _REFERENCE.fullmatch(entry.name):
-                yield BlobRef(entry.name)
+    return heapq.nsmallest(count, (ref for ref in references(directory, prefix) if ref > after))

@@ -50,6 +50,8 @@ class MountPoint:
                 found = self._inspect()
         except SlowDown:
             return  # the process is short of descriptors or memory, which says nothing about the disk
+        except disk_directory.NewerDisk as error:
+            found = Finding(self.path, mistake=error.message)
         except PoolRefused as error:
             found = Finding(self.path, warning=error.message)
         except ServiceUnavailable as error:

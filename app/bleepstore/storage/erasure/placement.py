@@ -80,16 +80,14 @@ def replaced(layout: Layout, old: Member, new: Member) -> Layout:
 def survives_loss(layout: Layout, code: Code, positions: Mapping[Member, int]) -> bool:
     """Return whether a blob with these fragments can still be read after the loss of any one failure domain.
 
-    If the layout stores everything in one failure domain, it is enough that the blob can be read.
+    If the sets lie on one node, the disks are the failure domains. If they have one disk, no loss can be survived, and
+    it is enough that the blob can be read.
     """
-
-    def is_readable(lost: str | None) -> bool:
-        return len({position for disk, position in positions.items() if layout.domain(disk) != lost}) >= code.data
-
-    if all(is_readable(lost) for lost in {None, *map(layout.domain, positions)}):
-        return True
-    # The first set is enough to tell, because every set spans two domains if the pool does.
-    return len(set(map(layout.domain, layout.disks_of(0)))) == 1 and is_readable(None)
+    sample = layout.disks_of(0)  # if any set spans several nodes, all do
+    are_nodes = len({disk.node for disk in sample}) > 1
+    held = [(disk.node if are_nodes else disk.id, position) for disk, position in positions.items()]
+    losses = {None, *(domain for domain, _ in held if len(sample) > 1)}
+    return all(len({position for domain, position in held if domain != lost}) >= code.data for lost in losses)
 
 
 def shortfall(layout: Layout) -> str | None:

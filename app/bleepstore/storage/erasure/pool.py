@@ -14,19 +14,25 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from logging import getLogger
-from typing import TYPE_CHECKING, Final, NoReturn, Self
+from typing import TYPE_CHECKING, Final, Self
 
 from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.erasure import disk_directory, placement
-from bleepstore.storage.erasure.assembly import Assembly, Finding, assemble, overlaps, unlisted_paths
+from bleepstore.storage.erasure.assembly import Assembly, Finding, assemble, contradictions, overlaps, unlisted_paths
 from bleepstore.storage.erasure.background import Job, run_all
-from bleepstore.storage.erasure.disk import LAYOUT, Disk, DiskUnavailable, FragmentDamaged, FragmentMissing, PoolRefused
+from bleepstore.storage.erasure.disk import (
+    LAYOUT,
+    Disk,
+    FragmentDamaged,
+    FragmentMissing,
+    MissingDisk,
+    PoolRefused,
+)
 from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout
 from bleepstore.storage.erasure.local_disk import HUNG_S, LocalDisk
 from bleepstore.storage.erasure.mount_point import MountPoint
-from bleepstore.storage.local import files
 from bleepstore.util import file_modes
 
 if TYPE_CHECKING:
@@ -165,6 +171,8 @@ class Pool:
         content, stored = layout.dump(), set()
 
         def write(disk: Disk) -> None:
+            if isinstance(disk, LocalDisk) and disk.waiting_s() > HUNG_S:
+                return
             with suppress(ServiceUnavailable, SlowDown):
                 disk.write_document(LAYOUT, content)
                 stored.add(disk.id)
@@ -200,7 +208,7 @@ class Pool:
         self.refresh_soon()
         if disk_id not in self._assembly.usable:
             self._inspect(REFRESH_WAIT_MAX_S)
-        return self._local(disk_id) or _MissingDisk(disk_id, is_local=True)
+        return self._local(disk_id) or MissingDisk(disk_id, is_local=True)
 
     def is_up(self, member: Member) -> bool:
         """Return whether a disk is worth calling. Never blocks."""
@@ -256,11 +264,13 @@ class Pool:
             self._watch({path})
         try:
             disk_id = disk_directory.prepare(path, adopts_blobs=adopts_blobs)
-            status = os.statvfs(path)
+            status, is_used = os.statvfs(path), disk_directory.is_used(path)
         except OSError as error:
             raise _unusable(path, error) from error
         self._inspect(WAIT_MAX_S, is_strict=True)
-        if disk_id not in self._assembly.usable:
+        layout = self._assembly.layout
+        is_member = layout is not None and any(member.id == disk_id for member in layout.disks)
+        if disk_id not in self._assembly.usable or (is_used and not is_member):
             raise PoolRefused(
                 f"{path} holds a disk that was replaced or removed, or that belongs to another pool or node: check "
                 "that it is the intended disk, and empty it"
@@ -306,8 +316,8 @@ class Pool:
         for found in (mount.finding for mount in self._mounts):
             if found.warning:
                 raise PoolRefused(found.warning)
-            if files.names(os.path.join(found.path, disk_directory.FRAGMENTS)) and not self.known_layout():
-                raise PoolRefused(f"{found.path} has fragments, but no disk has the layout: mount the other disks")
+            if disk_directory.is_used(found.path) and not self.known_layout():
+                raise PoolRefused(f"{found.path} has been used, but no disk has the layout: mount the other disks")
 
     # -- internals -----------------------------------------------------------------------------------------------
 
@@ -346,7 +356,7 @@ class Pool:
             previous = self._assembly
             findings = [mount.finding for mount in self._mounts]
             assembly = assemble(findings, self.node, previous, (self._from_file, offered))
-            mistakes = assembly.mistakes + self._contradictions(assembly.layout)
+            mistakes = assembly.mistakes + contradictions(assembly.layout, self._data, self._parity)
             if mistakes and (is_strict or previous.layout is None):
                 raise PoolRefused(mistakes[0])
             self._assembly = assembly
@@ -355,16 +365,6 @@ class Pool:
         if self._is_open:
             known = previous.mistakes + previous.warnings
             _log_warnings([each for each in assembly.mistakes + assembly.warnings if each not in known])
-
-    def _contradictions(self, layout: Layout | None) -> list[str]:
-        if layout is None:
-            return []
-        return [
-            f"storage.erasure.{name} is {wanted}, but the pool was created with the code {layout.code}, which cannot "
-            f"be changed: set it to {actual} or auto"
-            for name, wanted, actual in zip(("data", "parity"), (self._data, self._parity), layout.code, strict=True)
-            if wanted not in (None, actual)
-        ]
 
     def _require_same_pool(self, layout: Layout) -> None:
         known = self.known_layout()
@@ -384,21 +384,10 @@ class Pool:
 
     def _disk(self, member: Member, layout: Layout | None) -> Disk:
         if member.node == self.node:
-            return self._local(member.id) or _MissingDisk(member.id, is_local=True)
+            return self._local(member.id) or MissingDisk(member.id, is_local=True)
         if self._remote and layout and any(node.id == member.node for node in layout.nodes):
             return self._remote.disk(layout, member)
-        return _MissingDisk(member.id, is_local=False)
-
-
-class _MissingDisk(Disk):
-    def __init__(self, disk_id: str, *, is_local: bool) -> None:
-        self.id, self.is_local = disk_id, is_local
-
-    def _refuse(self, *args: object, **kwargs: object) -> NoReturn:
-        raise DiskUnavailable(f"The disk {self.id} is missing. Is it mounted?")
-
-    state = create = read = find = delete = fragments = _refuse
-    add_pending = remove_pending = pending = read_document = write_document = _refuse
+        return MissingDisk(member.id, is_local=False)
 
 
 def _unusable(path: str, error: OSError) -> PoolRefused:

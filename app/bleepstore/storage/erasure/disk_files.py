@@ -1,0 +1,168 @@
+"""The files of one local disk: their paths, how they are replaced, and what their errors mean.
+
+disk_directory.py shows the tree.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import re
+import secrets
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Final
+
+from bleepstore.config.cluster import DATA_MAX, PARITY_MAX
+from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+from bleepstore.domain.types import BlobRef
+from bleepstore.storage.erasure import disk_directory
+from bleepstore.storage.erasure.code import COPY, Code
+from bleepstore.storage.erasure.disk import DiskUnavailable, PoolRefused
+from bleepstore.storage.erasure.disk_directory import BLOBS, DOCUMENTS, FRAGMENTS, IDENTITY, PENDING
+from bleepstore.storage.local import files
+from bleepstore.storage.local.directories import LocalDirectories
+
+_REFERENCE: Final = re.compile(r"[0-9a-f]{32}")
+_DOCUMENT_NAME: Final = re.compile(r"[a-z]{1,32}")
+_FOLDERS: Final = {COPY: "copies"} | {
+    Code(data, parity): f"{data}+{parity}" for data in range(2, DATA_MAX + 1) for parity in range(PARITY_MAX + 1)
+}
+_CODES: Final = {folder: code for code, folder in _FOLDERS.items()}
+_READ_ONLY: Final = frozenset({errno.EROFS, errno.EACCES, errno.EPERM})
+
+
+class DiskFiles(LocalDirectories):
+    """The directory tree of one disk. It is current while its `disk.json` has the disk's id. Thread-safe."""
+
+    def __init__(self, root: str, disk_id: str, monotonic: Callable[[], float]) -> None:
+        super().__init__(root, files.sync_directory)
+        self.blobs = f"{root}/{FRAGMENTS}"
+        self.pending = f"{root}/{PENDING}"
+        self._id = disk_id
+        self._monotonic = monotonic
+        self._verified: tuple[int, int, int] | None = None  # device, inode and change time of `disk.json`
+        self._calls: dict[object, float] = {}  # the start time of each call in progress
+
+    # -- identity and errors -------------------------------------------------------------------------------------
+
+    def is_current(self) -> bool:
+        try:
+            status = os.stat(f"{self.root}/{IDENTITY}")
+            found = status.st_dev, status.st_ino, status.st_ctime_ns
+            if found != self._verified:
+                if disk_directory.read_id(self.root) != self._id:
+                    return False
+                self._durable.clear()
+                self._verified = found
+        except (FileNotFoundError, NotADirectoryError, PoolRefused):
+            return False
+        return True
+
+    def require(self) -> None:
+        if not self.is_current():
+            raise DiskUnavailable("A disk is gone or has been exchanged. Is it mounted?")
+
+    @contextmanager
+    def errors(self, *, is_write: bool = False) -> Iterator[None]:
+        """Convert OSError to DiskUnavailable, or to SlowDown if the disk can still be read."""
+        try:
+            with files.as_s3_errors():
+                yield
+        except DiskUnavailable:
+            raise
+        except ServiceUnavailable as error:
+            with suppress(OSError):
+                self.require()
+            cause = error.__cause__
+            if is_write and isinstance(cause, OSError) and cause.errno in _READ_ONLY:
+                raise SlowDown(f"A disk is read-only: {cause.strerror}.") from cause
+            raise DiskUnavailable(error.message) from error
+
+    @contextmanager
+    def call(self, *, is_write: bool = False) -> Iterator[None]:
+        """Like `errors`, and count the call in `waiting_s`. Listings do not use this, because they may take long."""
+        token = object()
+        self._calls[token] = self._monotonic()
+        try:
+            with self.errors(is_write=is_write):
+                yield
+        finally:
+            del self._calls[token]
+
+    def waiting_s(self) -> float:
+        now_s = self._monotonic()
+        return now_s - min(self._calls.copy().values(), default=now_s)
+
+    # -- writing -------------------------------------------------------------------------------------------------
+
+    def restore_top_level(self) -> None:
+        """Recreate the top-level directories that a clean-up job or a copy has left out. Raises: OSError."""
+        self.require()
+        disk_directory.make_top_level(self.root)
+
+    def create_temporary(self) -> tuple[str, int]:
+        """Like `create`, with a name of its own, because two threads may write the same fragment."""
+        return self.create(secrets.token_hex(16))
+
+    def replace(self, path: str, content: bytes) -> None:
+        """Replace a small file durably. The write may use the reserve, so that a full disk can still be managed."""
+        self.require()
+        temporary, fd = self.create_temporary()
+        try:
+            with open(fd, "wb") as file:
+                file.write(content)
+                file.flush()
+                os.fsync(fd)
+            self.move_in(temporary, path)
+        except BaseException:
+            with suppress(OSError):
+                os.unlink(temporary)
+            raise
+
+    def move_in(self, temporary: str, path: str) -> None:
+        self.require()
+        super().move_in(temporary, path)
+
+    def _created_on_demand(self, directory: str) -> tuple[str, ...]:
+        parent = os.path.dirname(directory)
+        return () if parent == self.root else (*self._created_on_demand(parent), directory)
+
+    # -- paths ---------------------------------------------------------------------------------------------------
+
+    def codes(self) -> list[Code]:
+        """Return the codes in which the disk may have fragments."""
+        return sorted({COPY, *(_CODES[name] for name in files.names(self.blobs) if name in _CODES)})
+
+    def set_directory(self, prefix: str, code: Code | None) -> str:
+        """Return the directory of a set's fragments in `code`, or of its legacy files if `code` is None."""
+        if code is not None and code not in _FOLDERS:
+            raise ValueError(f"fragments are not stored in the code {code}")
+        top = f"{self.root}/{BLOBS}" if code is None else f"{self.blobs}/{_FOLDERS[code]}"
+        return f"{top}/{prefix[0]}/{prefix[1]}"
+
+    def fragment_path(self, ref: BlobRef, code: Code | None) -> str:
+        """Return the path of a blob's fragment in `code`, or of its legacy file if `code` is None."""
+        return f"{self.set_directory(_checked(ref), code)}/{ref}"
+
+    def pending_path(self, ref: BlobRef) -> str:
+        return f"{self.pending}/{_checked(ref)[:2]}/{ref}"
+
+    def document_path(self, name: str) -> str:
+        if not _DOCUMENT_NAME.fullmatch(name):
+            raise ValueError(f"{name!r} is not the name of a document")
+        return f"{self.root}/{DOCUMENTS}/{name}"
+
+
+def references(directory: str, prefix: str) -> Iterator[BlobRef]:
+    """Yield the names in a directory that are references of the set with the two digits `prefix`."""
+    with suppress(FileNotFoundError, NotADirectoryError), os.scandir(directory) as entries:
+        for entry in entries:
+            if entry.name[:2] == prefix and _REFERENCE.fullmatch(entry.name):
+                yield BlobRef(entry.name)
+
+
+def _checked(ref: BlobRef) -> BlobRef:
+    if not _REFERENCE.fullmatch(ref):
+        raise ValueError(f"{ref!r} is not the reference of a blob")
+    return ref

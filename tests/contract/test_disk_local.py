@@ -1,0 +1,128 @@
+"""Runs the disk contract on `LocalDisk`, and tests the failures that are specific to file systems."""
+
+from __future__ import annotations
+
+import errno
+import os
+import shutil
+import stat
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from bleepstore.domain.errors import SlowDown
+from bleepstore.domain.types import BlobRef
+from bleepstore.storage.erasure import local_disk
+from bleepstore.storage.erasure.code import COPY
+from bleepstore.storage.erasure.disk import LAYOUT, Disk, DiskUnavailable, FragmentDamaged
+from tests.contract.disk_contract import CODE, CONTENT, OTHER, REF, SET, DiskContract, read_whole
+from tests.support.components import require
+from tests.support.disks import mount_tmpfs, unmount
+from tests.support.pools import Disks, put_fragment
+
+
+class TestLocalDisk(DiskContract):
+    @pytest.fixture
+    def disk(self, disks: Disks) -> Disk:
+        return disks.disk(0)
+
+    def test_a_page_ends_after_all_fragments_of_a_blob(self, disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr(local_disk, "PAGE_MAX", 2)
+        a, b, c, d = (BlobRef("4f" + digit * 30) for digit in "abcd")
+        for ref, code in ((a, COPY), (b, CODE), (b, COPY), (c, CODE), (d, COPY)):
+            put_fragment(disk, ref, b"x", code)
+            disk.add_pending(ref)
+        assert [each.ref for each in disk.fragments(SET)] == [a, b, b]
+        assert [each.ref for each in disk.fragments(SET, after=b)] == [c, d]
+        assert (disk.pending(), disk.pending(after=b)) == ([a, b], [c, d])
+
+    def test_a_file_is_synced_before_it_is_visible_and_then_all_its_directories(
+        self, disk: Disk, disks: Disks, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        synced, fsync = [], os.fsync
+
+        def record(fd: int) -> None:
+            status = os.fstat(fd)
+            assert stat.S_ISDIR(status.st_mode) == bool(disks.files(0, REF))
+            synced.append(status.st_ino)
+            fsync(fd)
+
+        monkeypatch.setattr(os, "fsync", record)
+        put_fragment(disk, REF, b"x", CODE)
+        (file,) = disks.files(0, REF)
+        assert {each.stat().st_ino for each in (file, *file.parents[:4])} <= set(synced)
+
+    def test_an_unreadable_sector_damages_one_fragment_and_a_failed_sync_fails_the_disk(
+        self, disk: Disk, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        def fail(*args: object) -> None:
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+        put_fragment(disk, REF, b"x")
+        monkeypatch.setattr(os, "pread", fail)
+        monkeypatch.setattr(os, "fsync", fail)
+        with pytest.raises(FragmentDamaged, match="Input/output error"):
+            disk.read(REF, COPY, 0, 1)
+        with pytest.raises(DiskUnavailable, match="Input/output error"):
+            put_fragment(disk, OTHER, b"x")
+        assert [each.ref for each in disk.fragments(SET)] == [REF]
+
+    def test_directories_that_a_clean_up_job_removed_are_recreated(self, disk: Disk, disks: Disks) -> None:
+        put_fragment(disk, REF, b"x")
+        for name in ("tmp", "pending", "fragments"):
+            shutil.rmtree(disks.path(0) / name)
+        disks.pool.refresh()
+        put_fragment(disk, REF, b"y")
+        disk.add_pending(REF)
+        assert read_whole(disk, REF, COPY) == b"y"
+
+    def test_clean_up_removes_only_the_files_of_dead_processes(self, disks: Disks) -> None:
+        disk = disks.pool.local_disks()[0]
+        dead = Path(disk.path) / "tmp/1-0123456789abcdef"
+        dead.mkdir()
+        (dead / REF).touch()
+        writer = disk.create(REF, COPY, 0)
+        assert (disk.clean_up(), dead.exists()) == (1, False)
+        writer.finish(0)
+        assert writer.commit() == 1
+
+    def test_a_new_disk_refuses_a_layout_that_does_not_list_it(self, disks: Disks) -> None:
+        member = disks.pool.prepare(str(disks.root / "new"))
+        with pytest.raises(DiskUnavailable, match="does not list it"):
+            disks.pool.disk(member).write_document(LAYOUT, disks.pool.layout.dump())
+
+
+@pytest.mark.full
+class TestOnItsOwnFileSystem:
+    @pytest.fixture
+    def disks(self, tmp_path: Path) -> Iterator[Disks]:
+        (tmp_path / "disk0").mkdir()
+        mount_tmpfs(tmp_path / "disk0", "1m")
+        try:
+            with Disks(tmp_path, 2) as disks:
+                put_fragment(disks.disk(0), REF, b"kept")
+                yield disks
+        finally:
+            unmount(tmp_path / "disk0")
+
+    def test_a_disk_that_fills_up_during_a_write_keeps_nothing_of_it(self, disks: Disks) -> None:
+        disk = disks.disk(0)
+        writer = disk.create(OTHER, COPY, 0)
+        with pytest.raises(SlowDown, match="full"):
+            writer.write(CONTENT)
+        writer.discard()
+        put_fragment(disk, OTHER, b"small")
+        assert (read_whole(disk, REF, COPY), disks.pool.warnings()) == (b"kept", [])
+
+    def test_a_read_only_disk_is_read_but_not_written(self, disks: Disks) -> None:
+        disks.close()
+        subprocess.run([require("mount"), "-o", "remount,ro", disks.path(0)], check=True)
+        pool, member = disks.another_pool(), disks.member(0)
+        pool.open()
+        disk = pool.disk(member)
+        with pytest.raises(SlowDown, match="read-only"):
+            put_fragment(disk, OTHER, b"x")
+        assert (pool.is_up(member), pool.is_writable(member), disk.state().is_writable) == (True, False, False)
+        assert read_whole(disk, REF, COPY) == b"kept"
