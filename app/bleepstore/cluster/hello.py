@@ -1,8 +1,8 @@
 """What supervisors say to each other, and the calls that commands make to a supervisor.
 
-    node.hello     {hello?}   -> Hello         a supervisor sends its own Hello; a command sends nothing
-    node.layout    {}         -> {layout}      the text of `Layout.dump`
-    node.prepare   {}         -> {node, disks} the fields of a Node and of its Members
+    node.hello     {}         -> the fields of Hello
+    node.layout    {}         -> {layout}: the text of `Layout.dump`
+    node.prepare   {}         -> {node, disks}: the fields of a Node and of its Members
     node.pause     {seconds}  -> {}
 
 A reader ignores fields that it does not know, and uses the default for those that are absent.

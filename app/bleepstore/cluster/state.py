@@ -11,8 +11,8 @@ import json
 import os
 import secrets
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field, fields
-from typing import Final
+from dataclasses import asdict, dataclass, field, fields, replace
+from typing import Any, Final
 
 from bleepstore.storage.erasure.layout import Layout, UnreadableLayout
 from bleepstore.storage.local import files
@@ -29,6 +29,10 @@ class Refusal(Exception):
     """The node refuses to start, or to do what it was asked. The message names the cause and the remedy."""
 
 
+class Waiting(Exception):
+    """The node cannot serve yet. The message says what it is waiting for."""
+
+
 @dataclass(frozen=True, slots=True)
 class NodeState:
     """The content of node.json. The fields are stored by name, so they must not be renamed."""
@@ -40,10 +44,27 @@ class NodeState:
     seen: Mapping[str, int] = field(default_factory=dict)  # the highest counter heard of, for each incarnation
     is_formed: bool = False  # whether all the nodes of the first layout have joined
     is_outdated: bool = False  # whether another node has proved that this directory is an old copy
-    is_founder: bool = False  # whether this node started the Raft cluster
+    is_founding: bool = False  # whether this node is starting a new Raft cluster
     raft_counter: int = 0  # the lowest value that the stamp in the Raft directory may have; 0: no Raft state yet
     raft_address: str = ""  # the address at which Raft knows this node; empty: it has yet to join
     voters: tuple[str, ...] = ()  # the Raft ids of the voters, as last seen
+
+
+class StateFile:
+    """The state of a running node. Any thread may read `state`, which is never ahead of the file."""
+
+    def __init__(self, directory: str, state: NodeState) -> None:
+        self.directory = directory
+        self.state = state
+
+    def update(self, **changes: Any) -> None:
+        """Store new values for some fields, unless they are unchanged. Raises: OSError."""
+        self.store(replace(self.state, **changes))
+
+    def store(self, state: NodeState) -> None:
+        if state != self.state:
+            save(self.directory, state)
+            self.state = state
 
 
 def new(node_id: str) -> NodeState:

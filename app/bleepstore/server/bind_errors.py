@@ -47,12 +47,12 @@ def bind_problem(settings: Any, config: Config) -> str | None:
         if not isinstance(address, tuple):
             continue  # the path of a Unix socket, or an open file descriptor
         while (
-            (error := _try_bind(address)) is not None and error.errno == errno.EADDRINUSE and time.monotonic() < until_s
+            (error := try_bind(address)) is not None and error.errno == errno.EADDRINUSE and time.monotonic() < until_s
         ):
             time.sleep(_PAUSE_S)
         if error is None:
             continue
-        reason = _explained(error, address, name)
+        reason = explained(error, address, _setting_of(name))
         if _is_needed(config, name):
             return reason
         _log.warning("server.no_administration", extra={"reason": reason})
@@ -64,15 +64,19 @@ def bind_failures(config: Config) -> Iterator[tuple[OSError, str]]:
     """Yield the error and an explanation for each required address that cannot be bound at the moment."""
     for each in listeners(config):
         address = host_and_port(each.bind)
-        if _is_needed(config, each.name) and (error := _try_bind(address)) is not None:
-            yield error, _explained(error, address, each.name)
+        if _is_needed(config, each.name) and (error := try_bind(address)) is not None:
+            yield error, explained(error, address, _setting_of(each.name))
 
 
 def _is_needed(config: Config, name: str) -> bool:
     return name != ADMIN or config.server.admin_bind != AUTO
 
 
-def _try_bind(address: Sequence[Any]) -> OSError | None:
+def _setting_of(name: str) -> str:
+    return _SETTINGS.get(name, "--port (server.port)")
+
+
+def try_bind(address: Sequence[Any]) -> OSError | None:
     host, port = address
     try:
         with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as probe:
@@ -83,9 +87,9 @@ def _try_bind(address: Sequence[Any]) -> OSError | None:
     return None
 
 
-def _explained(error: OSError, address: Sequence[Any], name: str) -> str:
+def explained(error: OSError, address: Sequence[Any], setting: str) -> str:
+    """Return why an address cannot be bound. `setting` is the name of the setting that gave the address."""
     host, port = address
-    setting = _SETTINGS.get(name, "--port (server.port)")
     if error.errno == errno.EADDRINUSE:
         return (
             f"port {port} is already in use by another program; stop that program, "

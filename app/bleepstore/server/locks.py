@@ -41,8 +41,14 @@ class DataLock:
     until the process exits. Only tests release it earlier.
     """
 
-    def __init__(self, directory: str | os.PathLike[str], monotonic: Callable[[], float] = time.monotonic) -> None:
-        self._path = Path(directory) / LOCK_NAME
+    def __init__(
+        self,
+        directory: str | os.PathLike[str],
+        monotonic: Callable[[], float] = time.monotonic,
+        *,
+        name: str = LOCK_NAME,
+    ) -> None:
+        self._path = Path(directory) / name
         self._monotonic = monotonic
         self._fd: int | None = None
 

@@ -34,6 +34,7 @@ from bleepstore.server.reload import Reloading, reload
 from bleepstore.server.startup_log import announce, warn
 
 if TYPE_CHECKING:
+    from bleepstore.cluster.forker import Supervision
     from bleepstore.config import Config
     from bleepstore.server.worker import BleepWorker
 
@@ -80,6 +81,7 @@ class MasterHooks:
     limits: WireLimits
     shared: bool
     reloading: Reloading | None = None
+    supervision: Supervision | None = None
 
     def on_starting(self, server: Any) -> None:
         """Run startup recovery, before the listeners are bound. Exit if the store or a listen address is unusable."""
@@ -93,6 +95,8 @@ class MasterHooks:
         server.master_state = MasterState(secrets.token_hex(8), *os.pipe(), ConnectionBalancer(), self.config)
         if needs_recovery(self.config) and not recover_in_child(self.config, server.master_state.server_id):
             sys.exit(1)
+        if self.supervision is not None:
+            self.supervision.take_ports()
         reason = bind_problem(server.cfg, self.config)
         if reason is not None:
             sys.stderr.write(f"bleepstore: cannot start: {reason}\n")
@@ -117,6 +121,8 @@ class MasterHooks:
             importlib.import_module(name)
         _share_modules(server, self.config)
         announce(self.config, server.cfg.bind)
+        if self.supervision is not None:
+            self.supervision.report_listening()
         _freeze()
 
     def on_reload(self, server: Any) -> None:

@@ -46,11 +46,16 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
     Raises: PlaceForeign if the main backend belongs to another store; ServiceUnavailable if a `bleepstore import` is
     unfinished.
     """
+    _refuse_data_of_node(config)
     store = build_store(config)
     _migrate(store.metadata, master_pid)
     store.metadata.open()
     try:
         require_finished(store.metadata)
+        if config.is_cluster:
+            from bleepstore.cluster.moving import record_address
+
+            record_address(config, store.metadata)
         _warn_of_unread_sqlite(config, store.metadata)
         unavailable = store.delete_gate.start() if isinstance(store.delete_gate, OwnershipMonitor) else {}
         for text in backend_warnings(unavailable):
@@ -84,6 +89,19 @@ def backend_warnings(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[st
         if name == MAIN and isinstance(error, PlaceForeign):
             raise error
         yield f"the storage backend {name} cannot be used: {error.advice}"
+
+
+def _refuse_data_of_node(config: Config) -> None:
+    """Raise ConfigError instead of creating an empty embedded store in or beside the data of a cluster's node."""
+    path = config.metadata.path
+    if config.is_cluster or not path or os.path.exists(path):
+        return
+    for directory in (config.cluster.data_dir, os.path.dirname(path)):
+        if all(os.path.exists(os.path.join(directory, name)) for name in ("node.json", "layout.json")):
+            raise ConfigError(
+                f"{directory} holds the data of a cluster's node, but cluster.peers is not set. Restore the node's "
+                "settings, or choose another directory with --data-dir"
+            )
 
 
 def _migrate(metadata: MetadataStore, master_pid: int | None) -> None:

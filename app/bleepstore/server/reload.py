@@ -88,6 +88,18 @@ def reload(
     _log.info("reload.done", extra={"users": 1 + len(config.auth.users)})
 
 
+def reread_or_keep(at_startup: Config, reread: Reread) -> Config:
+    """Return the configuration that a reload would apply, or log why it is unusable and return `at_startup`."""
+    try:
+        wanted = _with_former_key(at_startup, reread())
+        check_env_file_remains(at_startup, wanted)
+        check_certificate(wanted)
+    except (ConfigError, OSError) as error:
+        _log_rejected(str(error))
+        return at_startup
+    return _with_data_of(at_startup, wanted)
+
+
 def _log_rejected(reason: str) -> None:
     _log.error("reload.refused", extra={"reason": reason, "in_force": "the previous configuration"})
 
@@ -95,7 +107,8 @@ def _log_rejected(reason: str) -> None:
 def _with_data_of(at_startup: Config, wanted: Config) -> Config:
     """Return the new configuration `wanted`, but keep the startup values of settings that a reload cannot change."""
     server = replace(wanted.server, default_buckets=at_startup.server.default_buckets)
-    return replace(wanted, server=server, metadata=at_startup.metadata, storage=at_startup.storage)
+    cluster = replace(at_startup.cluster, read_consistency=wanted.cluster.read_consistency)
+    return replace(wanted, server=server, metadata=at_startup.metadata, storage=at_startup.storage, cluster=cluster)
 
 
 def _with_former_key(in_force: Config, wanted: Config) -> Config:

@@ -11,6 +11,7 @@ from bleepstore.util.file_modes import with_user_advice
 from bleepstore.util.lazy_import import import_later
 
 if TYPE_CHECKING:
+    from bleepstore.cluster.forker import Supervision
     from bleepstore.config import Config
     from bleepstore.server.http.worker_state import Application
     from bleepstore.server.reload import Reread
@@ -25,19 +26,27 @@ def serve(config: Config, reread: Reread | None = None) -> NoReturn:
     `reread` reloads the configuration on SIGHUP.
     """
     from bleepstore.server.permission_errors import write_problem
-    from bleepstore.server.settings import gunicorn_settings
 
     reason = write_problem(config)
     if reason is not None:
         sys.stderr.write(f"bleepstore: cannot start: {with_user_advice(reason)}\n")
         raise SystemExit(1)
+    if config.is_cluster or config.manages_rqlite:
+        from bleepstore.server.supervised import supervise
+
+        supervise(config, reread, _run_master)
+    _run_master(config, reread, None)
+
+
+def _run_master(config: Config, reread: Reread | None, supervision: Supervision | None) -> NoReturn:
+    from bleepstore.server.settings import gunicorn_settings
 
     def load() -> Application:
         from bleepstore.bootstrap.app_factory import create_app
 
         return create_app(config)
 
-    run_gunicorn(gunicorn_settings(config, reread=reread), load)
+    run_gunicorn(gunicorn_settings(config, reread=reread, supervision=supervision), load)
 
 
 def run_gunicorn(given: Mapping[str, Any], load: Callable[[], Application]) -> NoReturn:

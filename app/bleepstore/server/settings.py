@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from bleepstore import registry
+from bleepstore.config.kinds import ConfigError
 from bleepstore.server.http.limits import WireLimits, wire_limits
 from bleepstore.server.listeners import listeners
 from bleepstore.server.master import MasterHooks
@@ -13,6 +14,7 @@ from bleepstore.server.reload import Reloading, Reread
 from bleepstore.server.worker_count import CGROUP_ROOT, heartbeat_dir, resolve_workers, usable_cpus
 
 if TYPE_CHECKING:
+    from bleepstore.cluster.forker import Supervision
     from bleepstore.config import Config
 
 HEARTBEAT_TIMEOUT_S = 60  # a worker whose hub is blocked for this long is killed
@@ -20,7 +22,12 @@ BACKLOG = 2_048
 
 
 def gunicorn_settings(
-    config: Config, *, limits: WireLimits | None = None, shared: bool | None = None, reread: Reread | None = None
+    config: Config,
+    *,
+    limits: WireLimits | None = None,
+    shared: bool | None = None,
+    reread: Reread | None = None,
+    supervision: Supervision | None = None,
 ) -> dict[str, Any]:
     """Return Gunicorn's settings for this configuration. Raises: ConfigError.
 
@@ -29,12 +36,19 @@ def gunicorn_settings(
 
     Only tests pass the parameters `limits` and `shared`, which are otherwise derived from the configuration. The
     callback `reread` reloads the configuration on SIGHUP. If it is None, SIGHUP only replaces the workers.
+    `supervision` is given if the supervisor of `bleepstore serve` has started this process.
     """
+    if supervision is None and (config.is_cluster or config.manages_rqlite):
+        raise ConfigError(
+            f"{'cluster.peers' if config.is_cluster else 'storage.erasure.disks'}: with this setting, the server needs "
+            "further processes, which Gunicorn does not start. Run `bleepstore serve` instead"
+        )
     server = config.server
     limits = limits or wire_limits(config)
     shared = engines_are_shared(config) if shared is None else shared
-    reloading = None if reread is None else Reloading(reread, partial(gunicorn_settings, reread=reread))
-    hooks = MasterHooks(config, limits, shared, reloading)
+    settings_of = partial(gunicorn_settings, reread=reread, supervision=supervision)
+    reloading = None if reread is None else Reloading(reread, settings_of)
+    hooks = MasterHooks(config, limits, shared, reloading, supervision)
     return {
         "bind": [each.bind for each in listeners(config)],
         "backlog": BACKLOG,

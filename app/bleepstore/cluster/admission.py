@@ -1,0 +1,118 @@
+"""Decides from the other nodes' greetings whether this node may form a cluster, or take part in its own.
+
+These functions do no I/O. They return if the answer is yes, and otherwise raise Waiting or Refusal with the reason.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from bleepstore.cluster.connection import raft_id
+from bleepstore.cluster.hello import Hello
+from bleepstore.cluster.neighbours import Answers, Rejection, differences, greetings
+from bleepstore.cluster.state import NodeState, Refusal, Waiting
+from bleepstore.storage.erasure.layout import Node
+
+if TYPE_CHECKING:
+    from bleepstore.storage.erasure.layout import Layout
+
+REASONS_MAX: Final = 3  # the number of silent nodes that a message explains
+
+_OWN_ID: Final = "Give each node its own cluster.node_id, and never copy a node's data directory"
+
+
+def founders(own: Hello, answers: Answers, nodes_min: int) -> list[Hello]:
+    """Return the nodes that may form a new cluster with this one, sorted by id. `answers` must include this node's.
+
+    Every address must answer, because a silent node might belong to a cluster that exists already.
+    """
+    nodes = sorted(greetings(answers), key=lambda each: each.node)
+    for name, count in Counter(each.node for each in nodes).items():
+        if count > 1:
+            raise Refusal(f"{count} nodes have the id {name}. {_OWN_ID}")
+    for each in nodes:
+        if names := differences(own, each):
+            raise Refusal(f"node {each.node} differs from this node in {', '.join(names)}. All nodes must agree")
+    if not all(isinstance(each, Hello) for each in answers.values()):
+        raise Waiting(f"waiting for all nodes, to form a new cluster. {silences(answers)}".strip())
+    if len(nodes) < nodes_min:
+        raise Waiting(f"waiting for more nodes: DNS lists {len(nodes)}, and cluster.expected_nodes is {nodes_min}")
+    return nodes
+
+
+def check_agreement(nodes: Sequence[Hello]) -> None:
+    """Check that each of the founders wants to form the cluster with exactly the others."""
+    wanted = tuple(each.incarnation for each in nodes)
+    for each in nodes[1:]:
+        if each.founders and each.founders != wanted:
+            raise Waiting(f"node {each.node} finds other nodes than this one does. Check cluster.peers on both")
+        if not each.founders:
+            raise Waiting(f"waiting for node {each.node} to be ready to form the cluster")
+
+
+def outsider_advice(own: Hello, layout: Layout, answers: Answers) -> str:
+    """Return what an operator must do about a node that has found a cluster to which it does not belong."""
+    listed = next((each for each in layout.nodes if each.id == own.node), None)
+    if listed is None:
+        return f"this node is not a member of the cluster. To add it, run `bleepstore cluster join {own.address}` there"
+    if any(each.incarnation == listed.incarnation for each in greetings(answers)):
+        return f"two nodes have the id {own.node}: the cluster's is running at {listed.address}. {_OWN_ID}"
+    return (
+        f"the cluster knows node {own.node} with another data directory. If that is not mounted, mount it and restart "
+        f"this node. If it is lost, run `bleepstore cluster replace {own.node}` on another node"
+    )
+
+
+def check_address(own: Hello, answers: Answers) -> None:
+    """Check that no other process answers at this node's advertised address."""
+    found = answers.get(own.address)
+    if isinstance(found, Hello) and found.run != own.run:
+        if found.node == own.node:
+            raise Refusal(f"two nodes have the id {own.node} and the address {own.address}. {_OWN_ID}")
+        raise Refusal(f"node {found.node} answers at {own.address}, which is this node's cluster.advertise_addr")
+
+
+def check_copies(own: Hello, layout: Layout, answers: Answers) -> None:
+    """Check that no copy of this node's data directory is in service, or runs at the address in the layout."""
+    home = next((each.address for each in layout.nodes if each.incarnation == own.incarnation), "")
+    for address, each in answers.items():
+        is_copy = isinstance(each, Hello) and each.incarnation == own.incarnation and each.run != own.run
+        if isinstance(each, Hello) and is_copy and (each.counter or address == home):
+            raise Refusal(f"two nodes have the id {own.node}: a copy of this one is running at {address}. {_OWN_ID}")
+
+
+def highest_seen(own: NodeState, answers: Answers) -> int:
+    """Return the highest counter of this node that another node remembers."""
+    return max((each.seen.get(own.incarnation, 0) for each in greetings(answers)), default=0)
+
+
+def members(own: Hello, layout: Layout, answers: Answers) -> list[Hello]:
+    """Return the greetings of the layout's other nodes."""
+    listed = {each.incarnation for each in layout.nodes} - {own.incarnation}
+    return [each for each in greetings(answers) if each.incarnation in listed and each.pool == layout.pool]
+
+
+def check_answers(peers: Sequence[Hello], answers: Answers) -> None:
+    """Check that every address has been tried, and that this node is not rejected by all nodes that are up."""
+    if None in answers.values():
+        raise Waiting("waiting for the other nodes to answer")
+    if not peers and (rejection := next((each for each in answers.values() if isinstance(each, Rejection)), None)):
+        raise Waiting(f"no other node accepts this one. {rejection}")
+
+
+def check_witnesses(own: NodeState, peers: Sequence[Hello], answers: Answers) -> None:
+    """Check that enough nodes have had the chance to say that this node's data directory is an old copy.
+
+    Raft cannot work with fewer than a majority of the voters, so waiting for them costs no availability.
+    """
+    heard = {raft_id(own), *(raft_id(Node(each.node, each.address, each.incarnation)) for each in peers)}
+    count = len(heard.intersection(own.voters))
+    if own.voters and count <= len(own.voters) // 2 and not any(each.has_leader for each in peers):
+        raise Waiting(f"waiting for a majority of the {len(own.voters)} voters. {silences(answers)}".strip())
+
+
+def silences(answers: Answers) -> str:
+    """Return the reasons why some nodes have not answered."""
+    return " ".join([each for each in answers.values() if isinstance(each, str)][:REASONS_MAX])

@@ -1,0 +1,332 @@
+"""A node's life in its cluster: it forms or finds the cluster, is admitted, and follows the layout. See DESIGN.md."""
+
+from __future__ import annotations
+
+import os
+import secrets
+import threading
+import time
+from collections.abc import Sequence
+from dataclasses import asdict
+from logging import getLogger
+from typing import TYPE_CHECKING, Any, Final
+
+from bleepstore.cluster import admission, hello, neighbours, rqlited, state
+from bleepstore.cluster.hello import Hello
+from bleepstore.cluster.neighbours import Answers, Neighbours, greetings
+from bleepstore.cluster.state import Refusal, StateFile, Waiting
+from bleepstore.cluster.voter import REPLACE_ADVICE, Voter, set_aside
+from bleepstore.config.kinds import chosen
+from bleepstore.domain.errors import S3Error
+from bleepstore.storage.erasure import disk_routes, placement
+from bleepstore.storage.erasure.disk import PoolRefused
+from bleepstore.storage.erasure.layout import Layout, Member, Node, UnreadableLayout
+from bleepstore.storage.erasure.pool import Pool
+from bleepstore.storage.local import files
+from bleepstore.storage.peers.server import Identity, PeerServer
+from bleepstore.version import __version__
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+TICK_S: Final = 5.0  # a copy of the data directory is recognised as old once the node has run this much longer
+ACCEPT_RESTORED: Final = "accept-restored"  # an operator creates this file after restoring *all* nodes
+
+_log = getLogger("bleepstore.cluster")
+
+
+class ClusterNode:
+    """The supervisor's work on a node of a cluster. One thread calls `step` and `stop`; others serve the routes."""
+
+    def __init__(self, config: Config) -> None:
+        """Check the data directory and open the disks. Raises: Refusal, PoolRefused, OSError."""
+        self.status, self.reason = hello.WAITING, ""  # the supervisor sets these
+        self._config = config
+        self._directory = config.cluster.data_dir
+        self._file = StateFile(self._directory, _own_state(config))
+        self._voter = Voter(config, self._file) if config.manages_rqlite else None
+        self._pool = Pool.from_config(config, local_only=True)
+        self._pool.open()
+        self._layout = state.load_layout(self._directory)
+        self._found: Layout | None = None  # the layout of a cluster that does not list this node
+        self._run = secrets.token_hex(8)
+        self._settings = hello.shared_settings(config)
+        self._neighbours = Neighbours(config, self._identity, self._hello)
+        self._answers: Answers = {}
+        self._founders: tuple[str, ...] = ()
+        self._seen = dict(self._file.state.seen)
+        self._is_admitted = self._is_replaceable = False
+        self._tick_due_s = 0.0
+        self._lock = threading.Lock()  # held by `step`, and to change the node's incarnation
+        self.server = PeerServer(config, self._identity)
+        self.server.route("node.hello", lambda _: asdict(self._hello()))
+        self.server.route("node.layout", self._layout_route, (Refusal,))
+        self.server.route("node.prepare", self._prepare_route, (Refusal,))
+        disk_routes.add_routes(self.server, self._pool)
+
+    def step(self) -> None:
+        """Greet the other nodes and act on their answers. Return if the S3 server may start.
+
+        Raises: Waiting if it may not start, but may continue; Refusal if it must stop; OSError.
+        """
+        addresses, failures = self._addresses()
+        answers = {**self._neighbours.greet(addresses), **{each: each for each in failures}}
+        with self._lock:
+            self._answers = answers
+            self._follow_layout(answers)
+            if not self._file.state.pool:
+                self._form(answers)
+            layout = self._layout
+            if layout is None:
+                raise Waiting(f"waiting for another node to supply the layout. {admission.silences(answers)}")
+            if any(each.address not in answers for each in layout.nodes) and not self._is_admitted:
+                raise Waiting("waiting for the other nodes to answer")
+            peers = admission.members(self._hello(), layout, answers)
+            try:
+                self._admit(layout, peers, answers)
+                if self._is_listed(layout):
+                    return self._take_part(layout, peers)
+                self._is_replaceable = self._voter is None or self._voter.leave(peers)
+            except Refusal:
+                self._is_admitted = False
+                if self._voter is not None:
+                    self._voter.stop()
+                raise
+            raise Refusal("this node has left the cluster, or was replaced. Stop it, or add it with `cluster join`")
+
+    def stop(self) -> None:
+        if self._voter is not None:
+            self._voter.stop()
+        self.server.stop()
+
+    def _addresses(self) -> tuple[list[str], list[str]]:
+        """Return the addresses to greet, and a sentence for each name that cannot be resolved."""
+        layout = self._layout if self._file.state.pool else self._found
+        addresses = [each.address for each in layout.nodes] if layout else []
+        if self._is_admitted and any(each.run != self._run for each in greetings(self._answers)):
+            return addresses, []
+        seeds, failures = neighbours.seeds(self._config)
+        return list(dict.fromkeys([*addresses, *seeds, self._config.cluster.advertise_addr])), failures
+
+    def _follow_layout(self, answers: Answers) -> None:
+        """Take the newest layout from the local disks or another node, and become a member if it lists this node."""
+        own = self._file.state
+        for layout in (self._layout, self._pool.known_layout()):
+            self._consider(layout)
+        for address, each in answers.items():
+            known = self._layout if self._file.state.pool else self._found
+            if not isinstance(each, Hello) or not each.pool or own.pool not in ("", each.pool):
+                continue
+            if known is None or known.pool != each.pool or known.version < each.layout_version:
+                try:
+                    fetched = hello.fetch_layout(self._config, address)
+                except (S3Error, Refusal, UnreadableLayout) as error:
+                    _log.debug("cluster.layout_not_fetched", extra={"address": address, "reason": str(error)})
+                else:
+                    self._consider(fetched)
+
+    def _consider(self, layout: Layout | None) -> None:
+        own = self._file.state
+        if layout is None:
+            return
+        if not own.pool and not self._is_listed(layout):
+            if self._found is None or self._found.pool != layout.pool or self._found.version < layout.version:
+                self._found = layout
+            return
+        if own.pool not in ("", layout.pool):
+            raise Refusal(
+                f"the data directory belongs to the cluster {own.pool}, but the disks belong to {layout.pool}. Check "
+                "cluster.data_dir and storage.erasure.disks"
+            )
+        if own.pool and self._layout is not None and layout.version <= self._layout.version:
+            return
+        state.save_layout(self._directory, layout)
+        self._layout = layout
+        self._pool.publish(layout)
+        self._file.update(pool=layout.pool)
+        nodes = ",".join(each.id for each in layout.nodes)
+        _log.info("cluster.layout", extra={"cluster": layout.pool, "version": layout.version, "nodes": nodes})
+
+    def _form(self, answers: Answers) -> None:
+        """Form a new cluster if all nodes are empty and this one has the lowest id. Raises: Waiting, Refusal."""
+        own, cluster = self._hello(), self._config.cluster
+        nodes: list[Hello] = []
+        try:
+            admission.check_address(own, answers)
+            if self._found is not None:
+                raise Waiting(admission.outsider_advice(own, self._found, answers))
+            if rqlited.has_log(os.path.join(self._directory, state.RAFT_DIRECTORY)):
+                raise Waiting(f"{self._directory} holds metadata of a cluster. To rejoin that, {REPLACE_ADVICE}")
+            nodes = admission.founders(own, answers, cluster.expected_nodes if cluster.discovery == "dns" else 1)
+        finally:
+            self._founders = tuple(each.incarnation for each in nodes)
+        if nodes[0].run != own.run:
+            raise Waiting(f"waiting for node {nodes[0].node} to form the cluster")
+        admission.check_agreement(nodes)
+        try:
+            prepared = [self._prepared(), *(hello.prepare(self._config, each.address) for each in nodes[1:])]
+        except S3Error as error:
+            raise Waiting(f"cannot prepare the disks: {error}") from error
+        if tuple(node.incarnation for node, _ in prepared) != self._founders:
+            raise Waiting("another node answers at a node's cluster.advertise_addr. Check that setting on all nodes")
+        disks = [disk for _, own_disks in prepared for disk in own_disks]
+        # Storing this layout is the step that creates the cluster. The other nodes fetch it when they next greet.
+        self._consider(_first_layout(self._config, [node for node, _ in prepared], disks))
+
+    def _admit(self, layout: Layout, peers: Sequence[Hello], answers: Answers) -> None:
+        """Check that this node is the one that the cluster knows, and advance its counter. Raises: Waiting, Refusal."""
+        self._is_replaceable = False
+        if not self._is_admitted:
+            admission.check_address(self._hello(), answers)
+            admission.check_copies(self._hello(), layout, answers)
+        self._is_replaceable = True
+        self._check_counter(admission.highest_seen(self._file.state, answers))
+        is_due = not self._is_admitted or time.monotonic() >= self._tick_due_s
+        if self._voter is not None and is_due:
+            self._voter.check_directory()
+        self._is_replaceable = False
+        self._remember(layout, peers)
+        if not self._is_admitted:
+            admission.check_answers(peers, answers)
+            if self._voter is not None:
+                admission.check_witnesses(self._file.state, peers, answers)
+            self._tick()
+            files.unlink(os.path.join(self._directory, ACCEPT_RESTORED))
+            self._is_admitted = True
+        elif is_due:
+            try:
+                self._tick()
+            except OSError as error:  # a node with a full disk can still serve reads, and vote while rqlite has room
+                _log.warning("cluster.state_not_saved", extra={"reason": str(error)})
+                self._tick_due_s += 11 * TICK_S
+
+    def _check_counter(self, highest: int) -> None:
+        own = self._file.state
+        if highest <= own.counter and not own.is_outdated:
+            return
+        if os.path.exists(os.path.join(self._directory, ACCEPT_RESTORED)):
+            _log.warning("cluster.restore_accepted", extra={"counter": own.counter, "seen": highest})
+            self._file.update(counter=max(highest, own.counter), is_outdated=False)
+            return
+        self._file.update(is_outdated=True)  # the node that knows this may be down at the next start
+        raise Refusal(
+            f"{self._directory} is older than what the other nodes have seen of it, so it was restored from a snapshot "
+            f"or copied. Put the current directory back, or {REPLACE_ADVICE}"
+        )
+
+    def _remember(self, layout: Layout, peers: Sequence[Hello]) -> None:
+        """Note the highest counter of each other node, including what the peers have seen of nodes that are down."""
+        seen = dict(self._seen)
+        for node in layout.nodes:
+            heard = (each.counter if each.node == node.id else each.seen.get(node.incarnation, 0) for each in peers)
+            if node.incarnation != self._file.state.incarnation:
+                seen[node.incarnation] = max([seen.get(node.incarnation, 0), *heard])
+        self._seen = seen
+
+    def _tick(self) -> None:
+        self._tick_due_s = time.monotonic() + TICK_S
+        self._file.update(counter=self._file.state.counter + 1, seen=self._seen)
+        if self._voter is not None and self._file.state.raft_counter:
+            self._voter.stamp()
+
+    def _take_part(self, layout: Layout, peers: Sequence[Hello]) -> None:
+        if self._voter is not None:
+            self._voter.step(layout, peers)
+        if self._file.state.is_formed:
+            return
+        # A write must not be acknowledged while the first voter is still alone.
+        joined = len(peers) + 1 if self._voter is None else len(self._voter.members)
+        if joined < len(layout.nodes) and layout.version == 1 and not any(each.is_formed for each in peers):
+            raise Waiting(f"waiting for all nodes of the new cluster. {admission.silences(self._answers)}".strip())
+        self._file.update(is_formed=True)
+
+    def _is_listed(self, layout: Layout) -> bool:
+        return any(each.incarnation == self._file.state.incarnation for each in layout.nodes)
+
+    def _identity(self) -> Identity:
+        own = self._file.state
+        return Identity(own.node, own.incarnation, own.pool)
+
+    def _hello(self) -> Hello:
+        own, layout = self._file.state, self._layout
+        return Hello(
+            own.node,
+            own.incarnation,
+            self._config.cluster.advertise_addr,
+            run=self._run,
+            pool=own.pool,
+            status=self.status,
+            reason=self.reason,
+            release=__version__,
+            clock_ms=time.time_ns() // 1_000_000,
+            layout_version=layout.version if layout and own.pool else 0,
+            counter=own.counter if self._is_admitted else 0,
+            seen=self._seen,
+            settings=self._settings,
+            founders=self._founders,
+            is_formed=own.is_formed,
+            has_raft=own.raft_counter > 0,
+            has_leader=self._voter is not None and self._voter.has_leader,
+        )
+
+    def _layout_route(self, _: dict[str, Any]) -> dict[str, Any]:
+        if (layout := self._layout) is None:
+            raise Refusal(f"node {self._file.state.node} has no layout")
+        return {"layout": layout.dump().decode()}
+
+    def _prepare_route(self, _: dict[str, Any]) -> dict[str, Any]:
+        with self._lock:
+            own = self._hello()
+            if own.pool and not self._is_replaceable:
+                raise Refusal(f"node {own.node} belongs to a cluster already ({own.reason or own.status})")
+            for each in greetings(self._answers):
+                if each.pool and (names := neighbours.differences(own, each)):
+                    raise Refusal(f"node {own.node} differs from node {each.node} in {', '.join(names)}")
+                if each.pool and (on_disks := self._pool.known_layout()) and on_disks.pool != each.pool:
+                    raise Refusal(f"the disks of node {own.node} belong to another cluster, {on_disks.pool}")
+            set_aside(self._directory)
+            if own.pool:
+                self._file.store(state.new(own.node))
+                self._is_admitted = self._is_replaceable = False
+            node, disks = self._prepared()
+        return {"node": asdict(node), "disks": [asdict(each) for each in disks]}
+
+    def _prepared(self) -> tuple[Node, list[Member]]:
+        """Give each of this node's disks an id if it has none, and return the node's entries for a layout."""
+        own = self._file.state
+        try:
+            disks = [self._pool.prepare(path) for path in self._config.storage.erasure.disks]
+        except PoolRefused as error:
+            raise Refusal(f"node {own.node} cannot use its disks: {error}") from error
+        return Node(own.node, self._config.cluster.advertise_addr, own.incarnation), disks
+
+
+def _own_state(config: Config) -> state.NodeState:
+    """Return the state in the data directory, or store a new one. Raises: Refusal, OSError."""
+    directory, name = config.cluster.data_dir, config.cluster.node_id
+    if os.path.exists(os.path.join(directory, state.CONVERTING)):
+        raise Refusal("the conversion of this store to a cluster is unfinished. Run `bleepstore cluster init` again")
+    found = state.load(directory)
+    if found is not None and found.node != name and (found.pool or found.raft_counter):
+        raise Refusal(
+            f"{directory} belongs to node {found.node}, but cluster.node_id is {name}. If data directories were "
+            f"swapped, swap them back. Otherwise set cluster.node_id to {found.node}, because a node cannot be renamed"
+        )
+    is_empty = found is None or not (found.pool or found.raft_counter or state.load_layout(directory))
+    if is_empty and os.path.exists(path := config.metadata.sqlite.path):
+        raise Refusal(
+            f"{path} holds an embedded store, whose objects a new cluster would not have. To convert the store, run "
+            "`bleepstore cluster init`. To start without it, move the file away"
+        )
+    if found is None or found.node != name:
+        state.save(directory, found := state.new(name))
+    return found
+
+
+def _first_layout(config: Config, nodes: Sequence[Node], disks: Sequence[Member]) -> Layout:
+    data, parity = chosen(config.storage.erasure.data, None), chosen(config.storage.erasure.parity, None)
+    try:
+        code = placement.default_code(len(disks), is_cluster=True, data=data, parity=parity)
+        return placement.first_layout(secrets.token_hex(16), code, disks, nodes)
+    except PoolRefused as error:
+        raise Refusal(f"cannot form the cluster: {error}") from error

@@ -1,0 +1,225 @@
+"""Runs one rqlited process, and passes the important lines of its log on to ours."""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+import re
+import shutil
+import signal
+import subprocess
+import threading
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from logging import DEBUG, WARNING, getLogger
+from typing import IO, TYPE_CHECKING, Final
+
+from bleepstore.cluster import connection, state
+from bleepstore.cluster.back_off import BackOff
+from bleepstore.cluster.lifetime import bound_to_caller
+from bleepstore.cluster.rqlite_api import RaftMember, RqliteApi
+from bleepstore.cluster.state import Refusal, Waiting
+from bleepstore.storage.peers import credentials
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+MAJOR: Final = 8
+MINOR_MIN: Final = 43
+TESTED: Final = "8.43.4"
+VERSION_MAX_S: Final = 30.0
+STOP_MAX_S: Final = 10.0  # to hand over the leadership and take a snapshot
+SILENCE_MAX_S: Final = 60.0  # a process that does not respond for this long is restarted
+REPEAT_AFTER_S: Final = 60.0  # for log lines that differ only in their numbers
+LINE_MAX_BYTES: Final = 4_096
+LINES_REMEMBERED_MAX: Final = 100
+
+_ADVICE: Final = f"Install rqlite {TESTED}, and put rqlited on PATH or name it in cluster.rqlited"
+_VERSION: Final = re.compile(r"rqlited v?(\d+)(?:\.(\d+))?\S*")  # a build from source reports only its major version
+_TIME: Final = re.compile(r"\d{4}[-/]\d\d[-/]\d\d[T ][\d:.]+(?:Z|[-+]\d{4})? +")
+_PROBLEM: Final = re.compile(r"\[ERROR\]|fail|error|panic|fatal|corrupt", re.IGNORECASE)
+# Any outage of another node causes these lines, and the supervisor reports outages itself.
+_ROUTINE: Final = re.compile(
+    r"failed to (heartbeat|appendEntries|contact|make request|pipeline|start pipeline|decode incoming|flush response)"
+    r"|failed to (join|read header|accept conn|transfer leadership)|failed heartbeat|TLS handshake error"
+    r"|has been offline|failed to get previous log|nothing new to snapshot|no WAL data available"
+)
+
+_log = getLogger("bleepstore.cluster")
+
+
+def find_program(config: Config) -> str:
+    """Return the path of a usable rqlited. Raises: Refusal."""
+    name = config.cluster.rqlited
+    if (path := shutil.which(name)) is None:
+        raise Refusal(f"the program {name}, which stores the metadata, was not found. {_ADVICE}")
+    try:
+        done = subprocess.run([path, "-version"], capture_output=True, timeout=VERSION_MAX_S, check=False)
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise Refusal(f"{path} does not run ({error}). {_ADVICE}") from error
+    found = _VERSION.search((done.stdout + done.stderr).decode(errors="replace"))
+    if found is None:
+        raise Refusal(f"{path} does not report a version of rqlited. {_ADVICE}")
+    if int(found[1]) != MAJOR or int(found[2] or MINOR_MIN) < MINOR_MIN:
+        raise Refusal(f"{path} is {found[0]}, but only {MAJOR}.{MINOR_MIN} and later {MAJOR}.x are usable. {_ADVICE}")
+    return os.path.abspath(path)
+
+
+class Rqlited:
+    """An rqlited that uses the two ports after `bind`, and is reached at the two after `address`.
+
+    One thread must make all calls, because the process is killed when the thread that started it ends.
+    """
+
+    def __init__(self, config: Config, program: str, directory: str, bind: str, address: str) -> None:
+        self.directory = directory
+        self.address = address
+        self._config = config
+        self._program = program
+        self._bind = bind
+        self._api = self.api_at(address)
+        self._process: subprocess.Popen[bytes] | None = None
+        self._relay = _LogRelay(directory)
+        self._back_off = BackOff()
+        self._failure = ""
+        self._responded_s = 0.0
+
+    def api_at(self, address: str) -> RqliteApi:
+        password = credentials.password(self._config.cluster.secret)
+        return RqliteApi(address, connection.certificates(self._config).ca, password)
+
+    def is_running(self) -> bool:
+        """Return whether the process runs. If it has ended by itself, log why."""
+        if self._process is not None and (status := self._process.poll()) is not None:
+            self._process = None
+            last_line = self._relay.finish()
+            self._failure = f"killed by signal {-status}" if status < 0 else last_line
+            fields = {"directory": self.directory, "reason": self._failure, "restart_in_s": self._back_off.failed()}
+            _log.error("rqlited.exited", extra=fields)
+        return self._process is not None
+
+    def start(self, raft_id: str, flags: Sequence[str] = ()) -> None:
+        """Start the process. Raises: Waiting if it has failed too recently; OSError.
+
+        Without `flags`, rqlited founds a new cluster if its directory is empty.
+        """
+        if not self._back_off.is_due:
+            raise Waiting(f"rqlited has failed, and will be restarted: {self._failure}")
+        command = [self._program, "-node-id", raft_id, *self._common_flags(), *flags, self.directory]
+        # With its own process group, rqlited does not get a terminal's Ctrl-C before the workers have finished.
+        self._process = process = subprocess.Popen(
+            bound_to_caller(command),
+            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, process_group=0, umask=0o007,
+        )  # fmt: skip
+        assert process.stderr is not None
+        self._relay.follow(process.stderr)
+        self._back_off.started()
+        self._responded_s = time.monotonic()
+        _log.info("rqlited.started", extra={"pid": process.pid, "raft_id": raft_id, "directory": self.directory})
+
+    def members(self) -> list[RaftMember]:
+        """Return the members that the process knows, or none if it does not respond. Kill it if it hangs."""
+        asked_s = time.monotonic()
+        try:
+            members = self._api.members()
+        except OSError as error:
+            # While rqlited opens a large database, it responds with errors, which have no cause.
+            if error.__cause__ is None:
+                self._responded_s = asked_s
+            elif self._process is not None and asked_s - self._responded_s > SILENCE_MAX_S:
+                _log.error("rqlited.unresponsive", extra={"pid": self._process.pid, "reason": str(error)})
+                self._process.kill()
+            return []
+        self._responded_s = time.monotonic()
+        return members
+
+    def stop(self) -> None:
+        """End the process. A leader first hands its leadership to another voter."""
+        process, self._process = self._process, None
+        self._api.close()
+        if process is None:
+            return
+        for number in (signal.SIGTERM, signal.SIGKILL):
+            process.send_signal(number)
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(STOP_MAX_S)
+                self._relay.finish()
+                break
+        _log.info("rqlited.stopped", extra={"pid": process.pid})
+
+    def _common_flags(self) -> list[str]:
+        tls = connection.certificates(self._config)
+        users = os.path.join(os.path.dirname(tls.ca), "rqlite-users.json")
+        password = credentials.password(self._config.cluster.secret)
+        content = json.dumps([{"username": connection.USER, "password": password, "perms": ["all"]}]).encode()
+        if state.read(users) != content:
+            state.write(users, content)
+        return [
+            "-http-addr", connection.http_address(self._bind), "-http-adv-addr", connection.http_address(self.address),
+            "-raft-addr", connection.raft_address(self._bind), "-raft-adv-addr", connection.raft_address(self.address),
+            "-http-cert", tls.cert, "-http-key", tls.key, "-auth", users, "-join-as", connection.USER,
+            "-node-cert", tls.cert, "-node-key", tls.key, "-node-ca-cert", tls.ca,
+            "-node-verify-client", "-node-verify-server-name", credentials.SERVER_NAME,
+        ]  # fmt: skip
+
+
+def join_flags(addresses: Sequence[str], *, is_voter: bool = True) -> list[str]:
+    """Return the flags with which rqlited joins through the nodes at these addresses, or exits after a few attempts."""
+    flags = ["-join", ",".join(map(connection.raft_address, addresses)), "-join-interval", "500ms"]
+    return [*flags, "-join-attempts", "20", *([] if is_voter else ["-raft-non-voter"])]
+
+
+def has_log(directory: str) -> bool:
+    """Return whether a directory of rqlite holds a Raft log."""
+    path = os.path.join(directory, "raft.db")
+    return os.path.exists(path) and os.path.getsize(path) > 0
+
+
+def force_members(directory: str, voters: dict[str, str]) -> None:
+    """Make rqlited take these ids and node addresses as its cluster at its next start, without asking the others."""
+    listed = [{"id": raft_id, "address": connection.raft_address(address)} for raft_id, address in voters.items()]
+    os.makedirs(os.path.join(directory, "raft"), exist_ok=True)
+    state.write(os.path.join(directory, "raft", "peers.json"), json.dumps(listed).encode())
+
+
+class _LogRelay:
+    """Logs rqlited's lines: unusual problems as warnings, and everything else at the level `debug`."""
+
+    def __init__(self, directory: str) -> None:
+        self._directory = directory
+        self._thread: threading.Thread | None = None
+        self._last_line = ""
+        self._warned_s: dict[str, float] = {}
+
+    def follow(self, stream: IO[bytes]) -> None:
+        self._last_line = ""
+        self._thread = threading.Thread(target=self._relay, args=(stream,), name="rqlited-log", daemon=True)
+        self._thread.start()
+
+    def finish(self) -> str:
+        """Wait for the rest of an ended process's log, and return the line that explains its end."""
+        if self._thread is not None:
+            self._thread.join(STOP_MAX_S)
+        return self._last_line
+
+    def _relay(self, stream: IO[bytes]) -> None:
+        with stream:
+            while raw := stream.readline(LINE_MAX_BYTES):
+                line = _TIME.sub("", raw.decode(errors="replace").strip(), count=1)
+                if not self._last_line.startswith(("panic:", "fatal error:")):  # stack traces follow these
+                    self._last_line = line
+                level = WARNING if self._deserves_warning(line) else DEBUG
+                _log.log(level, "rqlited.log", extra={"directory": self._directory, "line": line})
+
+    def _deserves_warning(self, line: str) -> bool:
+        if not _PROBLEM.search(line) or _ROUTINE.search(line) or "launch command" in line:
+            return False
+        shape, now_s = re.sub(r"\d+", "", line), time.monotonic()
+        if now_s - self._warned_s.get(shape, -math.inf) < REPEAT_AFTER_S:
+            return False
+        if len(self._warned_s) >= LINES_REMEMBERED_MAX:
+            self._warned_s.clear()
+        self._warned_s[shape] = now_s
+        return True

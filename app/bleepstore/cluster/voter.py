@@ -1,0 +1,217 @@
+"""A node's part in Raft: founding the cluster, joining it, moving to another address, and leaving.
+
+The file `stamp` in the Raft directory ties that directory to node.json. It holds one line, `<Raft id> <counter>`, and
+is written before node.json records the counter. A missing, foreign or older stamp therefore means that the directory
+was lost, swapped or restored. Such a voter has forgotten votes and acknowledged entries, and must not take part again.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
+from logging import getLogger
+from typing import TYPE_CHECKING, Final
+
+from bleepstore.cluster import rqlited, state
+from bleepstore.cluster.connection import raft_address, raft_id
+from bleepstore.cluster.state import Refusal, StateFile, Waiting
+from bleepstore.storage.local import files
+from bleepstore.util import file_modes
+
+if TYPE_CHECKING:
+    from bleepstore.cluster.hello import Hello
+    from bleepstore.cluster.rqlite_api import RaftMember
+    from bleepstore.config import Config
+    from bleepstore.storage.erasure.layout import Layout
+
+VOTERS_MAX: Final = 5  # every further voter would slow down each commit
+SINGLE_START_MAX_S: Final = 60.0
+POLL_S: Final = 0.1
+
+REPLACE_ADVICE: Final = "run `bleepstore cluster replace` on another node"
+
+_log = getLogger("bleepstore.cluster")
+
+
+class Voter:
+    """Keeps this node's rqlited running as a member of the cluster. Beyond VOTERS_MAX nodes, it does not vote."""
+
+    def __init__(self, config: Config, file: StateFile) -> None:
+        """Raises: Refusal if there is no usable rqlited."""
+        cluster = config.cluster
+        self.members: list[RaftMember] = []
+        self._file = file
+        self._directory = os.path.join(cluster.data_dir, state.RAFT_DIRECTORY)
+        self._address = cluster.advertise_addr
+        program = rqlited.find_program(config)
+        self._process = rqlited.Rqlited(config, program, self._directory, cluster.bind_addr, self._address)
+        self._leader = ""
+
+    @property
+    def has_leader(self) -> bool:
+        return any(each.is_leader for each in self.members)
+
+    def step(self, layout: Layout, peers: Sequence[Hello]) -> None:
+        """Start rqlited if necessary. Return if it is a member and knows a leader. Raises: Waiting, Refusal, OSError.
+
+        `peers` are the other nodes of the layout that respond.
+        """
+        should_vote = any(each.id == self._file.state.node for each in layout.nodes[:VOTERS_MAX])
+        if not self._process.is_running():
+            self.members = []
+            self.check_directory()
+            flags = self._prepare_start(layout, peers, should_vote=should_vote)
+            self.stamp()
+            self._process.start(raft_id(self._file.state), flags)
+        own = self._observe()
+        if should_vote and not own.is_voter:
+            # rqlite ignores a member's request to join, so this node leaves first. Its next start joins as a voter.
+            self._file.update(raft_address="")
+            with closing(self._process.api_at(self._address)) as api:
+                api.remove(own.id)
+            self.stop()
+            raise Waiting("this node is becoming a voter")
+
+    def found_alone(self) -> None:
+        """Start rqlited as the only member of a new cluster. Return once it leads. Raises: Waiting, OSError."""
+        if not self._process.is_running():
+            self.stamp()
+            self._process.start(raft_id(self._file.state))
+        self._observe()
+
+    def leave(self, peers: Sequence[Hello]) -> bool:
+        """Leave Raft, and return whether that is done. Until then, keep voting: the others may need this vote."""
+        is_member = self._file.state.raft_address == raft_address(self._address)
+        guides = [*(each.address for each in peers if each.has_leader), self._address]
+        if is_member and not any(map(self._remove_through, guides)):
+            if not self._process.is_running():
+                self.check_directory()
+                with suppress(Waiting):
+                    self._process.start(raft_id(self._file.state))
+            return False
+        self._file.update(raft_address="", voters=())
+        self.stop()
+        return True
+
+    def stop(self) -> None:
+        self.members = []
+        self._process.stop()
+
+    def check_directory(self) -> None:
+        """Raise Refusal unless the Raft directory is the one that this node last used."""
+        own = self._file.state
+        stamp = state.read(os.path.join(self._directory, "stamp")) or b""
+        owner, _, counter = stamp.decode(errors="replace").strip().partition(" ")
+        if not own.raft_counter:
+            problem = "holds metadata that node.json does not know" if rqlited.has_log(self._directory) else ""
+        elif not counter.isdecimal() or (own.raft_address and not rqlited.has_log(self._directory)):
+            problem = "has been lost"
+        elif owner != raft_id(own):
+            problem = f"belongs to {owner}"
+        else:
+            problem = "is older than node.json" if int(counter) < own.raft_counter else ""
+        if problem:
+            raise Refusal(
+                f"the Raft directory {self._directory} {problem}. Put the right one back, or {REPLACE_ADVICE}"
+            )
+
+    def stamp(self) -> None:
+        """Record the node's counter in the Raft directory, which the caller has checked. Raises: OSError."""
+        own = self._file.state
+        counter = max(own.counter, 1)
+        if counter != own.raft_counter:
+            file_modes.make_directories(self._directory)
+            state.write(os.path.join(self._directory, "stamp"), f"{raft_id(own)} {counter}\n".encode())
+            self._file.update(raft_counter=counter)
+
+    def _prepare_start(self, layout: Layout, peers: Sequence[Hello], *, should_vote: bool) -> list[str]:
+        """Return the flags for rqlited. Raises: Waiting if it must not start yet."""
+        own = self._file.state
+        if own.is_founding or own.raft_address == raft_address(self._address):
+            return []
+        if own.raft_address and len(layout.nodes) == 1:
+            rqlited.force_members(self._directory, {raft_id(own): self._address})
+            return []
+        if guides := [each.address for each in peers if each.has_leader]:
+            self._remove_predecessors(guides[0])
+            return rqlited.join_flags(guides, is_voter=should_vote)
+        if own.raft_address:
+            raise Waiting(
+                f"this node's Raft address has changed from {own.raft_address}, which a leader must record. Start a "
+                "majority of the nodes at their previous addresses, and then move one node at a time"
+            )
+        is_unused = len(peers) == len(layout.nodes) - 1 and not any(each.has_raft for each in peers)
+        if is_unused and not own.raft_counter and layout.nodes[0].id == own.node:
+            self._file.update(is_founding=True)
+            return []
+        raise Waiting("waiting for a leader, through which this node joins Raft")
+
+    def _remove_through(self, guide: str) -> bool:
+        with suppress(OSError), closing(self._process.api_at(guide)) as api:
+            api.remove(raft_id(self._file.state))
+            return True
+        return False
+
+    def _remove_predecessors(self, guide: str) -> None:
+        """Remove earlier incarnations of this node from Raft, and any other member that has its address.
+
+        Raft identifies the receiver of a message only by its address, so this node would vote in such a member's name.
+        """
+        own = self._file.state
+        try:
+            with closing(self._process.api_at(guide)) as api:
+                for each in api.members():
+                    is_same = each.id.rpartition("-")[0] == own.node or each.address == raft_address(self._address)
+                    if is_same and each.id != raft_id(own):
+                        api.remove(each.id)
+        except OSError as error:
+            raise Waiting(f"waiting to join Raft through {guide}: {error}") from error
+
+    def _observe(self) -> RaftMember:
+        """Ask rqlited for the members, and return this node's entry. Raises: Waiting."""
+        self.members = members = self._process.members()
+        leader = next((each.id for each in members if each.is_leader), "")
+        if leader and leader != self._leader:
+            self._leader = leader
+            _log.info("cluster.leader", extra={"raft_id": leader})
+        identity = raft_id(self._file.state), raft_address(self._address)
+        own = next((each for each in members if (each.id, each.address) == identity), None)
+        if own is None or not leader:
+            raise Waiting("waiting for rqlite to elect a leader, which takes a majority of the voters")
+        voters = tuple(each.id for each in members if each.is_voter)
+        self._file.update(raft_address=own.address, voters=voters, is_founding=False)
+        return own
+
+
+def set_aside(data_dir: str) -> None:
+    """Rename a node's Raft directory, if it has one, so that the node can join with an empty one. Raises: OSError."""
+    directory = os.path.join(data_dir, state.RAFT_DIRECTORY)
+    if files.names(directory):
+        os.rename(directory, kept := f"{directory}.old-{secrets.token_hex(4)}")
+        files.sync_directory(data_dir)
+        _log.warning("cluster.raft_set_aside", extra={"directory": kept})
+
+
+@contextmanager
+def single_voter(config: Config) -> Iterator[None]:
+    """Run this node's rqlited as the leader of a cluster of one. node.json must exist. Raises: Refusal, OSError."""
+    own = state.load(config.cluster.data_dir)
+    assert own is not None, "the caller creates the node's state"
+    voter = Voter(config, StateFile(config.cluster.data_dir, own))
+    voter.check_directory()
+    until_s = time.monotonic() + SINGLE_START_MAX_S
+    try:
+        while True:
+            try:
+                voter.found_alone()
+                break
+            except Waiting as waiting:
+                if time.monotonic() > until_s:
+                    raise Refusal(f"rqlited did not start within {SINGLE_START_MAX_S:g} s: {waiting}") from None
+                time.sleep(POLL_S)
+        yield
+    finally:
+        voter.stop()

@@ -1,0 +1,87 @@
+"""`bleepstore serve` on a node of a cluster, or on disks that also hold the metadata. See cluster/DESIGN.md."""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from collections.abc import Callable
+from contextlib import ExitStack
+from functools import partial
+from typing import TYPE_CHECKING, Final, NoReturn
+
+from bleepstore.cluster import forker
+from bleepstore.cluster.forker import Supervision
+from bleepstore.cluster.node import ClusterNode
+from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.supervisor import EXIT_USAGE, Services, Supervisor
+from bleepstore.config.kinds import ConfigError, host_and_port
+from bleepstore.domain.errors import S3Error
+from bleepstore.observe import logging
+from bleepstore.server import bind_errors
+from bleepstore.server.certificate import check_certificate
+from bleepstore.server.locks import DataLock, DataLocked
+from bleepstore.server.placeholder import Placeholder
+from bleepstore.server.reload import Reread, reread_or_keep
+from bleepstore.util.file_modes import with_user_advice
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+# Commands such as `restore` take the data directory's ordinary lock while the supervisor keeps running.
+LOCK_NAME: Final = ".supervisor.lock"
+PORT_POLL_S: Final = 0.05
+
+RunMaster = Callable[["Config", Reread | None, Supervision], object]
+
+
+def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> NoReturn:
+    """Run the supervisor until it is stopped, then exit the process. Call this before any thread has been started."""
+    logging.configure(config.server.log_level, config.server.log_format)
+    channel = forker.fork(partial(_master, config, reread, run_master))
+    with ExitStack() as held:
+        try:
+            check_certificate(config)
+            lock = held.enter_context(DataLock(config.cluster.data_dir, name=LOCK_NAME).exclusive())
+            lock.claim("supervisor", os.getpid())
+            _wait_for_ports(config)
+            placeholder = Placeholder(config)
+            placeholder.open()
+            node = ClusterNode(config)
+            services: Services = node
+            supervisor = Supervisor(services, channel, placeholder, config.server.shutdown_timeout_s)
+            node.server.route("node.pause", supervisor.pause, (Refusal, ValueError))
+            node.server.start()
+        except (Refusal, DataLocked, ConfigError, S3Error, OSError) as error:
+            sys.stderr.write(f"bleepstore: cannot start: {with_user_advice(str(error))}\n")
+            raise SystemExit(1) from None
+        raise SystemExit(supervisor.run())
+
+
+def _master(config: Config, reread: Reread | None, run_master: RunMaster, supervision: Supervision) -> None:
+    try:
+        if supervision.must_reload and reread is not None:
+            config = reread_or_keep(config, reread)
+        run_master(config, reread, supervision)
+    except ConfigError as error:
+        sys.stderr.write(f"bleepstore: {with_user_advice(str(error))}\n")
+        raise SystemExit(EXIT_USAGE) from None
+
+
+def _wait_for_ports(config: Config) -> None:
+    """Wait briefly for the processes of a killed supervisor to free their ports. Raises: Refusal."""
+    until_s = time.monotonic() + bind_errors.WAIT_S
+    while reason := _port_problem(config):
+        if time.monotonic() > until_s:
+            raise Refusal(reason)
+        time.sleep(PORT_POLL_S)
+
+
+def _port_problem(config: Config) -> str | None:
+    host, first = host_and_port(config.cluster.bind_addr)
+    count = 3 if config.manages_rqlite else 1
+    setting = "cluster.bind_addr" + (f", which takes {count} consecutive ports" if count > 1 else "")
+    for port in range(first, first + count):
+        if (error := bind_errors.try_bind((host, port))) is not None:
+            return bind_errors.explained(error, (host, port), setting)
+    return next((reason for _, reason in bind_errors.bind_failures(config)), None)
