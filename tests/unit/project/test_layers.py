@@ -40,6 +40,7 @@ LEVELS = {name: level for level, names in enumerate(LAYERS) for name in names}
 
 # Permitted imports from a higher layer, with the reason for each.
 EXCEPTIONS = {
+    ("registry", "cluster"): "the addresses of the rqlite that `serve` runs; imported only if it runs one",
     ("cli", "server"): "commands start the server and take its locks; imported when they run",
     ("cli", "bootstrap"): "commands build a store from the configuration",
 }
