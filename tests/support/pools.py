@@ -99,6 +99,11 @@ class Disks:
                 pool.refresh()
 
 
+def snapshot(root: Path) -> dict[Path, bytes | None]:
+    """Return everything under a directory, with the content of each file, to show that nothing has changed."""
+    return {path: path.read_bytes() if path.is_file() else None for path in root.rglob("*")}
+
+
 def flip_bit(file: Path, offset: int, bit: int = 0) -> None:
     content = bytearray(file.read_bytes())
     content[offset] ^= 1 << bit

@@ -24,6 +24,7 @@ class Finding:
     layout: Layout | None = None
     inode: tuple[int, int] | None = None  # device and inode of the directory, if it exists
     is_writable: bool = False
+    is_used: bool = False  # True if the disk has ever stored a document or a fragment
     warning: str = ""  # what is wrong with the directory; "" if it is a sound disk or is empty
     mistake: str = ""
     is_listed: bool = True  # False if the path comes from the layout or from a command, not from the settings
@@ -52,7 +53,7 @@ def assemble(findings: Sequence[Finding], node: str, previous: Assembly, offered
     for found in sorted(findings, key=lambda each: each.path not in in_use):
         if not found.is_listed:
             # The path may have been given another use since, which is no mistake.
-            is_wanted = found.disk and (found.disk.id in members or not found.layout)
+            is_wanted = found.disk and (found.disk.id in members or not found.is_used)
             if found.disk and is_wanted and not _conflict(found, findings, result, members, node):
                 result.usable[found.disk.id] = found
             continue
@@ -66,7 +67,7 @@ def assemble(findings: Sequence[Finding], node: str, previous: Assembly, offered
                     f"{found.path} is empty, so the pool runs without it: mount its disk, or, if the disk is new, run "
                     "`bleepstore disk replace` or `bleepstore disk add`"
                 )
-        elif found.layout and found.disk.id not in members:
+        elif result.layout and found.is_used and found.disk.id not in members:
             result.warnings.append(
                 f"{found.path} holds a disk that was replaced or removed, so the pool does not use it: unmount it, or "
                 "empty it and run `bleepstore disk add`"

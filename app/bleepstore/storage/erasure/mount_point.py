@@ -85,4 +85,5 @@ class MountPoint:
             is_writable = disk.is_writable()
         except DiskUnavailable:
             is_writable = False
-        return Finding(self.path, disk, layout, inode, is_writable, warning)
+        is_used = layout is not None or disk_directory.is_used(self.path)
+        return Finding(self.path, disk, layout, inode, is_writable, is_used, warning)

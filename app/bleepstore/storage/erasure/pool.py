@@ -264,13 +264,12 @@ class Pool:
             self._watch({path})
         try:
             disk_id = disk_directory.prepare(path, adopts_blobs=adopts_blobs)
-            status, is_used = os.statvfs(path), disk_directory.is_used(path)
+            status = os.statvfs(path)
         except OSError as error:
             raise _unusable(path, error) from error
         self._inspect(WAIT_MAX_S, is_strict=True)
-        layout = self._assembly.layout
-        is_member = layout is not None and any(member.id == disk_id for member in layout.disks)
-        if disk_id not in self._assembly.usable or (is_used and not is_member):
+        found = self._assembly.usable.get(disk_id)
+        if found is None or (found.is_used and self._assembly.layout is None):
             raise PoolRefused(
                 f"{path} holds a disk that was replaced or removed, or that belongs to another pool or node: check "
                 "that it is the intended disk, and empty it"
@@ -316,7 +315,7 @@ class Pool:
         for found in (mount.finding for mount in self._mounts):
             if found.warning:
                 raise PoolRefused(found.warning)
-            if disk_directory.is_used(found.path) and not self.known_layout():
+            if found.is_used and not self.known_layout():
                 raise PoolRefused(f"{found.path} has been used, but no disk has the layout: mount the other disks")
 
     # -- internals -----------------------------------------------------------------------------------------------
