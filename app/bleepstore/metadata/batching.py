@@ -53,12 +53,14 @@ class Batcher(Generic[T, R]):
         self._expected = 0  # the number of calls that were in or behind the previous batch when it ended
         self._linger_s = 0.0
 
-    def call(self, item: T) -> R:
+    def call(self, item: T, wait_max_s: float | None = None) -> R:
         """Wait until a batch has processed the item, and return its result. Any greenlet or thread may call this.
 
-        Raises: the item's error, or SlowDown if no batch took the item within `runtime.QUEUE_WAIT_MAX_S`.
+        Raises: the item's error, or SlowDown if no batch took the item within `wait_max_s`. The default is
+        `runtime.QUEUE_WAIT_MAX_S`.
         """
-        return self._started().submit(item)
+        thread = self._started()
+        return thread.submit(item) if wait_max_s is None else thread.submit(item, wait_max_s)
 
     def call_all(self, items: Sequence[T]) -> list[R | BaseException]:
         """Process several items in order, in as few batches as possible. Return the result or the error of each."""
