@@ -1,21 +1,27 @@
 """Compare metadata engines: measure PUT, GET and LIST of small objects on one server per engine, in turn.
 
     python -m loadtests.engines [--engines sqlite,postgres,raft,redis,rocksdb,local] [--keys 1000000] [--rounds 5]
+    python -m loadtests.engines --engines postgres --concurrency 96 --beside ../released
 
-Each server has one worker, because some engines allow only one. The databases run on this machine and sync each change
-to disk, as they do in production. The table shows the medians over the rounds. dynamodb, firestore and cosmos run on
-their emulators, which cannot hold a large bucket.
+By default each server has one worker, because some engines allow only one. The databases run on this machine and sync
+each change to disk, as they do in production. The table shows the medians over the rounds. dynamodb, firestore and
+cosmos run on their emulators, which cannot hold a large bucket.
+
+A second table shows the CPU time of a request, for the server and its database together. With `--beside`, each engine
+is also measured with the code of another checkout, in the same rounds and on a database of its own.
 """
 
 from __future__ import annotations
 
 import argparse
 import os
+import statistics
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import NamedTuple
 
 from loadtests import engines_fill
 from loadtests.conditions import file_system
@@ -23,8 +29,10 @@ from loadtests.engines_fill import fill, key_of
 from loadtests.interrupts import end_in_order
 from loadtests.measure import Job, Result, Target, measure, median_of
 from loadtests.prepare import LIST_KEYS, Signer, others, puts
+from tests import ROOT
 from tests.support import engines
-from tests.support.servers import OWN, RunningServer, with_own_place
+from tests.support.process_tree import cpu_s, tree
+from tests.support.servers import GUARD, OWN, RunningServer, with_own_place
 
 OPERATIONS = ("PUT", "GET", "LIST")
 AMONG = "LIST among many"
@@ -35,24 +43,41 @@ CLIENT_PROCESSES = 2
 START_MAX_S = 600.0
 NOT_FILLED = ("memory", "dynamodb", "firestore", "cosmos")
 
-Rates = dict[tuple[str, str], list[Result]]  # the rounds, by engine and operation
+
+class Stage(NamedTuple):
+    """A server, and the ids of the processes that its database started with."""
+
+    server: RunningServer
+    database_pids: Sequence[int]
+
+
+class Round(NamedTuple):
+    result: Result
+    database_cpu_us: float  # per request
+
+
+Rates = dict[tuple[str, str], list[Round]]  # the rounds, by the name of the table's row and by operation
 
 
 @contextmanager
-def running(engine: str, directory: Path, keys: int) -> Iterator[RunningServer]:
-    """Yield a server that uses this metadata engine. It has an empty bucket and a bucket with `keys` objects."""
+def running(engine: str, directory: Path, keys: int, checkout: Path = ROOT, workers: int = 1) -> Iterator[Stage]:
+    """Run the server of `checkout` with this metadata engine. It has an empty bucket and one with `keys` objects."""
     directory.mkdir()
+    before = set(tree(os.getpid()))
     with engines.running(engine, directory) as variables:
         environ = with_own_place(variables, engine)
         OWN.clear()  # keep this engine's settings away from the servers that start later
-        server = RunningServer(directory / "data", environ=environ)
+        started = set(tree(os.getpid())) - before
+        database_pids = sorted(started - {child for pid in started for child in tree(pid)[1:]})
+        code = {"PYTHONPATH": f"{checkout}:{checkout}/app:{checkout / GUARD.relative_to(ROOT)}"}
+        server = RunningServer(directory / "data", environ=environ | code, workers=workers, cwd=checkout)
         try:
             if keys:
                 (directory / "data").mkdir()
                 fill({**environ, "BLEEPSTORE_DATA_DIR": str(directory / "data")}, keys, str(directory))
             restart(server)
             server.client().create_bucket(Bucket=BUCKET)
-            yield server
+            yield Stage(server, database_pids)
         finally:
             server.kill9()
 
@@ -64,20 +89,27 @@ def restart(server: RunningServer) -> float:
     return server.started_s
 
 
-def one_round(server: RunningServer, folder: str, filled: int, options: argparse.Namespace) -> dict[str, Result]:
+def one_round(stage: Stage, folder: str, filled: int, options: argparse.Namespace) -> dict[str, Round]:
     """Write new objects, read them, and list them. `filled` is the number of objects in the large bucket."""
-    load = (options.concurrency, CLIENT_PROCESSES, options.duration)
+    server, found = stage.server, dict[str, Round]()
     signer = Signer(server.endpoint, server.access_key, server.secret_key, "us-east-1")
     target = Target(server.host, server.port, server.pid)
+
+    def run(job: Job) -> list[int]:
+        before_s = sum(map(cpu_s, stage.database_pids))
+        result, counts = measure(target, job, options.concurrency, CLIENT_PROCESSES, options.duration)
+        database_s = sum(map(cpu_s, stage.database_pids)) - before_s
+        found[job.operation] = Round(result, database_s / max(1, sum(counts)) * 1e6)
+        return counts
+
     job, keys = puts(signer, BUCKET, folder, SIZE_BYTES, options.duration)
-    result, counts = measure(target, job, *load)
-    found = {job.operation: result}
+    counts = run(job)
     written = [key for number, count in enumerate(counts) for key in keys[number :: len(counts)][:count]]
     for job in others(signer, BUCKET, folder, written):
-        if job.operation in OPERATIONS:
-            found[job.operation] = measure(target, job, *load)[0]
+        if job.operation in options.operations:
+            run(job)
     if filled:
-        found[AMONG] = measure(target, Job(AMONG, list(_pages(signer, filled)), b"", repeats=True), *load)[0]
+        run(Job(AMONG, list(_pages(signer, filled)), b"", repeats=True))
     return found
 
 
@@ -95,8 +127,22 @@ def table(names: Sequence[str], rates: Rates, starts: Mapping[str, float]) -> st
         f"|---|{'---:|' * (len(measured) + 1)}",
     ]
     for name in names:
-        cells = [f"{median_of(rates[name, each]).ops_per_s:,.0f}" if rates[name, each] else "" for each in measured]
+        results = [[one.result for one in rates[name, each]] for each in measured]
+        cells = [f"{median_of(rounds).ops_per_s:,.0f}" if rounds else "" for rounds in results]
         lines.append(f"| `{name}` | {' | '.join(cells)} | {starts[name]:.1f} s |")
+    return "\n".join(lines)
+
+
+def cpu_table(names: Sequence[str], rates: Rates) -> str:
+    """Return a table of the median CPU time per request: the total, and in brackets the database's part of it."""
+    measured = [operation for operation in OPERATIONS if any(rates[name, operation] for name in names)]
+    lines = [f"| CPU time in µs (database) | {' | '.join(measured)} |", f"|---|{'---:|' * len(measured)}"]
+    for name in names:
+        cells = []
+        for rounds in (rates[name, operation] for operation in measured):
+            total_us = statistics.median((each.result.server_cpu_us or 0) + each.database_cpu_us for each in rounds)
+            cells.append(f"{total_us:,.0f} ({statistics.median(each.database_cpu_us for each in rounds):,.0f})")
+        lines.append(f"| `{name}` | {' | '.join(cells)} |")
     return "\n".join(lines)
 
 
@@ -111,24 +157,39 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--concurrency", type=int, default=16, help="connections, each with one request at a time")
     parser.add_argument("--keys", type=int, default=0, help="also list a bucket with this many objects")
     parser.add_argument("--data-dir", help="directory in which the servers store their data")
+    parser.add_argument("--workers", type=int, default=1)
+    parser.add_argument(
+        "--operations", nargs="+", choices=OPERATIONS[1:], default=OPERATIONS[1:], help="what to measure after PUT"
+    )
+    parser.add_argument("--beside", type=Path, metavar="CHECKOUT", help="also measure the code in this directory")
     options = parser.parse_args(arguments)
-    names = options.engines.split(",")
-    filled = {name: 0 if name in NOT_FILLED else options.keys for name in names}
+    checkouts = {"": ROOT}
+    if options.beside is not None:
+        if not (options.beside / "app" / "bleepstore").is_dir():
+            parser.error(f"--beside: {options.beside} is not a checkout of BleepStore")
+        checkouts[f" of {options.beside.resolve().name}"] = options.beside.resolve()
+    rows = {engine + of: (engine, path) for engine in options.engines.split(",") for of, path in checkouts.items()}
+    names = list(rows)
+    filled = {name: 0 if engine in NOT_FILLED else options.keys for name, (engine, _) in rows.items()}
     rates: Rates = {(name, operation): [] for name in names for operation in (*OPERATIONS, AMONG)}
     with tempfile.TemporaryDirectory(prefix="engines-", dir=options.data_dir) as folder, ExitStack() as stack:
-        servers = {name: stack.enter_context(running(name, Path(folder) / name, filled[name])) for name in names}
+        stages = {
+            name: stack.enter_context(running(engine, Path(folder) / str(number), filled[name], path, options.workers))
+            for number, (name, (engine, path)) in enumerate(rows.items())
+        }
         for number in range(options.rounds):
-            for name, server in servers.items():
-                for operation, result in one_round(server, f"round-{number}", filled[name], options).items():
-                    rates[name, operation].append(result)
+            for name, stage in stages.items():
+                for operation, found in one_round(stage, f"round-{number}", filled[name], options).items():
+                    rates[name, operation].append(found)
         disk = file_system(Path(folder))
-        starts = {name: restart(server) for name, server in servers.items()}
-    print(table(names, rates, starts))
+        starts = {name: restart(stage.server) for name, stage in stages.items()}
+    print(table(names, rates, starts), cpu_table(names, rates), sep="\n\n")
+    workers = "one worker" if options.workers == 1 else f"{options.workers} workers"
     print(
-        f"\nObjects of {SIZE_BYTES} bytes, pages of {LIST_KEYS} keys; {options.concurrency} connections, one worker, "
+        f"\nObjects of {SIZE_BYTES} bytes, pages of {LIST_KEYS} keys; {options.concurrency} connections, {workers}, "
         f"{os.cpu_count()} cores that server, engine and clients share, {disk}; medians of {options.rounds} rounds."
     )
-    failed = {key: each.first_error for key, rounds in rates.items() for each in rounds if each.errors}
+    failed = {key: each.first_error for key, rounds in rates.items() for each, _ in rounds if each.errors}
     for (name, operation), error in failed.items():
         print(f"{name} {operation}: {error}", file=sys.stderr)
     return 1 if failed else 0
