@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Self
 
 from bleepstore.metadata.engines.sorted_keys import SortedKeys
-from bleepstore.metadata.kv.keyspace import BATCH_MAX, Batch, Conflict, Entry, Keyspace
+from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
 from bleepstore.metadata.kv.store import KeyValueStore
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ class MemoryKeyspace(Keyspace):
         return found
 
     def commit(self, scope: bytes, batch: Batch) -> None:
-        assert len(batch.checks.keys() | batch.writes.keys()) <= BATCH_MAX
+        assert len(batch.all_keys) <= self.batch_max
         with self._lock:
             entries = self._scopes.get(scope, {})
             for key, token in batch.checks.items():

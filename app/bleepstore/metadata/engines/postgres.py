@@ -8,9 +8,12 @@ The table named `rows` holds the data, in these columns:
 
 The table named `writers` records each connection's `id` and the `number` of commits that it has made.
 
-A commit is one call of the SQL function `change`. The function takes an exclusive lock on each key that it writes, and
-a shared lock on each key that it only checks. All commits lock in the same order, so they cannot deadlock. Commits that
-change different keys of a bucket run concurrently.
+A commit is one call of the SQL function `change_and_add`. The function takes an exclusive lock on each key that it
+changes, and a shared lock on each key that it only checks. All commits lock in the same order, so they cannot deadlock.
+Commits that change different keys of a bucket run concurrently.
+
+`change_and_add` adds to the counters, and leaves everything else to the function `change`. The two are separate because
+servers of earlier releases call `change`, and replace it when they start.
 
 If the reply to a commit is lost, `writers.number` shows whether the commit was applied. A commit that was not applied
 may still be in flight. The engine cancels it by overwriting `writers.number`, because `change` does nothing unless that
@@ -35,8 +38,11 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Health
 from bleepstore.metadata.base import MetadataDenied, MetadataMissing, MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.engines import postgres_statements as statements
 from bleepstore.metadata.engines.postgres_pool import NO_STANDBY, Connection, Pool
-from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
+from bleepstore.metadata.kv.grouping import GROUPED_METHODS, GroupingStore
+from bleepstore.metadata.kv.keyspace import BATCH_MAX, Batch, Conflict, Entry, Keyspace
+from bleepstore.metadata.kv.rows import dump
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import in_threads
 
@@ -62,88 +68,14 @@ _LOGIN_DENIED: Final = re.compile(
 _ENCODING_ADVICE: Final = "In the password, percent-encode special characters: / is %2F, @ is %40 and % is %25"
 _STALLED: Final = f"PostgreSQL: {NO_STANDBY}"
 
-# These statements run only at the first start. At a later start, ALTER TABLE could wait for a running pg_dump, and
-# would block all access to the table meanwhile.
-_TABLES: Final = """
-CREATE TABLE {schema}.rows (
-    scope bytea NOT NULL, key bytea NOT NULL, value bytea NOT NULL, token bigint NOT NULL, PRIMARY KEY (scope, key)
-);
-ALTER TABLE {schema}.rows ALTER COLUMN value SET STORAGE EXTERNAL;
-CREATE SEQUENCE {schema}.tokens;
-CREATE TABLE {schema}.writers (
-    id bigint PRIMARY KEY, number bigint NOT NULL DEFAULT 0, since timestamptz NOT NULL DEFAULT now()
-) WITH (fillfactor = 50);
-"""
-_HAS_TABLES: Final = b"SELECT 1 FROM pg_tables WHERE schemaname = %s AND tablename = 'rows'"
-_EXPIRE_WRITERS: Final = "DELETE FROM {schema}.writers WHERE since < now() - interval '2 days'"
-
-# Locks are held until the transaction ends. Each statement in the function sees everything committed before that
-# statement began, so the check sees the commits that the locks waited for.
-_CHANGE: Final = """
-CREATE OR REPLACE FUNCTION {schema}.change(
-    writer bigint, counted bigint, locks bigint[], are_written boolean[], place bytea, checked bytea[], tokens bigint[],
-    deleted bytea[], written bytea[], contents bytea[]
-) RETURNS boolean LANGUAGE plpgsql AS $$
-DECLARE
-    token_now bigint;
-    gone bytea;
-BEGIN
-    FOR i IN 1 .. cardinality(locks) LOOP
-        IF are_written[i] THEN
-            PERFORM pg_advisory_xact_lock(locks[i]);
-        ELSE
-            PERFORM pg_advisory_xact_lock_shared(locks[i]);
-        END IF;
-    END LOOP;
-    PERFORM 1 FROM unnest(checked, tokens) AS expected (key, token)
-        WHERE (SELECT found.token FROM {schema}.rows AS found WHERE found.scope = place AND found.key = expected.key)
-            IS DISTINCT FROM expected.token;
-    IF FOUND THEN
-        RETURN false;
-    END IF;
-    UPDATE {schema}.writers SET number = number + 1 WHERE id = writer AND number = counted;
-    IF NOT FOUND THEN
-        RETURN false;
-    END IF;
-    token_now := nextval({tokens});
-    FOREACH gone IN ARRAY deleted LOOP
-        DELETE FROM {schema}.rows WHERE scope = place AND key = gone;
-    END LOOP;
-    INSERT INTO {schema}.rows (scope, key, value, token)
-        SELECT place, new.key, new.value, token_now FROM unnest(written, contents) AS new (key, value)
-        ON CONFLICT (scope, key) DO UPDATE SET value = excluded.value, token = excluded.token;
-    RETURN true;
-END $$;
-"""
-_GET: Final = "SELECT value, token FROM {schema}.rows WHERE scope = %b AND key = %b"
-# This does one index lookup per key. With `key = ANY (…)` instead, PostgreSQL would scan the whole scope if the
-# planner's statistics do not include that scope yet.
-_GET_MANY: Final = """
-SELECT wanted.key, found.value, found.token FROM unnest(%b::bytea[]) AS wanted (key),
-    LATERAL (SELECT value, token FROM {schema}.rows WHERE scope = %b AND key = wanted.key LIMIT 1) AS found
-"""
-_SCAN: Final = """
-SELECT key, value, token FROM {schema}.rows WHERE scope = %b AND key >= %b AND key < %b ORDER BY key LIMIT %b
-"""
-_COMMIT: Final = """
-SELECT {schema}.change(%b, %b, %b::bigint[], %b::boolean[], %b, %b::bytea[], %b::bigint[], %b::bytea[], %b::bytea[],
-    %b::bytea[])
-"""
-_REGISTER: Final = "INSERT INTO {schema}.writers (id) VALUES (%b)"
-# Finds out whether a commit whose reply was lost was applied, and otherwise blocks it. If that commit is still running,
-# this statement waits for it. It always writes the row, so when it returns, any synchronous standby has that commit
-# too.
-_GIVE_UP: Final = """
-UPDATE {schema}.writers SET number = CASE number WHEN %b THEN %b ELSE number END WHERE id = %b RETURNING number
-"""
-_COUNTED: Final = "SELECT number FROM {schema}.writers WHERE id = %b"
-
 
 class PostgresKeyspace(Keyspace):
     name = "postgres"
     shared = True
     is_remote = True
     reads_many = True
+    adds = True
+    batch_max = 512  # each key takes an entry in PostgreSQL's lock table, which has 6,400 by default
     value_max_bytes = 1 << 20
 
     def __init__(
@@ -161,9 +93,9 @@ class PostgresKeyspace(Keyspace):
         self._trouble = ""
         self._pool = Pool(url, connections_max, FREE_MAX_S)
         self._prober = Pool(url, 1, CHECK_MAX_S, CHECK_MAX_S)
-        self._get, self._get_many, self._scan = map(self._named, (_GET, _GET_MANY, _SCAN))
-        self._commit, self._register = map(self._named, (_COMMIT, _REGISTER))
-        self._give_up, self._counted = map(self._named, (_GIVE_UP, _COUNTED))
+        self._get, self._get_many, self._scan = map(self._named, (statements.GET, statements.GET_MANY, statements.SCAN))
+        self._commit, self._register = map(self._named, (statements.COMMIT, statements.REGISTER))
+        self._give_up, self._counted = map(self._named, (statements.GIVE_UP, statements.COUNTED))
 
     def prepare(self) -> None:
         """Check the database server, and create the schema, tables and commit function as needed.
@@ -176,14 +108,14 @@ class PostgresKeyspace(Keyspace):
                 problem = self._find_problem(connection)
                 if problem:
                     raise MetadataUnavailable(problem)
-                with connection.raw.transaction():  # the lock serialises servers that start at the same time
-                    connection.rows(b"SELECT pg_advisory_xact_lock(%b::bigint)", self._lock(b"", b""))
+                with connection.raw.transaction():
+                    self._lock_schema(connection)
                     if not connection.rows(b"SELECT 1 FROM pg_namespace WHERE nspname = %s", self._schema):
                         connection.raw.execute(self._named("CREATE SCHEMA {schema}"))
-                    if not connection.rows(_HAS_TABLES, self._schema):
-                        connection.raw.execute(self._named(_TABLES))
-                    connection.raw.execute(self._named(_EXPIRE_WRITERS))
-                    connection.raw.execute(self._named(_CHANGE))
+                    if not connection.rows(statements.HAS_TABLES, self._schema):
+                        connection.raw.execute(self._named(statements.TABLES))
+                    connection.raw.execute(self._named(statements.EXPIRE_WRITERS))
+                    connection.raw.execute(self._named(statements.CHANGE + statements.CHANGE_AND_ADD))
         except psycopg.Error as error:
             raise self._failed(error) from error
 
@@ -208,17 +140,24 @@ class PostgresKeyspace(Keyspace):
 
     def commit(self, scope: bytes, batch: Batch) -> None:
         locks = sorted(
-            (self._lock(scope, key), key in batch.writes) for key in batch.checks.keys() | batch.writes.keys()
+            (self._lock(scope, key), key in batch.writes or key in batch.additions) for key in batch.all_keys
         )
         written = {key: value for key, value in batch.writes.items() if value is not None}
         values = (
             [lock for lock, _ in locks], [is_written for _, is_written in locks],
             scope, list(batch.checks), list(batch.checks.values()),
             [key for key, value in batch.writes.items() if value is None], list(written), list(written.values()),
+            list(batch.additions), [dump(amounts) for amounts in batch.additions.values()],
         )  # fmt: skip
         try:
-            is_done = self._change(values)
+            try:
+                is_done = self._change(values)
+            except psycopg.errors.UndefinedFunction:
+                self._create_addition()
+                is_done = self._change(values)
         except psycopg.Error as error:  # the commit was definitely not applied
+            if isinstance(error, psycopg.errors.OutOfMemory) and len(locks) > BATCH_MAX:
+                raise Conflict from None  # the lock table is full, but may have room for a group's writes one by one
             raise self._failed(error) from error
         if not is_done:
             raise Conflict
@@ -268,6 +207,16 @@ class PostgresKeyspace(Keyspace):
         if read_only == "on":
             return "PostgreSQL accepts no writes at present."
         return _STALLED if self._pool.find_stalled(connection) else ""
+
+    def _create_addition(self) -> None:
+        """Create `change_and_add`, which a database lacks if an earlier release prepared it or made its dump."""
+        with self._pool.writing() as connection, connection.raw.transaction():
+            self._lock_schema(connection)
+            connection.raw.execute(self._named(statements.CHANGE_AND_ADD))
+
+    def _lock_schema(self, connection: Connection) -> None:
+        """Wait for other servers that are changing the schema. The lock is held until the transaction ends."""
+        connection.rows(b"SELECT pg_advisory_xact_lock(%b::bigint)", self._lock(b"", b""))
 
     def _change(self, values: Sequence[Any]) -> bool:
         """Send a commit to PostgreSQL. Return True if it was applied, or False if the caller should retry it.
@@ -390,8 +339,8 @@ def _is_lost(error: psycopg.Error) -> bool:
     return error.sqlstate is None or error.sqlstate.startswith(("08", "57P"))
 
 
-@in_threads()
-class PostgresStore(ServerStore):
+@in_threads(except_for=GROUPED_METHODS)
+class PostgresStore(GroupingStore, ServerStore):
     backup_advice = "Use pg_dump or the backups of your PostgreSQL: first the metadata, then the objects."
 
     @classmethod

@@ -29,14 +29,16 @@ NO_STANDBY: Final = "commits wait for a synchronous standby that does not respon
 T = TypeVar("T")
 
 # Session settings. Commits are durable when acknowledged, and see what was committed while they waited for a lock. All
-# statements use the index, because other plans chosen for a small table become slow once it has grown. Lock waits time
-# out before the client does, so that abandoned statements do not use up the server's connections.
+# statements use the index, because other plans chosen for a small table become slow once it has grown. Each statement is
+# therefore planned only once. Lock waits time out before the client does, so that abandoned statements do not use up the
+# server's connections.
 _SETTINGS: Final = f"""
 SET lock_timeout = '{REPLY_MAX_S - 2}s';
 SET default_transaction_isolation = 'read committed';
 SET client_min_messages = warning;
 SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off';
 SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off; SET jit = off;
+SET plan_cache_mode = force_generic_plan;
 """
 # Finds the server processes that are still waiting for a standby after their client gave up, whether that client was
 # this process or another.

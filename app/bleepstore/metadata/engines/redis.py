@@ -29,7 +29,9 @@ from redis.retry import Retry
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.types import Health
 from bleepstore.metadata.base import MetadataDenied, MetadataUnavailable, OutcomeUnknown
-from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
+from bleepstore.metadata.kv.grouping import GROUPED_METHODS, GroupingStore
+from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace, added
+from bleepstore.metadata.kv.rows import dump
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import in_threads
 
@@ -58,10 +60,11 @@ _REJECTIONS: Final = (
 T = TypeVar("T")
 
 # KEYS: key set, value hash, commit counter, commit token. ARGV: the commit token's lifetime, the number of checks,
-# (key, version number)…, (key, value)…
+# (key, version number)…, (key, change)…
 #
-# An empty version number means that the key must not exist. An empty value deletes the key; real values are sent with a
-# "=" prefix. Redis does not roll back a failed script, so the commit token is set before the first write.
+# An empty version number means that the key must not exist. An empty change deletes the key, "=" precedes a new value,
+# and "+" precedes the amounts to add to a counter. Lua's numbers are exact only below 2^53, so the script leaves larger
+# counters to the caller. Redis does not roll back a failed script, so the commit token is set before the first write.
 _COMMIT: Final = """
 if redis.call('EXISTS', KEYS[4]) == 1 then return redis.call('GET', KEYS[4]) end
 local at = 3
@@ -71,6 +74,19 @@ for _ = 1, tonumber(ARGV[2]) do
   if found then token = string.sub(found, 1, 8) end
   if token ~= ARGV[at + 1] then return 'conflict' end
   at = at + 2
+end
+for change = at + 1, #ARGV, 2 do
+  if string.sub(ARGV[change], 1, 1) == '+' then
+    local found = redis.call('HGET', KEYS[2], ARGV[change - 1])
+    local before = found and cjson.decode(string.sub(found, 9)) or {}
+    local sums, is_zero = {}, true
+    for i, amount in ipairs(cjson.decode(string.sub(ARGV[change], 2))) do
+      if math.abs(amount) + math.abs(before[i] or 0) >= 2 ^ 53 then return 'large' end
+      local sum = amount + (before[i] or 0)
+      sums[i], is_zero = string.format('%.0f', sum), is_zero and sum == 0
+    end
+    ARGV[change] = is_zero and '' or '=[' .. table.concat(sums, ',') .. ']'
+  end
 end
 redis.call('SET', KEYS[4], 'begun', 'EX', ARGV[1])
 local token = struct.pack('>I8', redis.call('INCR', KEYS[3]))
@@ -100,6 +116,8 @@ class RedisKeyspace(Keyspace):
     shared = True
     is_remote = True
     reads_many = True
+    adds = True
+    batch_max = 512  # Redis serves no other client while it runs a commit
     value_max_bytes = 1 << 20
 
     def __init__(self, url: str, prefix: str = "", *, requires_persistence: bool = True) -> None:
@@ -160,6 +178,8 @@ class RedisKeyspace(Keyspace):
         writes: list[bytes] = []
         for key, value in batch.writes.items():
             writes += [key, b"" if value is None else b"=" + value]
+        for key, amounts in batch.additions.items():
+            writes += [key, b"+" + dump(amounts)]
         # The commit token has a random id. The script records the outcome in it, and keeps it for COMMIT_TOKEN_TTL_S.
         commit_token = self._name(scope, b"m" + secrets.token_bytes(12))
         names = [self._name(scope, b"k"), self._name(scope, b"v"), self._name(scope, b"n"), commit_token]
@@ -177,7 +197,9 @@ class RedisKeyspace(Keyspace):
             raise (self._failed(error) if is_reply else Conflict()) from error
         if outcome == b"conflict":
             raise Conflict
-        if outcome != b"done":
+        if outcome == b"large":
+            self.commit(scope, self._without_additions(scope, batch))
+        elif outcome != b"done":
             raise OutcomeUnknown
 
     def check(self) -> Health:
@@ -191,6 +213,14 @@ class RedisKeyspace(Keyspace):
 
     def trouble(self) -> str:
         return self._trouble
+
+    def _without_additions(self, scope: bytes, batch: Batch) -> Batch:
+        """Return an equivalent batch that checks and writes the counters instead of adding to them."""
+        plain = Batch(dict(batch.checks), dict(batch.writes))
+        for key, entry in zip(batch.additions, self.get_many(scope, list(batch.additions)), strict=True):
+            plain.checks[key] = entry.token if entry else None
+            plain.writes[key] = added(entry.value if entry else None, batch.additions[key])
+        return plain
 
     def _find_problem(self, client: redis.Redis) -> str:
         """Return why the server cannot be used, or an empty string if it can."""
@@ -338,8 +368,8 @@ def _entry(found: bytes) -> Entry:
     return Entry(found[TOKEN_BYTES:], int.from_bytes(found[:TOKEN_BYTES], "big"))
 
 
-@in_threads()
-class RedisStore(ServerStore):
+@in_threads(except_for=GROUPED_METHODS)
+class RedisStore(GroupingStore, ServerStore):
     backup_advice = "Copy the files of Redis, as its manual describes: first the metadata, then the objects."
 
     @classmethod

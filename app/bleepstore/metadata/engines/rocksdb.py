@@ -26,6 +26,7 @@ from rocksdict import AccessType, DBRecoveryMode, Options, Rdict, ReadOptions, W
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines.group_commit import Commit, FileStore, GroupedKeyspace
+from bleepstore.metadata.kv.grouping import GROUPED_METHODS, GroupingStore
 from bleepstore.metadata.kv.keyspace import Entry
 from bleepstore.metadata.threads import in_threads
 from bleepstore.util import file_modes
@@ -49,6 +50,8 @@ class _Unsynced(NamedTuple):
 
 class RocksKeyspace(GroupedKeyspace):
     name = "rocksdb"
+    reads_many = True
+    batch_max = 512
     value_max_bytes = 1 << 20
 
     def __init__(self, path: str) -> None:
@@ -93,6 +96,16 @@ class RocksKeyspace(GroupedKeyspace):
         if (unsynced := self._unsynced) and database_key in unsynced.keys:
             self._wait_for(unsynced)
         return None if found is None else _entry(found)
+
+    def get_many(self, scope: bytes, keys: Sequence[bytes]) -> Sequence[Entry | None]:
+        database_keys = [_database_key(scope, key) for key in keys]
+        try:
+            found = self._database.get(database_keys)  # RocksDB's MultiGet, which reads from one snapshot
+        except Exception as error:
+            raise self._unreadable(error) from None
+        if (unsynced := self._unsynced) and not unsynced.keys.isdisjoint(database_keys):
+            self._wait_for(unsynced)
+        return [None if each is None else _entry(each) for each in found]
 
     def scan(self, scope: bytes, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
         found: list[tuple[bytes, Entry]] = []
@@ -180,8 +193,8 @@ def _entry(found: bytes) -> Entry:
     return Entry(found[TOKEN_BYTES:], int.from_bytes(found[:TOKEN_BYTES], "big"))
 
 
-@in_threads()
-class RocksStore(FileStore):
+@in_threads(except_for=GROUPED_METHODS)
+class RocksStore(GroupingStore, FileStore):
     @classmethod
     def from_config(cls, config: Config) -> Self:
         return cls.from_path(config.metadata.rocksdb.path)

@@ -93,10 +93,14 @@ class KeyValueBase:
             try:
                 return attempt()
             except Conflict:
-                # For n competing writers to take turns, each must back off for about n times the length of an attempt.
-                took_s = time.monotonic() - began_s
-                self._sleep(min(PAUSE_MAX_S, max(PAUSE_MIN_S, took_s) * count) * random())
+                self._back_off(count, began_s)
         raise SlowDown
+
+    def _back_off(self, count: int, began_s: float) -> None:
+        """Pause after a conflict in the attempt that began at `began_s`, and that followed `count` earlier ones."""
+        # For n competing writers to take turns, each must back off for about n times the length of an attempt.
+        took_s = time.monotonic() - began_s
+        self._sleep(min(PAUSE_MAX_S, max(PAUSE_MIN_S, took_s) * count) * random())
 
     def _in(self, scope: bytes) -> Transaction:
         return Transaction(self._keyspace, scope)

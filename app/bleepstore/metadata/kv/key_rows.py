@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bleepstore.domain.errors import NoSuchKey, NoSuchVersion, PreconditionFailed
 from bleepstore.domain.names import is_same_version_id, version_id_after
-from bleepstore.domain.types import NULL_VERSION, Condition, Content, Removal, Version
+from bleepstore.domain.types import NULL_VERSION, Condition, Content, Removal, Version, Versioning
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import BucketRow, dump, dump_version, load, load_version
@@ -102,13 +102,14 @@ class History:
     def add(self, version: Version, inline: bytes | None) -> None:
         """Add a version and make it the newest."""
         sequence = layout.number(version.sequence)
-        self.tx.put(self._by_sequence(version.sequence), dump_version(version))
+        value = dump_version(version)
+        self.tx.put(self._by_sequence(version.sequence), value)
         self.tx.put(self._by_id(version.version_id), dump(version.sequence))
         self.tx.put(layout.BY_SEQUENCE + sequence, self.key.encode())
         if inline is not None:
             self.tx.put(layout.INLINE + sequence, inline)
         self.tally.count_version(version, 1)
-        self._set_head(version)
+        self._set_head(version, value)
 
     def put(self, version: Version) -> None:
         """Update an existing version in place."""
@@ -135,7 +136,9 @@ class History:
             self.tx.delete(layout.INLINE + sequence)
         self.tally.count_version(version, -1)
         if self.head and version.sequence == self.head.sequence:
-            self._set_head(self._next(version.sequence))
+            # Without versioning, a key has only one version, so the scan for an older one is not needed.
+            is_versioned = self.row.bucket.versioning is not Versioning.UNVERSIONED
+            self._set_head(self._next(version.sequence) if is_versioned else None)
 
     def _next(self, sequence: int) -> Version | None:
         """Return the newest version that is older than the one numbered `sequence`, or None.
@@ -152,11 +155,12 @@ class History:
             raise Conflict
         return load_version(value, self.row.bucket.name, is_current=True)
 
-    def _set_head(self, version: Version | None) -> None:
+    def _set_head(self, version: Version | None, value: bytes | None = None) -> None:
+        """Make `version` the newest. `value` is its encoded form, if the caller has it."""
         head_tag = None if version is None else layout.MARKER if version.is_delete_marker else layout.CURRENT
         for tag in (layout.CURRENT, layout.MARKER):
             if version is not None and tag == head_tag:
-                self.tx.put(tag + self._end, dump_version(version))
+                self.tx.put(tag + self._end, value or dump_version(version))
             elif self.tx.get(tag + self._end) is not None:
                 self.tx.delete(tag + self._end)
         if self.head is not None:

@@ -24,13 +24,15 @@ Only then does the engine report the commit as rejected.
 
 from __future__ import annotations
 
+import json
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from operator import add
 
 from bleepstore.domain.types import Health
 
-BATCH_MAX = 100  # keys that one commit may check or write: the limit of DynamoDB's TransactWriteItems
+BATCH_MAX = 100  # keys that every engine accepts in one commit: the limit of DynamoDB's TransactWriteItems
 
 
 class Conflict(Exception):
@@ -52,10 +54,29 @@ class Batch:
     The field `checks` holds the commit's preconditions. It maps each key to the version token (`Entry.token`) that the
     key must still have, or to None if the key must not exist. The field `writes` maps each key to its new value, or to
     None to delete the key.
+
+    The field `additions` is empty unless the engine sets `Keyspace.adds`. It maps the key of a *counter* to the amounts
+    that the commit adds to it, as the function `added` does. Such a key is neither in `checks` nor in `writes`. An
+    addition has no precondition, so commits that add to the same counter do not conflict. Like a write, it gives the
+    key a new token.
     """
 
     checks: dict[bytes, int | str | None] = field(default_factory=dict)
     writes: dict[bytes, bytes | None] = field(default_factory=dict)
+    additions: dict[bytes, Sequence[int]] = field(default_factory=dict)
+
+    @property
+    def all_keys(self) -> set[bytes]:
+        return {*self.checks, *self.writes, *self.additions}
+
+
+def added(value: bytes | None, amounts: Sequence[int]) -> bytes | None:
+    """Return a counter's value after an addition.
+
+    The value is a JSON array of integers, such as `[2048,2,2]`. A counter that consists of zeros is not stored.
+    """
+    sums = list(amounts) if value is None else list(map(add, json.loads(value), amounts))
+    return json.dumps(sums, separators=(",", ":")).encode() if any(sums) else None
 
 
 class Keyspace(ABC):
@@ -69,6 +90,8 @@ class Keyspace(ABC):
         value_max_bytes   the maximum size of a value
         is_remote         true if the data is on a database server, as in `MetadataStore`
         reads_many        true if the engine implements `get_many`, which saves round trips
+        batch_max         the most keys that one commit may have; at least BATCH_MAX
+        adds              true if `commit` applies `Batch.additions`
     """
 
     name: str
@@ -76,6 +99,8 @@ class Keyspace(ABC):
     value_max_bytes: int
     is_remote = False
     reads_many = False
+    batch_max = BATCH_MAX
+    adds = False
 
     def prepare(self) -> None:  # noqa: B027 - most engines have nothing to do
         """Check the database server and create any tables or other shared resources.
@@ -112,7 +137,7 @@ class Keyspace(ABC):
         The preconditions must hold at the moment of the commit, including those on keys that the batch does not write.
         Snapshot isolation alone does not guarantee this.
 
-        The writes are durable on return (invariant I9 in app/DESIGN.md). A batch has at most BATCH_MAX keys.
+        The writes are durable on return (invariant I9 in app/DESIGN.md). A batch has at most `batch_max` keys.
 
         Raises: Conflict; OutcomeUnknown (metadata/base.py); MetadataTooLarge if the database has a size limit.
         """
@@ -145,6 +170,7 @@ class Transaction:
         self._batch = Batch()
         self._read: dict[bytes, bytes | None] = {}
         self._ahead: dict[bytes, Entry | None] = {}
+        self._beside: dict[bytes, Transaction] = {}
 
     def read_ahead(self, *keys: bytes) -> bool:
         """Prefetch several keys in one round trip. Return False, and do nothing, if the engine does not support that.
@@ -163,6 +189,9 @@ class Transaction:
             entry = self._ahead[key] if key in self._ahead else self._keyspace.get(self.scope, key)
             self._read[key] = entry.value if entry else None
             self._batch.checks[key] = entry.token if entry else None
+            if key in self._batch.additions:
+                self._batch.writes[key] = added(self._read[key], self._batch.additions.pop(key))
+                return self._batch.writes[key]
         return self._read[key]
 
     def put(self, key: bytes, value: bytes) -> None:
@@ -171,12 +200,33 @@ class Transaction:
     def delete(self, key: bytes) -> None:
         self._batch.writes[key] = None
 
+    def add(self, key: bytes, amounts: Sequence[int]) -> None:
+        """Add to a counter (see `added`). If the engine can add by itself, the counter is not read.
+
+        A transaction must not also `put` or `delete` the counter.
+        """
+        batch = self._batch
+        if self._keyspace.adds and key not in self._read:
+            batch.additions[key] = tuple(map(add, batch.additions[key], amounts)) if key in batch.additions else amounts
+        else:
+            batch.writes[key] = added(self.get(key), amounts)
+
+    def beside(self, scope: bytes) -> Transaction:
+        """Return a transaction that reads another scope on behalf of this one. The commit does not check its reads."""
+        if scope not in self._beside:
+            self._beside[scope] = Transaction(self._keyspace, scope)
+        return self._beside[scope]
+
+    def require_own_commit(self) -> None:
+        """Declare that the change cannot share a commit with others. Only the members of a group (overlay.py) react."""
+
     def discard_writes(self) -> None:
         """Discard the pending writes, but remember the reads.
 
         If the caller then makes new writes, their commit still checks every key that this transaction has read.
         """
         self._batch.writes.clear()
+        self._batch.additions.clear()
 
     def scan(self, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
         """Return up to `limit` committed entries with start <= key < end, without this transaction's pending writes.
@@ -190,6 +240,11 @@ class Transaction:
     @property
     def reads(self) -> Mapping[bytes, bytes | None]:
         return self._read
+
+    @property
+    def fits(self) -> bool:
+        """Whether the engine accepts this many keys in one commit."""
+        return len(self._batch.all_keys) <= self._keyspace.batch_max
 
     def still_has(self, key: bytes) -> bool:
         """Return whether a key that this transaction has read is still unchanged."""
@@ -207,5 +262,5 @@ class Transaction:
 
     def commit(self) -> None:
         """Commit the pending writes, if there are any. Raises: Conflict."""
-        if self._batch.writes:
+        if self._batch.writes or self._batch.additions:
             self._keyspace.commit(self.scope, self._batch)

@@ -43,7 +43,7 @@ from bleepstore.metadata.kv.key_rows import (
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.lifecycle import remind_of
 from bleepstore.metadata.kv.quotas import KeyedQuotas
-from bleepstore.metadata.kv.rows import UploadRow, dump_upload, load_upload
+from bleepstore.metadata.kv.rows import BucketRow, UploadRow, dump_upload, load_upload
 from bleepstore.metadata.kv.usage import counters_of
 
 READS_MAX = 100  # attempts at one lookup while concurrent writers keep changing its rows
@@ -69,10 +69,20 @@ class Objects(KeyedQuotas):
     # -- publish -------------------------------------------------------------------------------------------------
 
     def publish(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
-        return self._retried(lambda: self._publish(new, condition, op_id))
+        ahead = (*heads(new.key), *(() if self._keyspace.adds else counters_of(new)))
+        return self._retried(lambda: self._publish(*self._change_in(new.bucket, ahead), new, condition, op_id))
 
-    def _publish(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
-        tx, row = self._change_in(new.bucket, (*heads(new.key), *counters_of(new)))
+    def _publish(
+        self,
+        tx: Transaction,
+        row: BucketRow,
+        new: NewVersion,
+        condition: Condition | None,
+        op_id: str,
+        *,
+        is_registered: bool = False,
+    ) -> Published:
+        """Make one attempt at `publish`. `is_registered` means that the caller has called `_register` already."""
         history = History(tx, row, new.key)
         versioning = row.bucket.versioning
         is_enabled = versioning is Versioning.ENABLED
@@ -88,7 +98,7 @@ class Objects(KeyedQuotas):
         counts = Counter[bytes]()
         self._drop(history, old, counts)
         history.add(version, new.content.inline)
-        self._refer(version.content, row.bucket.id, counts)
+        self._refer(version.content, None if is_registered else row.bucket.id, counts)
         self._count(tx, row.bucket, counts, new.created_ms)
         self._charge(tx, row, history.tally)
         if upload and new.completes:
@@ -109,18 +119,20 @@ class Objects(KeyedQuotas):
             new.encryption, new.writer,
         )  # fmt: skip
 
-    def _refer(self, content: Content, bucket_id: int, counts: Counter[bytes]) -> None:
+    def _refer(self, content: Content, bucket_id: int | None, counts: Counter[bytes]) -> None:
         """Record that the bucket refers to a version's blob or multipart upload, and count the new reference.
 
         Each blob or upload has a list of the buckets that the garbage collector must check for references (see
-        layout.py). This method adds the bucket to that list. It also increments the entry for the blob or upload in
-        `counts`, which the caller then stores. It does nothing if the version has neither a blob nor an upload.
+        layout.py). This method adds the bucket to that list, unless `bucket_id` is None because the caller has done so.
+        It also increments the entry for the blob or upload in `counts`, which the caller then stores. It does nothing
+        if the version has neither a blob nor an upload.
 
         Raises: BlobCondemned if the garbage collector has already marked the data for deletion.
         """
         id_ = content_of(content)
         if id_ is not None:
-            self._register(id_, bucket_id)
+            if bucket_id is not None:
+                self._register(id_, bucket_id)
             counts[id_] += 1
 
     def _drop(self, history: History, old: Version | None, counts: Counter[bytes]) -> None:
@@ -203,10 +215,12 @@ class Objects(KeyedQuotas):
         return self._retried(attempt)
 
     def remove(self, removal: Removal, condition: Condition | None, op_id: str) -> Removed:
-        return self._retried(lambda: self._remove(removal, condition, op_id))
+        ahead = heads(removal.key)
+        return self._retried(lambda: self._remove(*self._change_in(removal.bucket, ahead), removal, condition, op_id))
 
-    def _remove(self, removal: Removal, condition: Condition | None, op_id: str) -> Removed:
-        tx, row = self._change_in(removal.bucket, heads(removal.key))
+    def _remove(
+        self, tx: Transaction, row: BucketRow, removal: Removal, condition: Condition | None, op_id: str
+    ) -> Removed:
         history = History(tx, row, removal.key)
         versioning = row.bucket.versioning
         is_enabled = versioning is Versioning.ENABLED

@@ -67,16 +67,12 @@ class KeyedQuotas(Counters):
 
     def user_quota(self, user_id: str) -> Quota:
         used = total(*(self._used_by(user_id, bucket_id) for bucket_id in self._buckets_of(user_id)))
-        return Quota(*self._limits(user_id), *used.limited)
+        return Quota(*_limits_of(self._in(layout.QUOTAS), user_id), *used.limited)
 
     def limit_user(self, user_id: str, limits: Limits) -> None:
         tx = self._in(layout.QUOTAS)
-        tx.put(layout.LIMITS + user_id.encode(), dump(limits))
+        tx.put(limits_key(user_id), dump(limits))
         self._retried(tx.commit)
-
-    def _limits(self, user_id: str) -> Limits:
-        value = self._value(layout.QUOTAS, layout.LIMITS + user_id.encode())
-        return NO_LIMITS if value is None else Limits(*load(value))
 
     def _charge(self, tx: Transaction, row: BucketRow, *tallies: Tally, enforces: bool = True) -> None:
         """Update the usage counters in `tx`. If `enforces` is set, first check that the quotas allow the change.
@@ -104,7 +100,7 @@ class KeyedQuotas(Counters):
             limits = quotas.limits_of(bucket)
             return limits == NO_LIMITS or quotas.admits(limits, read_counters(tx, user_id).limited, change.limited)
         self._register_writer(user_id, bucket.id)
-        limits = self._limits(user_id)
+        limits = _limits_of(tx.beside(layout.QUOTAS), user_id)
         return limits == NO_LIMITS or self._admits_for_user(tx, bucket.id, user_id, limits, change)
 
     def _admits_for_user(self, tx: Transaction, bucket_id: int, user_id: str, limits: Limits, change: Used) -> bool:
@@ -112,6 +108,7 @@ class KeyedQuotas(Counters):
 
         Raises: Conflict if the write must be retried.
         """
+        tx.require_own_commit()  # claims take several commits, and reads in other buckets
         here = read_counters(tx, user_id)
 
         def fits(elsewhere: Iterable[Used]) -> bool:
@@ -181,6 +178,15 @@ class KeyedQuotas(Counters):
             if other.claim != Claim():
                 other.tx.delete(_claim_key(user_id))
                 other.tx.commit()
+
+
+def limits_key(user_id: str) -> bytes:
+    return layout.LIMITS + user_id.encode()
+
+
+def _limits_of(tx: Transaction, user_id: str) -> Limits:
+    value = tx.get(limits_key(user_id))
+    return NO_LIMITS if value is None else Limits(*load(value))
 
 
 def _new_claim(needed: Used, limits: Limits, now_ms: int) -> Claim:

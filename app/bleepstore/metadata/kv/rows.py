@@ -33,9 +33,13 @@ from bleepstore.domain.types import (
 
 Fields = dict[str, Any]  # a JSON object; used only for the conversions in this file
 
+_encode = json.JSONEncoder(
+    separators=(",", ":"), check_circular=False
+).encode  # `json.dumps` would create one each time
+
 
 def dump(value: object) -> bytes:
-    return json.dumps(value, separators=(",", ":")).encode()
+    return _encode(value).encode()
 
 
 def load(value: bytes) -> Any:

@@ -5,7 +5,7 @@ Adding or removing a version updates the bucket's total and the counter of the u
 
 The counters are stored with the bucket's other rows, so that one commit can change a version and its counters
 atomically. To make conflicts between writers rare, each counter is split into SHARDS rows, and the object key selects
-the row to update.
+the row to update. A database that can add to a row by itself (`Keyspace.adds`) has no such conflicts.
 
 A separate index lists the buckets to which each user has written. It is stored in the "quotas" scope.
 
@@ -181,12 +181,7 @@ def read_counters(tx: Transaction, user_id: str) -> Used:
 def add_to_counters(tx: Transaction, tally: Tally) -> None:
     for user_id, change in tally.changes.items():
         if change != NOTHING:
-            row_key = _counter_key(user_id, tally.shard)
-            used = total(_load(tx.get(row_key)), change)
-            if used == NOTHING:
-                tx.delete(row_key)
-            else:
-                tx.put(row_key, dump(used))
+            tx.add(_counter_key(user_id, tally.shard), change)
 
 
 def _counter_key(user_id: str, shard: int) -> bytes:

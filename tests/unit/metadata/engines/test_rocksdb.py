@@ -76,6 +76,8 @@ def test_a_damaged_table_is_an_error_and_not_a_short_listing(crashed: Path) -> N
         assert table.name in refused.value.advice
         with pytest.raises(MetadataUnavailable):
             [keyspace.get(S, key) for key in KEYS]
+        with pytest.raises(MetadataUnavailable):
+            keyspace.get_many(S, KEYS)
 
 
 @contextmanager
@@ -109,6 +111,8 @@ def test_a_pending_sync_blocks_only_reads_of_the_keys_being_committed(
             for key in (b"changed", b"deleted"):
                 with pytest.raises(MetadataUnavailable):
                     keyspace.get(S, key)
+                with pytest.raises(MetadataUnavailable):
+                    keyspace.get_many(S, [b"other", key])
                 with pytest.raises(MetadataUnavailable):
                     keyspace.scan(S, key, key + b"\0", 10)
             monkeypatch.setattr(WAIT_MAX_S, NEVER_S)
