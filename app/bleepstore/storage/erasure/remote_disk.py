@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from bleepstore.config.model import Config
+from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disk import (
@@ -29,7 +30,7 @@ READ_MAX_S: Final = 15.0
 WORK_MAX_S: Final = 120.0  # for calls that may sync or list a directory
 PIECE_MIN_BYTES: Final = 1 << 18  # smaller writes are collected into one request
 
-DISK_ERRORS: Final = (DiskUnavailable, FragmentMissing, FragmentDamaged)
+DISK_ERRORS: Final = (FragmentMissing, FragmentDamaged)  # besides S3's errors and ValueError
 
 
 class RemoteDisks:
@@ -134,7 +135,7 @@ class _DiskChannel(Channel):
     def receive(self, timeout_s: float) -> tuple[Fields, bytes]:
         try:
             return super().receive(timeout_s)
-        except (PeerUnavailable, RemoteError) as error:
+        except (ServiceUnavailable, RemoteError) as error:
             raise DiskUnavailable(str(error)) from error
 
 

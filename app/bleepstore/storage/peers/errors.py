@@ -61,5 +61,6 @@ def rebuild(fields: dict[str, Any], expected: ErrorClasses = ()) -> Exception:
             return known[name](message)
         found = getattr(s3_errors, name, None)
         if isinstance(found, type) and issubclass(found, S3Error):
-            return found(message)
+            error: S3Error = found(message)
+            return error
     return RemoteError(message, *names[:1])
