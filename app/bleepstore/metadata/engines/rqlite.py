@@ -1,7 +1,7 @@
 """The `raft` metadata engine, which runs the SQLite engine's statements on an rqlite cluster.
 
-Binary values are sent to rqlite and read from it as hexadecimal strings. The patterns `_BINARY_PARAMETERS` and
-`_BINARY_COLUMNS` find the binary parameters and columns in a statement.
+Binary values are sent to rqlite as hexadecimal strings, and rqlite returns them in Base64. The patterns
+`_BINARY_PARAMETERS` and `_BINARY_COLUMNS` find the binary parameters and columns in a statement.
 
 A string that looks like an SQL blob literal, such as x'ab', is hex-encoded too. Otherwise rqlite would store it as a
 binary value.
@@ -11,20 +11,27 @@ from __future__ import annotations
 
 import re
 import secrets
+from base64 import b64decode
 from collections.abc import Sequence
-from functools import cache
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from bleepstore.config.kinds import ConfigError
-from bleepstore.domain.errors import InternalError
-from bleepstore.domain.types import Health
+from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.domain.types import Bucket, Health, Lookup
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.engines.rqlite_cache import RecentReads
 from bleepstore.metadata.engines.rqlite_client import Query, RqliteClient, StatementFailed
 from bleepstore.metadata.engines.rqlite_keys import recover_keys
+from bleepstore.metadata.sql import triggers
 from bleepstore.metadata.sql.constraint_errors import rejection_in
+from bleepstore.metadata.sql.execution import Request
+from bleepstore.metadata.sql.generations import COUNTERS
+from bleepstore.metadata.sql.look_ups import Wanted, look_up_all
 from bleepstore.metadata.sql.mutation import Params
+from bleepstore.metadata.sql.operations import NEWEST, Done, Invalid, Refused, Statement
 from bleepstore.metadata.sql.properties import KEEP_NOTE
-from bleepstore.metadata.sql.remote import SCHEMA, Done, Refused, RemoteSqlStore, Statement
+from bleepstore.metadata.sql.remote import BATCHED, SCHEMA, RemoteSqlStore
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.threads import in_threads
 
@@ -32,13 +39,14 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
     from bleepstore.config.metadata import Raft
 
-INLINE_MAX_BYTES: Final = 16_384  # hex encoding doubles the size in every node's log and in every response
+INLINE_MAX_BYTES: Final = 16_384  # every node stores inline bytes in its log, its database and its snapshots
 VERSION_NOTE: Final = "schema_version"
 
 # Maps values of `cluster.read_consistency` to rqlite's read levels. These values read from the leader. With any other
 # value, the nearest node serves the read.
 _LEADER_LEVELS: Final = {"leader": "weak", "linearizable": "linearizable", "strong": "strong"}
-_NEWEST: Final = "SELECT max(number) FROM operations"
+_CACHED_LEVELS: Final = ("bounded", "eventual")
+_VIEWS: Final = f"SELECT name FROM sqlite_master WHERE type = 'view' AND name GLOB '{triggers.PREFIX}*'"  # noqa: S608
 
 _NAMES: Final = re.compile(r":([a-z_]+)")
 _BINARY_PARAMETERS: Final = re.compile(r":(inline|payload)\b")
@@ -47,16 +55,20 @@ _LIKE_BYTES: Final = re.compile(r"\s*[xX]'")
 _RETURNING: Final = re.compile(r"\sRETURNING [\w, ]+\s*$")
 
 
-@in_threads()
+@in_threads(except_for=BATCHED)
 class RqliteStore(RemoteSqlStore):
     name = "raft"
     shared = True
     is_remote = True
     backup_advice = "Use rqlite's own backups."
 
-    def __init__(self, client: RqliteClient, consistency: str = "linearizable") -> None:
-        """Use `client` to reach the cluster. `consistency` is the value of the setting `cluster.read_consistency`."""
+    def __init__(self, client: RqliteClient, consistency: str = "linearizable", *, cache_max_bytes: int = 0) -> None:
+        """Use `client` to reach the cluster. `consistency` is the value of the setting `cluster.read_consistency`.
+
+        If that is `bounded` or `eventual`, each process caches up to `cache_max_bytes` of buckets and small objects.
+        """
         super().__init__()
+        self._recent = RecentReads(cache_max_bytes) if consistency in _CACHED_LEVELS else None
         self._consistency = consistency
         self.inline_max_bytes = INLINE_MAX_BYTES
         self._client = client
@@ -64,7 +76,8 @@ class RqliteStore(RemoteSqlStore):
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
-        return cls(client_of(config.metadata.raft), config.cluster.read_consistency)
+        client = client_of(config.metadata.raft)
+        return cls(client, config.cluster.read_consistency, cache_max_bytes=config.storage.cache_max_bytes)
 
     def migrate(self) -> None:
         """Create or upgrade the schema.
@@ -84,12 +97,16 @@ class RqliteStore(RemoteSqlStore):
         try:
             if version < SCHEMA_VERSION:
                 self._upgrade(version)
+            if not {view.name for view in triggers.ALL_VIEWS} <= set(self._views()):
+                self._writer.create_views()
             recover_keys(self._client)
-        except (StatementFailed, OutcomeUnknown) as error:
+        except (StatementFailed, Invalid, OutcomeUnknown) as error:
             raise MetadataUnavailable(f"rqlite cannot prepare the tables: {error}") from None
 
     def _upgrade(self, version: int) -> None:
-        migrations = [statement for migration in MIGRATIONS[version:] for statement in migration]
+        # SQLite cannot rename or replace a table that the trigger of a view refers to.
+        migrations = [f"DROP VIEW IF EXISTS {name}" for name in self._views()]
+        migrations += [statement for migration in MIGRATIONS[version:] for statement in migration]
         if version == 0:
             migrations += SCHEMA
         set_property = (
@@ -103,11 +120,14 @@ class RqliteStore(RemoteSqlStore):
             ]
         )
 
+    def _views(self) -> list[str]:
+        return [name for (name,) in self._client.query(_VIEWS, {})]
+
     def open(self) -> None:
         """Do nothing, because connections are opened on demand."""
 
     def close(self) -> None:
-        self._watched.stop()
+        super().close()
         self._client.close()
 
     def check(self) -> Health:
@@ -117,19 +137,49 @@ class RqliteStore(RemoteSqlStore):
     def trouble(self) -> str:
         return self._trouble
 
-    def query(self, sql: str, named: Params) -> list[Any]:
-        return _rows(sql, self._client.query(*_bound(_hex_columns(sql), named)))
+    def bucket(self, name: str) -> Bucket:
+        if self._recent is None:
+            return super().bucket(name)
+        return self._recent.bucket(name, self._reader.batcher.call)
 
-    def read(self, sql: str, named: Params) -> list[Any]:
+    def look_up(self, bucket: str, key: str, version_id: str | None = None, *, inline: bool = False) -> Lookup:
+        if self._recent is None or version_id is not None:
+            return super().look_up(bucket, key, version_id, inline=inline)
+        return self._recent.look_up(bucket, key, inline, self._reader.batcher.call)
+
+    def known(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
+        return None if self._recent is None else self._recent.known(bucket, key, inline)
+
+    def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | NoSuchBucket]:
+        last_write = 0 if self._recent is None else max(map(self._recent.last_write, wanted))
+        return look_up_all(partial(self.read, last_write=last_write), wanted)
+
+    def _after_write(self, request: Request) -> None:
+        # A rejected write counts too, because its caller may have relied on a stale entry and will read again.
+        if self._recent is not None:
+            for member in request.members or (request,):
+                counter = member.counter()
+                if counter is not None and counter < COUNTERS:
+                    self._recent.note_write(counter, self.newest)
+
+    def query(self, sql: str, named: Params) -> list[Any]:
+        return _rows(sql, self._client.query(*_bound(sql, named)))
+
+    def read(self, sql: str, named: Params, last_write: int = 0) -> list[Any]:
+        """Like the inherited method, but prefer the leader to a node that lacks the operation number `last_write`."""
         level = _LEADER_LEVELS.get(self._consistency)
         if level is not None:
-            return _rows(sql, self._client.query(*_bound(_hex_columns(sql), named), level))
+            return _rows(sql, self._client.query(*_bound(sql, named), level))
+        if self._consistency == "session":
+            last_write = self.newest
         # The node reads the latest operation number first, so the rows are at least as new as that operation.
-        found = self._client.query_nearby(
-            [(_NEWEST, {}), _bound(_hex_columns(sql), named)], is_fresh=self._consistency == "bounded"
-        )
-        if found is None or (self._consistency == "session" and (found[0][0][0] or 0) < self.newest):
-            return self.query(sql, named)
+        found = self._client.query_nearby([(NEWEST, {}), _bound(sql, named)], is_fresh=self._consistency == "bounded")
+        if found is None or (found[0][0][0] or 0) < last_write:
+            try:
+                return self.query(sql, named)
+            except MetadataUnavailable:
+                if found is None or self._consistency == "session":
+                    raise
         return _rows(sql, found[1])
 
     def transact(self, statements: Sequence[Statement]) -> Sequence[Any]:
@@ -145,10 +195,10 @@ class RqliteStore(RemoteSqlStore):
                 raise OutcomeUnknown from failure
             name = rejection_in(message)
             if name is None:
-                raise InternalError(f"rqlite rejected a statement: {message}") from None
+                raise Invalid(f"rqlite rejected a statement: {message}") from None
             raise Refused(name) from None
-        row: Sequence[Any] = results[-1]["values"][0]
-        return row
+        rows: Sequence[Any] = results[-1].get("values", ())
+        return rows
 
     def verify(self) -> Sequence[str]:
         from bleepstore.metadata.sql import verify
@@ -175,9 +225,9 @@ def client_of(settings: Raft) -> RqliteClient:
 
 
 def _rows(sql: str, found: list[Any]) -> list[Any]:
-    if _hex_columns(sql) != sql:  # a binary column is always the last one
+    if _has_binary_column(sql):  # a binary column is always the last one
         for row in found:
-            row[-1] = None if row[-1] is None else bytes.fromhex(row[-1])
+            row[-1] = None if row[-1] is None else b64decode(row[-1])
     return [tuple(row) for row in found]
 
 
@@ -190,13 +240,14 @@ def _bound(sql: str, named: Params) -> Query:
     """Return a statement with its parameters, ready to send to rqlite. Unused parameters are dropped.
 
     rqlite would corrupt two kinds of value: `bytes` values, and strings that look like an SQL blob literal (x'…').
-    These values are sent hex-encoded, and the statement is rewritten to decode them.
+    These values are sent hex-encoded, and the statement is rewritten to decode them. The exception is the parameter
+    `packed`, which is never empty. It is sent as a blob literal, which takes half the space in the Raft log.
     """
     used, sql = _names(sql), _unhex_parameters(sql)
     sent = {name: value for name, value in named.items() if name in used}
     for name, value in sent.items():
         if isinstance(value, bytes):
-            sent[name] = value.hex()
+            sent[name] = f"x'{value.hex()}'" if name == "packed" else value.hex()
         elif isinstance(value, str) and _LIKE_BYTES.match(value):
             sent[name] = value.encode().hex()
             sql = re.sub(rf":{name}\b", r"CAST(unhex(\g<0>) AS TEXT)", sql)
@@ -219,8 +270,8 @@ def _unhex_parameters(sql: str) -> str:
 
 
 @cache
-def _hex_columns(sql: str) -> str:
-    return _BINARY_COLUMNS.sub(r"hex(\g<0>)", sql)
+def _has_binary_column(sql: str) -> bool:
+    return _BINARY_COLUMNS.search(sql) is not None
 
 
 __all__ = ["RqliteStore", "client_of"]

@@ -7,6 +7,7 @@ from typing import Any, Protocol
 
 import apsw
 
+from bleepstore.domain import quotas
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.domain.types import Condition, NewVersion, Published, Removal, Removed
 from bleepstore.metadata.sql import objects, params as values
@@ -113,6 +114,11 @@ class PublishRequest(Request):
         # Compute the columns in the caller's thread, so that the writer holds the write lock only briefly.
         is_simple = condition is None and content.manifest is None and new.lock is None
         self._columns = values.columns_of(new) if is_simple else None
+
+    @property
+    def is_simple_by_root(self) -> bool:
+        """Whether root writes inline bytes or one blob, without a condition and without Object Lock."""
+        return self._columns is not None and quotas.counted(self._new.writer, self._new.owner_id) is None
 
     def execute_simple(self, writer: SimpleWrites) -> object | None:
         return None if self._columns is None else writer.publish(self._new, self._columns, self.op_id)

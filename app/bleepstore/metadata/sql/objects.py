@@ -148,7 +148,7 @@ def _publish_plan(extra: str) -> str:
 
 
 _COUNT: Final = (*COUNT_PUBLISHED, *COUNT_OLD_ROWS, COUNT_NEW_VERSION)
-_INSERT: Final = Step(
+INSERT_VERSION: Final = Step(
     """
     INSERT INTO versions (sequence, bucket_id, key, version_id, is_current, is_marker, owner_id, modified_ms, size_bytes,
         etag, is_inline, blob, upload_id, runs, attributes, tags, acl,
@@ -159,7 +159,7 @@ _INSERT: Final = Step(
     FROM plan
     """
 )
-_INSERT_BYTES: Final = Step("INSERT INTO inline_data (sequence, bytes) SELECT sequence, :inline FROM plan")
+INSERT_BYTES: Final = Step("INSERT INTO inline_data (sequence, bytes) SELECT sequence, :inline FROM plan")
 
 _COMPLETE: Final = (
     Step(
@@ -197,14 +197,14 @@ _STALE: Final = """
 PUBLISH_INLINE: Final = Mutation(
     "publish",
     _publish_plan(""),
-    (*_COUNT, *DROP_DOOMED, _INSERT, _INSERT_BYTES),
+    (*_COUNT, *DROP_DOOMED, INSERT_VERSION, INSERT_BYTES),
     recall=PUBLISHED_BEFORE,
     grows=True,
 )
 PUBLISH_BLOB: Final = Mutation(
     "publish",
     _publish_plan("WHEN EXISTS (SELECT 1 FROM condemned WHERE blob = :blob) THEN 'blob_condemned'"),
-    (*_COUNT, *DROP_DOOMED, _INSERT),
+    (*_COUNT, *DROP_DOOMED, INSERT_VERSION),
     recall=PUBLISHED_BEFORE,
     grows=True,
 )
@@ -216,14 +216,14 @@ PUBLISH_MANIFEST: Final = Mutation(
         WHEN NOT EXISTS (SELECT 1 FROM uploads WHERE upload_id = :upload_id AND state = 'completed')
         THEN 'blob_condemned'
     """),
-    (*_COUNT, *DROP_DOOMED, _INSERT),
+    (*_COUNT, *DROP_DOOMED, INSERT_VERSION),
     recall=PUBLISHED_BEFORE,
     grows=True,
 )
 PUBLISH_UPLOAD: Final = Mutation(
     "publish",
     _publish_plan(_NO_OPEN_UPLOAD + _STALE),
-    (*_COUNT, *DROP_DOOMED, _INSERT, *_COMPLETE),
+    (*_COUNT, *DROP_DOOMED, INSERT_VERSION, *_COMPLETE),
     recall=PUBLISHED_BEFORE,
     grows=True,
 )

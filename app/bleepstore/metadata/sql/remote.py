@@ -1,6 +1,7 @@
 """The base class for SQL engines that run as a separate server, such as rqlite.
 
-Each write request becomes a list of statements, which the server runs in one transaction:
+Puts, deletes and uploaded parts are committed in groups (group_commit.py), and look-ups are read in batches
+(look_ups.py). Any other write request becomes a list of statements, which the server runs in one transaction:
 
  1. Insert a row with the request's operation id into the `operations` table. This fails if the request has already run.
  2. Check the request's preconditions and change the data (see mutation.py).
@@ -18,55 +19,43 @@ import secrets
 from abc import abstractmethod
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
-from typing import Any, Final, NamedTuple, TypeVar
+from itertools import groupby
+from threading import Lock
+from typing import Any, Final, TypeVar
 
 from bleepstore import runtime
 from bleepstore.domain.errors import ConditionalRequestConflict, NoSuchBucket, S3Error
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.metadata.base import after_commit
+from bleepstore.metadata.batching import Batcher
 from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.metadata.polled_generation import PolledGeneration
-from bleepstore.metadata.sql import rows
-from bleepstore.metadata.sql.changes import TRIM
+from bleepstore.metadata.sql import operations
 from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, s3_error
-from bleepstore.metadata.sql.execution import Batch, Request
+from bleepstore.metadata.sql.execution import Batch, RemoveRequest, Request
+from bleepstore.metadata.sql.group_commit import GroupWriter, attempt
 from bleepstore.metadata.sql.identities import EditIdentity
-from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Mutation, Outcome, Params, PlanRow, Step
+from bleepstore.metadata.sql.look_ups import Wanted, look_up_all
+from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Mutation, Outcome, Params, Step
+from bleepstore.metadata.sql.operations import Done, Refused, Statement
 from bleepstore.metadata.sql.params import Named
-from bleepstore.metadata.sql.rows import BUCKET_COLUMNS, VERSION_COLUMNS, VERSION_WIDTH, newest_of
 from bleepstore.metadata.sql.store import SqlStore
+from bleepstore.metadata.threads import THREADS_MAX, WAIT_MAX_S
 
-CONCURRENT_MAX: Final = 16  # requests that one `submit_all` call runs concurrently
-OPERATIONS_KEPT_MS: Final = 24 * 3_600_000  # how long a retried request is recognised
+# These methods of `MetadataStore` wait for a batch, and so need no thread of their own.
+BATCHED: Final = ("bucket", "look_up", "publish", "put_part", "remove")
 _FORGOTTEN_MAX: Final = 20  # each request deletes up to this many expired operations, and as many change log rows
 
 R = TypeVar("R")
 
-SCHEMA: Final = (
-    """
-    CREATE TABLE operations (
-        number INTEGER PRIMARY KEY AUTOINCREMENT,
-        op_id TEXT NOT NULL UNIQUE,
-        found TEXT,
-        answer TEXT,
-        committed_ms INTEGER NOT NULL
-    )
-    """,
-    "CREATE INDEX operations_by_age ON operations (committed_ms)",
-    "INSERT INTO notes (name, body) VALUES ('identities', '0')",
-)
+SCHEMA: Final = (*operations.CREATE, "INSERT INTO notes (name, body) VALUES ('identities', '0')")
 
-_MARK: Final = "INSERT INTO operations (op_id, committed_ms) VALUES (:op_id, :committed_ms)"
 _PLAN_ROW: Final = f"(SELECT json_array({', '.join(COLUMNS)}) FROM plan)"  # noqa: S608 - constants
 _KEEP_FOUND: Final = f"""
 UPDATE operations SET found = json_insert(COALESCE(found, '[]'), '$[#]', json({_PLAN_ROW})) WHERE op_id = :op_id
 """  # noqa: S608 - constants
 # The result is read with UPDATE ... RETURNING, because rqlite returns rows only for simple statements.
 _TELL: Final = "UPDATE operations SET committed_ms = :committed_ms WHERE op_id = :op_id RETURNING found, answer, number"
-_FORGET: Final = f"""
-DELETE FROM operations WHERE op_id IN (SELECT op_id FROM operations
-    WHERE committed_ms < :committed_ms - {OPERATIONS_KEPT_MS} ORDER BY committed_ms LIMIT {_FORGOTTEN_MAX})
-"""  # noqa: S608 - constants
 _DONE: Final = "SELECT found, answer, number FROM operations WHERE op_id = :op_id"
 _LOG: Final = f"{LOG_CHANGE} WHERE EXISTS (SELECT 1 FROM consumers)"  # noqa: S608 - constants
 _READ_IDENTITIES: Final = "SELECT body FROM notes WHERE name = 'identities'"
@@ -74,95 +63,36 @@ _COUNT_IDENTITIES: Final = Mutation(
     "", None, (Step("UPDATE notes SET body = CAST(body AS INTEGER) + 1 WHERE name = 'identities'"),)
 )
 
-_DOCUMENTS: Final = "(SELECT json_group_object(kind, body) FROM bucket_documents WHERE bucket_id = bucket.id)"
-_READ_BUCKET: Final = f"SELECT {BUCKET_COLUMNS}, {_DOCUMENTS} FROM buckets AS bucket WHERE bucket.name = :bucket"  # noqa: S608
-_NAMED: Final = """
-COALESCE((SELECT sequence FROM versions WHERE bucket_id = bucket.id AND key = :key AND version_id = :version_id
-          AND NOT is_current),
-    (SELECT sequence FROM versions WHERE bucket_id = bucket.id AND key = :key AND version_id = :version_id AND is_current))
-"""
-
-
-def _look_up_sql(sequence: str, *, inline: bool) -> str:
-    data = "(SELECT bytes FROM inline_data WHERE inline_data.sequence = version.sequence)" if inline else "NULL"
-    return (
-        f"SELECT {BUCKET_COLUMNS}, {_DOCUMENTS}, {VERSION_COLUMNS}, {data} FROM buckets AS bucket "  # noqa: S608 - constants
-        f"LEFT JOIN versions AS version ON version.sequence = {sequence} WHERE bucket.name = :bucket"
-    )
-
-
-_LOOK_UP: Final = {
-    (is_named, inline): _look_up_sql(_NAMED if is_named else newest_of("bucket.id", ":key"), inline=inline)
-    for is_named in (False, True)
-    for inline in (False, True)
-}
-
-
-class Statement(NamedTuple):
-    sql: str
-    named: Params
-
-
-class Refused(Exception):
-    """Raised when a write's precondition fails. The transaction is rejected, and nothing changes.
-
-    Each precondition is enforced by a named CHECK constraint (see mutation.py). The attribute `name` is the name of the
-    violated constraint.
-    """
-
-    def __init__(self, name: str) -> None:
-        super().__init__(name)
-        self.name = name
-
-
-class Done(Exception):
-    """Raised when a write request is a retry, and an earlier attempt with the same operation id has committed."""
-
-
 Query = Callable[[str, Params], list[Any]]
 
 
 class RemoteReader:
     """Reads metadata from a remote SQL server. It implements the `Reads` protocol.
 
-    The constructor takes two functions that run SQL: the methods `query` and `read` of a `RemoteSqlStore`.
+    The constructor takes the methods `query`, `read` and `look_up_all` of a `RemoteSqlStore`.
     """
 
-    def __init__(self, query: Query, read: Query) -> None:
+    def __init__(
+        self, query: Query, read: Query, look_up: Callable[[list[Wanted]], Sequence[Lookup | NoSuchBucket]]
+    ) -> None:
         self.rows = query
         self.scan_rows = self.listed_rows = read
+        self.batcher: Batcher[Wanted, Lookup] = Batcher("metadata-reader", look_up, lingers=True)
 
     def scan(self, function: Callable[..., R], *args: Any) -> R:
         return function(self.rows, *args)
 
     def bucket(self, name: str) -> Bucket:
-        found = self.scan_rows(_READ_BUCKET, {"bucket": name})
-        if not found:
-            raise NoSuchBucket(BucketName=name)
-        return _bucket(found[0])
+        return self.batcher.call(Wanted(name)).bucket
 
     def look_up(self, bucket: str, key: str, version_id: str | None, inline: bool) -> Lookup:
-        named = {"bucket": bucket, "key": key} | ({} if version_id is None else {"version_id": version_id})
-        found = self.scan_rows(_LOOK_UP[version_id is not None, inline], named)
-        if not found:
-            raise NoSuchBucket(BucketName=bucket)
-        row = found[0]
-        version = row[_BUCKET_WIDTH + 1 : _BUCKET_WIDTH + 1 + VERSION_WIDTH]
-        return Lookup(_bucket(row), None if version[0] is None else rows.version(bucket, key, version, row[-1]))
-
-
-_BUCKET_WIDTH: Final = BUCKET_COLUMNS.count(",") + 1
-
-
-def _bucket(row: Sequence[Any]) -> Bucket:
-    documents = {} if row[_BUCKET_WIDTH] is None else json.loads(row[_BUCKET_WIDTH])
-    return rows.bucket(row[:_BUCKET_WIDTH], documents)
+        return self.batcher.call(Wanted(bucket, key, version_id, inline))
 
 
 class RemoteSqlStore(SqlStore):
     """A metadata store on an SQL server. A subclass implements the methods `query` and `transact`.
 
-    All methods may block, so they run in native threads (metadata/threads.py).
+    All methods other than those in BATCHED may block, so they must run in native threads (metadata/threads.py).
 
     Each committed write gets a sequence number in the `operations` table. The attribute `newest` is the sequence number
     of this process's latest write. A subclass can use `newest` to detect a replica that does not have that write yet.
@@ -170,12 +100,20 @@ class RemoteSqlStore(SqlStore):
 
     def __init__(self) -> None:
         self.newest = 0
-        self._reader = RemoteReader(self.query, self.read)
+        self._newest_lock = Lock()
+        self._reader = RemoteReader(self.query, self.read, self.look_up_all)
+        self._writer = GroupWriter(self)
+        self._threads = runtime.Threads(THREADS_MAX, WAIT_MAX_S)  # for BATCHED methods that cannot join a batch
         self._watched = PolledGeneration(lambda: int(self.query(_READ_IDENTITIES, {})[0][0]))
 
     @property
     def _opened(self) -> RemoteReader:
         return self._reader
+
+    def close(self) -> None:
+        self._watched.stop()
+        self._writer.stop()
+        self._reader.batcher.stop()
 
     @abstractmethod
     def query(self, sql: str, named: Params) -> list[Any]:
@@ -188,47 +126,85 @@ class RemoteSqlStore(SqlStore):
         """
         return self.query(sql, named)
 
+    def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | NoSuchBucket]:
+        return look_up_all(self.read, wanted)
+
     @abstractmethod
     def transact(self, statements: Sequence[Statement]) -> Sequence[Any]:
-        """Run the statements in one transaction, and return the single row that the last statement produces.
+        """Run the statements in one transaction, and return the rows that the last statement produces.
 
         Raises:
 
         * Refused if a CHECK constraint rejected the transaction.
         * Done if an earlier attempt at the same request has already committed.
+        * Invalid if the server rejected a statement for another reason.
         * MetadataUnavailable if the transaction failed and nothing was changed.
         * OutcomeUnknown if the transaction may or may not have committed.
         """
 
     def submit(self, request: Request) -> Outcome:
-        """Run a write request in one transaction, and return its outcome.
+        """Commit a write request, and return its outcome.
 
-        Raises: MetadataUnavailable, OutcomeUnknown, or the S3 error that corresponds to a failed precondition.
+        Raises: SlowDown, MetadataUnavailable, OutcomeUnknown, or the S3 error for a failed precondition.
         """
-        op_id = request.op_id or secrets.token_hex(16)
+        request.op_id = request.op_id or secrets.token_hex(16)
+        view = self._writer.view_of(request)
         try:
-            found, result, number = self.transact(list(self._statements(request, op_id)))
-        except Refused as refused:
-            if refused.name not in (REPEATED, NOTHING_TO_DO):
-                raise s3_error(refused.name) from None
-            recall = request.mutation.recall
-            with after_commit():
-                return Outcome(None, [] if recall is None else self.query(recall, request.params), refused.name)
-        except Done:
-            with after_commit():
-                found, result, number = self.query(_DONE, {"op_id": op_id})[0]
-        self.newest = max(self.newest, number)
-        plans = [PlanRow._make(row) for row in json.loads(found or "[]")]
-        return Outcome(plans[-1] if plans else None, plans if request.members else _result_rows(result))
+            if view is None:
+                return self._explained(request, self._threads.offload(self.commit_alone, request))
+            return self._explained(request, self._writer.commit(request, view))
+        finally:
+            self._after_write(request)
 
     def submit_all(self, requests: Sequence[Request]) -> Sequence[Any]:
-        def attempt(request: Request) -> Outcome | S3Error:
-            try:
-                return self.submit(request)
-            except S3Error as error:
-                return error
+        results: list[Outcome | S3Error] = []
+        for view, same in groupby(requests, self._writer.view_of):
+            run = list(same)
+            if view is None:
+                results += [attempt(self.submit, request) for request in run]
+                continue
+            for request in run:
+                request.op_id = request.op_id or secrets.token_hex(16)
+            outcomes = self._writer.commit_all(run, view)
+            for request in run:
+                self._after_write(request)
+            results += [attempt(self._explained, *each) for each in zip(run, outcomes, strict=True)]
+        return results
 
-        return runtime.gather([lambda request=request: attempt(request) for request in requests], CONCURRENT_MAX)  # type: ignore[misc]
+    def commit_alone(self, request: Request) -> Outcome:
+        """Run a write request in a transaction of its own. If it is rejected, the outcome has only the reason."""
+        try:
+            ((found, result, number),) = self.transact(list(self._statements(request)))
+        except Refused as refused:
+            return Outcome(None, (), refused.name)
+        except Done:
+            with after_commit():
+                found, result, number = self.query(_DONE, {"op_id": request.op_id})[0]
+        self.note_commit(number)
+        plans = operations.plan_rows(found)
+        return Outcome(plans[-1] if plans else None, plans if request.members else _result_rows(result))
+
+    def note_commit(self, number: int) -> None:
+        with self._newest_lock:
+            self.newest = max(self.newest, number)
+
+    def _after_write(self, request: Request) -> None:
+        """Called after every write request, whatever its outcome, before the caller learns the outcome."""
+
+    def _explained(self, request: Request, outcome: Outcome | BaseException) -> Outcome:
+        """Return an outcome as `SqlWrites` expects it. Raises: the S3 error for a failed precondition."""
+        if isinstance(outcome, BaseException):
+            raise outcome
+        rejection, recall = outcome.rejection, request.mutation.recall
+        if rejection is None:
+            return outcome
+        if rejection not in (REPEATED, NOTHING_TO_DO):
+            raise s3_error(rejection)
+        if rejection == NOTHING_TO_DO and outcome.found is not None and isinstance(request, RemoveRequest):
+            return Outcome(None, [(outcome.found.versioning, None)], rejection)  # what `recall` would return
+        with after_commit():
+            rows = [] if recall is None else self._threads.offload(self.query, recall, request.params)
+        return Outcome(None, rows, rejection)
 
     def change_identities(self, edits: Sequence[IdentityEdit]) -> bool:
         requests = [*(EditIdentity(edit) for edit in edits), Request(_COUNT_IDENTITIES, {})]
@@ -244,11 +220,11 @@ class RemoteSqlStore(SqlStore):
             return False
         return True
 
-    def _statements(self, request: Request, op_id: str) -> Iterator[Statement]:
-        of_operation: Named = {"op_id": op_id, "committed_ms": runtime.now_ms()}
-        yield Statement(_FORGET, of_operation)
-        yield Statement(TRIM, {"limit": _FORGOTTEN_MAX})
-        yield Statement(_MARK, of_operation)
+    def _statements(self, request: Request) -> Iterator[Statement]:
+        op_id, now_ms = request.op_id, runtime.now_ms()
+        of_operation: Named = {"op_id": op_id, "committed_ms": now_ms}
+        yield from operations.housekeeping(now_ms, _FORGOTTEN_MAX)
+        yield Statement(operations.MARK, of_operation)
         for member in request.members or (request,):
             mutation, named = member.mutation, member.params
             if mutation.plan is not None:

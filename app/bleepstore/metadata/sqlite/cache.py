@@ -10,14 +10,20 @@ just before the database was read. The entry is valid only while the counters st
 from __future__ import annotations
 
 from collections import OrderedDict
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from bleepstore.domain.types import Bucket, Lookup
-from bleepstore.metadata.sql.generations import GenerationCounters, counter_of_bucket, counter_of_key
+from bleepstore.metadata.sql.generations import counter_of_bucket, counter_of_key
 
 ENTRY_BYTES: Final = 2_048  # approximate size of an entry without the object's bytes
 BUCKETS_MAX: Final = 1_024
 SHARE_MAX: Final = 16  # an entry may take at most a sixteenth of the cache
+
+
+class Generations(Protocol):
+    """The shared counters, such as those of `GenerationCounters`."""
+
+    values: memoryview
 
 
 class _Entry(NamedTuple):
@@ -44,7 +50,7 @@ class Stamp(NamedTuple):
 class PointCache:
     """One process's cache of buckets and current object versions. Only one thread may use it."""
 
-    def __init__(self, generations: GenerationCounters, max_bytes: int) -> None:
+    def __init__(self, generations: Generations, max_bytes: int) -> None:
         self._values = generations.values
         self._max_bytes = max_bytes
         self._entries: OrderedDict[tuple[str, str], _Entry] = OrderedDict()

@@ -1,0 +1,75 @@
+"""Looks up many buckets and object versions on an SQL server with one statement, and so in one snapshot."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from functools import cache
+from typing import Any, NamedTuple
+
+from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.domain.types import Bucket, Lookup
+from bleepstore.metadata.sql import rows
+from bleepstore.metadata.sql.mutation import Params
+from bleepstore.metadata.sql.rows import BUCKET_COLUMNS, VERSION_COLUMNS, newest_of
+
+
+class Wanted(NamedTuple):
+    """The arguments of `MetadataStore.look_up`. If `key` is None, only the bucket is wanted."""
+
+    bucket: str
+    key: str | None = None
+    version_id: str | None = None
+    inline: bool = False
+
+
+def look_up_all(read: Callable[[str, Params], list[Any]], wanted: Sequence[Wanted]) -> list[Lookup | NoSuchBucket]:
+    """Return the result of each look-up. `read` runs the statement."""
+    distinct = list(dict.fromkeys(wanted))
+    # A bucket's documents can be large, so only one row for each bucket includes them.
+    carriers = {each.bucket: each for each in distinct}
+    sql = _statement(
+        any(each.key is not None for each in distinct), any(each.version_id is not None for each in distinct)
+    )
+    found = read(sql, {"wanted": json.dumps([(*each, carriers[each.bucket] is each) for each in distinct])})
+    buckets = {distinct[row[0]].bucket: _bucket(row[1]) for row in found if row[1] is not None}
+    results: dict[Wanted, Lookup] = {}
+    for position, _, columns, inline in found:
+        bucket, key, _, _ = each = distinct[position]
+        version = None if columns is None or key is None else rows.version(bucket, key, json.loads(columns), inline)
+        results[each] = Lookup(buckets[bucket], version)
+    return [results.get(each) or NoSuchBucket(BucketName=each.bucket) for each in wanted]
+
+
+def _bucket(text: str) -> Bucket:
+    *columns, documents = json.loads(text)
+    return rows.bucket(columns, documents)
+
+
+@cache
+def _statement(has_keys: bool, has_version_ids: bool) -> str:
+    """Return the shortest statement that serves a batch, because the server compiles it for every batch.
+
+    A row has the position of the look-up, the bucket and the version as JSON, and the inline bytes. rqlite is slow to
+    encode a row with many columns. There is no row if the bucket does not exist.
+    """
+    documents = "json((SELECT json_group_object(kind, body) FROM bucket_documents WHERE bucket_id = bucket.id))"
+    select = f"SELECT wanted.key, iif(value->>4, json_array({BUCKET_COLUMNS}, {documents}), NULL)"
+    buckets = "FROM json_each(:wanted) AS wanted CROSS JOIN buckets AS bucket ON bucket.name = value->>0"
+    if not has_keys:
+        return f"{select}, NULL, NULL {buckets}"
+    sequence = newest_of("bucket.id", "value->>1")
+    if has_version_ids:
+        sequence = f"""
+        CASE WHEN value->>2 IS NULL THEN {sequence} ELSE COALESCE(
+            (SELECT sequence FROM versions WHERE bucket_id = bucket.id AND key = value->>1 AND version_id = value->>2
+             AND NOT is_current),
+            (SELECT sequence FROM versions WHERE sequence = {sequence} AND version_id = value->>2)) END
+        """  # noqa: S608 - constants
+    return " ".join(
+        f"""
+        {select}, iif(version.sequence IS NULL, NULL, json_array({VERSION_COLUMNS})), data.bytes {buckets}
+        LEFT JOIN versions AS version ON version.sequence = {sequence}
+        LEFT JOIN inline_data AS data ON value->>3 AND data.sequence = version.sequence
+        """.split()
+    )

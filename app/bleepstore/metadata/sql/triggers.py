@@ -1,0 +1,148 @@
+"""Turns a mutation into a view whose trigger runs the mutation for each row that is inserted into the view.
+
+rqlite compiles every statement of a commit anew, on every node, and that costs far more than running it. One INSERT
+into such a view compiles a mutation once for a whole group of writes (group_commit.py).
+
+For each row, the trigger does the following:
+
+ 1. It runs the plan and the quota checks. It prefixes a reason for rejection with "!", so that no CHECK constraint
+    aborts the group.
+ 2. It records the plan row and that reason in the table `operations`.
+ 3. If the write is rejected, it gives back the sequence number and skips to the next row.
+ 4. It runs the remaining steps, and appends to the change log.
+
+A view is named after a hash of its SQL. Servers of different releases therefore never run each other's triggers, and
+the views are not part of the schema's version.
+"""
+
+from __future__ import annotations
+
+import re
+from hashlib import sha256
+from itertools import takewhile
+from typing import Final
+
+from bleepstore.metadata.sql import objects, uploads
+from bleepstore.metadata.sql.mutation import BUCKET, COLUMNS, LOG_CHANGE, Mutation, Step, plan
+from bleepstore.metadata.sql.schema import HIDDEN, ROOT_ID
+from bleepstore.metadata.sql.usage import COUNT_NEW_VERSION, COUNT_OLD_ROWS
+
+PREFIX: Final = "group_"  # of the name of every view
+REJECTED: Final = "!"
+# The reasons for which SIMPLE_PUBLISH leaves a write to PUBLISH.
+BUCKET_NOT_SIMPLE: Final = "bucket_not_simple"
+NOT_SIMPLE: Final = "not_simple"
+
+_PARAMETER: Final = re.compile(r":([a-z_]+)")
+_CHECK: Final = re.compile(r"\s*UPDATE plan SET refusal = '(\w+)' WHERE ")
+_PREFIXED_CHECK: Final = rf"UPDATE plan SET refusal = '{REJECTED}\1' WHERE refusal IS NULL AND "  # noqa: S608
+_RECORD: Final = f"""
+INSERT INTO operations (op_id, committed_ms, found, answer)
+SELECT iif(refusal IS NULL, :op_id, :group_id || :op_id), :committed_ms, json_array(json_array({", ".join(COLUMNS)})),
+    refusal FROM plan
+"""  # noqa: S608 - constants
+_SKIP_IF_REJECTED: Final = (
+    "UPDATE plan SET sequence = sequence - 1 WHERE refusal IS NOT NULL",
+    "SELECT RAISE(IGNORE) FROM plan WHERE refusal IS NOT NULL",
+)
+_OF_GROUP: Final = ("group_id", "committed_ms")
+
+
+class View:
+    """The view and the trigger for one mutation, which must have a plan and no `result`.
+
+    The statement `insert` takes these parameters:
+
+    rows                      A JSON array with an array for each write. That holds the values of `parameters`, followed
+                              by the position and the length of the write's inline bytes in `packed`, if it has any.
+    packed                    The inline bytes of all the writes. Positions start at 1.
+    group_id, committed_ms    The same for all the writes.
+    """
+
+    def __init__(self, mutation: Mutation) -> None:
+        body = " ".join("; ".join(_statements(mutation)).split())
+        names = set(_PARAMETER.findall(body))
+        self.parameters = sorted(names - {*_OF_GROUP, "inline"})
+        values = {name: f"value->>{at}" for at, name in enumerate(self.parameters)}
+        if "inline" in names:
+            values["inline"] = f"substr(:packed, value->>{len(values)}, value->>{len(values) + 1})"
+        values |= {name: f":{name}" for name in _OF_GROUP}
+        columns = ", ".join(f'NULL AS "{name}"' for name in values)
+        body = _PARAMETER.sub(r'NEW."\1"', body)
+        name = self.name = PREFIX + sha256(f"{columns} {body}".encode()).hexdigest()[:16]
+        self.create = (
+            f"DROP VIEW IF EXISTS {name}",
+            f"CREATE VIEW {name} AS SELECT {columns}",
+            f"CREATE TRIGGER {name}_insert INSTEAD OF INSERT ON {name} BEGIN {body}; END",
+        )
+        # rqlite compresses the whole commit if a statement has 1,024 characters or more, which is slow.
+        self.insert = f"INSERT INTO {name} SELECT {','.join(values.values())} FROM json_each(:rows)"  # noqa: S608
+
+
+def _statements(mutation: Mutation) -> list[str]:
+    assert mutation.plan is not None
+    assert mutation.result is None
+    steps = [step.sql for step in mutation.steps]
+    checks = list(takewhile(_CHECK.match, steps))
+    changes = steps[len(checks) :]
+    assert not any("refusal" in sql for sql in changes), "a write can be skipped only before it changes a row"
+    return [
+        mutation.plan.rpartition(" RETURNING ")[0].replace("refusal = ", f"refusal = '{REJECTED}' || ", 1),
+        *(_CHECK.sub(_PREFIXED_CHECK, sql) for sql in checks),
+        _RECORD,
+        *_SKIP_IF_REJECTED,
+        *changes,
+        LOG_CHANGE.replace(":kind", f"'{mutation.kind}'") + " WHERE EXISTS (SELECT 1 FROM consumers)",  # noqa: S608
+    ]
+
+
+_INSERT_ANY_BYTES: Final = Step(f"{objects.INSERT_BYTES.sql} WHERE :is_inline")
+
+# Publishes inline bytes or a blob.
+PUBLISH: Final = View(Mutation("publish", objects.PUBLISH_BLOB.plan, (*objects.PUBLISH_BLOB.steps, _INSERT_ANY_BYTES)))
+
+# Has the effect of PUBLISH at a third of the cost, but only for an unconditional write by root, to a bucket without
+# versioning and without a quota. The key may have no row other than root's current object, without Object Lock.
+SIMPLE_PUBLISH: Final = View(
+    Mutation(
+        "publish",
+        plan(
+            f"""
+            SELECT bucket.id AS bucket_id, bucket.versioning AS versioning, replaced.sequence AS replaced,
+                replaced.modified_ms AS newest_ms, replaced.version_id <> 'null' OR replaced.lock IS NOT NULL
+                    OR coalesce(replaced.writer, replaced.owner_id) <> '{ROOT_ID}' AS is_special
+            FROM {BUCKET} LEFT JOIN versions AS replaced
+                ON replaced.bucket_id = bucket.id AND key = :key AND is_current AND NOT is_marker
+            """,  # noqa: S608 - constants
+            rejection=f"""CASE
+                WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+                WHEN found.versioning <> ''
+                    OR EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = found.bucket_id AND kind = 'quota')
+                    THEN '{BUCKET_NOT_SIMPLE}'
+                WHEN is_special OR EXISTS (SELECT 1 FROM condemned WHERE blob = :blob)
+                    OR EXISTS (SELECT 1 FROM versions WHERE bucket_id = found.bucket_id AND key = :key AND {HIDDEN})
+                    THEN '{NOT_SIMPLE}'
+            END""",  # noqa: S608 - constants
+            bucket_id="found.bucket_id",
+            versioning="''",
+            version_id="'null'",
+            modified_ms=objects.MODIFIED_MS,
+            doomed="replaced",
+        ),
+        (
+            *(step for step in (*COUNT_OLD_ROWS, *objects.DROP_DOOMED) if step.needs == "doomed"),
+            COUNT_NEW_VERSION,
+            objects.INSERT_VERSION,
+            _INSERT_ANY_BYTES,
+        ),
+    )
+)
+
+# The view of each mutation that can join a group, by the `id` of the mutation. Hashing a mutation would be slow.
+VIEWS: Final = {
+    id(objects.PUBLISH_INLINE): PUBLISH,
+    id(objects.PUBLISH_BLOB): PUBLISH,
+    id(objects.REMOVE): View(objects.REMOVE),
+    id(uploads.PUT_PART): View(uploads.PUT_PART),
+}
+ALL_VIEWS: Final = tuple(dict.fromkeys((SIMPLE_PUBLISH, *VIEWS.values())))
