@@ -54,6 +54,11 @@ class Database(ABC):
         self._process = self.launch(args)
         wait_for(self._process, type(self).__name__, self.port)
 
+    @property
+    def pid(self) -> int:
+        assert self._process is not None, "not started"
+        return self._process.pid
+
     def kill9(self) -> None:
         """Kill all of the database's processes at once."""
         if self._process is not None:
@@ -74,8 +79,7 @@ class Database(ABC):
             self._signal(signal.SIGCONT)
 
     def _signal(self, number: int) -> None:
-        assert self._process is not None, "not started"
-        for pid in tree(self._process.pid):
+        for pid in tree(self.pid):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)
 

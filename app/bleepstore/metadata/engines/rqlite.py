@@ -29,7 +29,7 @@ from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import COUNTERS
 from bleepstore.metadata.sql.look_ups import Wanted, look_up_all
 from bleepstore.metadata.sql.mutation import Params
-from bleepstore.metadata.sql.operations import NEWEST, Done, Invalid, Refused, Statement
+from bleepstore.metadata.sql.operations import NEWEST, OLDEST_NOTE, TOO_OLD, Done, Invalid, Refused, Statement
 from bleepstore.metadata.sql.properties import KEEP_NOTE
 from bleepstore.metadata.sql.remote import BATCHED, SCHEMA, RemoteSqlStore
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
@@ -82,26 +82,32 @@ class RqliteStore(RemoteSqlStore):
     def migrate(self) -> None:
         """Create or upgrade the schema.
 
-        Raises: MetadataUnavailable if that fails, or if the schema is from a newer release.
+        Raises: MetadataUnavailable if that fails, or if a newer release has made the schema incompatible.
         """
-        tables = self._client.query("SELECT count(*) FROM sqlite_master WHERE name = 'notes'", {})
-        version = 0
-        if tables[0][0]:
-            found = self.query("SELECT body FROM notes WHERE name = :name", {"name": VERSION_NOTE})
-            version = int(found[0][0]) if found else 0
-        if version > SCHEMA_VERSION:
+        version = self._schema(VERSION_NOTE)
+        if version > SCHEMA_VERSION and (self._schema(OLDEST_NOTE) or version) > SCHEMA_VERSION:
             raise MetadataUnavailable(
                 f"The metadata in rqlite has schema {version}, but this release supports only up to {SCHEMA_VERSION}. "
                 "Use a newer release."
             )
         try:
             if version < SCHEMA_VERSION:
-                self._upgrade(version)
+                try:
+                    self._upgrade(version)
+                except StatementFailed:
+                    if self._schema(VERSION_NOTE) != SCHEMA_VERSION:  # otherwise another server was faster
+                        raise
             if not {view.name for view in triggers.ALL_VIEWS} <= set(self._views()):
                 self._writer.create_views()
             recover_keys(self._client)
         except (StatementFailed, Invalid, OutcomeUnknown) as error:
             raise MetadataUnavailable(f"rqlite cannot prepare the tables: {error}") from None
+
+    def _schema(self, note: str) -> int:
+        """Return the schema number in a system property, or 0 if there is none."""
+        if not self.query("SELECT 1 FROM sqlite_master WHERE name = 'notes'", {}):
+            return 0
+        return int(self.note(note) or 0)
 
     def _upgrade(self, version: int) -> None:
         # SQLite cannot rename or replace a table that the trigger of a view refers to.
@@ -193,6 +199,8 @@ class RqliteStore(RemoteSqlStore):
                 raise Done from None
             if failure.is_in_doubt:
                 raise OutcomeUnknown from failure
+            if TOO_OLD in message:
+                raise MetadataUnavailable("A newer release has changed the schema. Upgrade this server.") from None
             name = rejection_in(message)
             if name is None:
                 raise Invalid(f"rqlite rejected a statement: {message}") from None

@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 from bleepstore.domain.errors import InternalError
 from bleepstore.metadata.sql.changes import TRIM
 from bleepstore.metadata.sql.mutation import Params, PlanRow
+from bleepstore.metadata.sql.schema import SCHEMA_VERSION
 
 # An operation is remembered for a day. The two counts take precedence: they bound the table on a busy store, and they
 # keep a server with a wrong clock from deleting the operations that other servers are about to send again.
@@ -37,7 +38,14 @@ CREATE: Final = (
     """,
     "CREATE INDEX operations_by_age ON operations (committed_ms)",
 )
-MARK: Final = "INSERT INTO operations (op_id, committed_ms) VALUES (:op_id, :committed_ms)"
+# A later release that changes the schema sets this system property to the oldest schema whose code may still use the
+# database. Servers can then be upgraded one at a time. Code that is too old violates the constraint TOO_OLD.
+OLDEST_NOTE: Final = "schema_oldest"
+TOO_OLD: Final = "NOT NULL constraint failed: operations.committed_ms"
+MARK: Final = f"""
+INSERT INTO operations (op_id, committed_ms) VALUES (:op_id, iif(
+    (SELECT CAST(body AS INTEGER) FROM notes WHERE name = '{OLDEST_NOTE}') > {SCHEMA_VERSION}, NULL, :committed_ms))
+"""  # noqa: S608 - constants
 NEWEST: Final = "SELECT max(number) FROM operations"
 _FORGET: Final = f"""
 DELETE FROM operations WHERE number IN (SELECT number FROM operations ORDER BY number LIMIT :limit)

@@ -15,8 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.domain.errors import PreconditionFailed
-from bleepstore.domain.types import Condition
+from bleepstore.domain.errors import BucketNotEmpty
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.engines import rqlite_client
 from bleepstore.metadata.engines.rqlite import RqliteStore
@@ -120,13 +119,13 @@ class TestRqlite:
     ) -> None:
         """The first attempt may arrive later, when its condition is true. Fails if `is_in_doubt` is ignored."""
         scene, proxy = behind
-        bucket, if_absent = scene.bucket(), Condition(if_none_match_any=True)
+        bucket = scene.bucket()
         scene.put(bucket, "k")
         proxy.add(Fault(answer(504), contains=("/db/execute",)))
         with pytest.raises(OutcomeUnknown):
-            scene.put(bucket, "k", condition=if_absent)
-        with pytest.raises(PreconditionFailed):
-            scene.put(bucket, "k", condition=if_absent)
+            scene.store.delete_bucket(bucket, scene.op(), 0)
+        with pytest.raises(BucketNotEmpty):
+            scene.store.delete_bucket(bucket, scene.op(), 0)
 
     def test_an_error_that_does_not_prove_a_rollback_has_an_unknown_outcome(
         self, behind: tuple[Scene, FaultProxy]
