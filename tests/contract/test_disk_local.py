@@ -8,6 +8,9 @@ import shutil
 import stat
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -37,6 +40,22 @@ class TestLocalDisk(DiskContract):
         assert [each.ref for each in disk.fragments(SET)] == [a, b, b]
         assert [each.ref for each in disk.fragments(SET, after=b)] == [c, d]
         assert (disk.pending(), disk.pending(after=b)) == ([a, b], [c, d])
+
+    def test_a_page_is_full_even_if_a_file_is_deleted_during_the_listing(
+        self, disk: Disk, disks: Disks, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr(local_disk, "PAGE_MAX", 1)
+        put_fragment(disk, OTHER, b"x")
+        disks.files(0, OTHER)[0].with_name(REF).symlink_to("deleted")  # it has a name, but `stat` does not find it
+        assert [each.ref for each in disk.fragments(SET)] == [OTHER]
+
+    def test_a_newer_layout_is_not_overwritten_by_an_older_one_that_is_written_at_the_same_time(
+        self, disk: Disk, disks: Disks
+    ) -> None:
+        layouts = [replace(disks.pool.layout, version=version).dump() for version in range(9, 1, -1)]
+        with ThreadPoolExecutor(len(layouts)) as threads:
+            list(threads.map(partial(disk.write_document, LAYOUT), layouts))
+        assert disk.state().layout_version == 9
 
     def test_a_file_is_synced_before_it_is_visible_and_then_all_its_directories(
         self, disk: Disk, disks: Disks, monkeypatch: pytest.MonkeyPatch

@@ -133,7 +133,10 @@ class Disk(ABC):
 
     @abstractmethod
     def fragments(self, set_number: int, after: str = "") -> Sequence[Listed]:
-        """Return the fragments of the first PAGE_MAX blobs of a set whose references follow `after`, in order."""
+        """Return the fragments of the first PAGE_MAX blobs of a set whose references follow `after`, in order.
+
+        Only the last page has fewer blobs.
+        """
 
     @abstractmethod
     def add_pending(self, ref: BlobRef) -> None:

@@ -11,6 +11,7 @@ import itertools
 import os
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import Final
 
@@ -168,20 +169,20 @@ class LocalDisk(Disk):
     def fragments(self, set_number: int, after: str = "") -> Sequence[Listed]:
         if not 0 <= set_number < SETS:
             raise ValueError(f"there is no set {set_number}")
-        prefix = f"{set_number:02x}"
-
-        def page(code: Code | None) -> list[BlobRef]:
-            return _page(self._files.set_directory(prefix, code), prefix, after, PAGE_MAX)
-
+        listed: dict[BlobRef, dict[Code, Listed]] = {}
         with self._files.errors():
-            # Legacy files come first, so that the listing does not miss one that a fragment replaces meanwhile.
-            pages: dict[Code | None, list[BlobRef]] = {None: page(None)}
-            pages.update((code, page(code)) for code in self._files.codes())
-            refs = set(sorted(set().union(*pages.values()))[:PAGE_MAX])
-            entries = (self._listed(ref, code) for code, names in pages.items() for ref in names if ref in refs)
-            listed = {(entry.ref, entry.code): entry for entry in entries if entry}
+            # Callers take a short page for the last one, so files that are deleted meanwhile must be made up for.
+            while wanted := PAGE_MAX - len(listed):
+                pages = self._names(f"{set_number:02x}", after, wanted)
+                refs = sorted(set().union(*pages.values()))[:wanted]
+                for code, names in pages.items():
+                    for entry in filter(None, (self._listed(ref, code) for ref in names if ref <= refs[-1])):
+                        listed.setdefault(entry.ref, {})[entry.code] = entry
+                if len(refs) < wanted:
+                    break
+                after = refs[-1]
             self._files.require()
-        return sorted(listed.values())
+        return sorted(entry for entries in listed.values() for entry in entries.values())
 
     # -- blobs that need healing ---------------------------------------------------------------------------------
 
@@ -218,7 +219,7 @@ class LocalDisk(Disk):
             raise ValueError(f"a document has at most {DOCUMENT_MAX_BYTES} bytes, not {len(content)}")
         with self._files.call(is_write=True):
             self._files.restore_top_level()
-            with locked(os.path.dirname(path)):
+            with locked(os.path.dirname(path)) if name == LAYOUT else nullcontext():
                 if name != LAYOUT or self._accepts(content):
                     self._files.replace(path, content)
 
@@ -271,6 +272,13 @@ class LocalDisk(Disk):
                 self._files.require()
                 raise FragmentDamaged(f"the file cannot be read: {error.strerror}") from error
         return None
+
+    def _names(self, prefix: str, after: str, count: int) -> dict[Code | None, list[BlobRef]]:
+        """Return a page of references from each directory of a set. The key None stands for the legacy files."""
+        # Legacy files come first, so that the listing does not miss one that a fragment replaces meanwhile.
+        legacy = _page(self._files.set_directory(prefix, None), prefix, after, count)
+        codes = self._files.codes()
+        return {None: legacy, **{c: _page(self._files.set_directory(prefix, c), prefix, after, count) for c in codes}}
 
     def _listed(self, ref: BlobRef, code: Code | None) -> Listed | None:
         try:
