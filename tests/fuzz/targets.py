@@ -37,7 +37,7 @@ from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.iam import openid
 from bleepstore.iam.call import read_parameters
 from bleepstore.metadata.engines.memory import MemoryStore
-from tests.fuzz import peer_routes
+from tests.fuzz import erasure, peer_routes
 from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.s3.tars import tar
 
@@ -208,6 +208,8 @@ def _short_tar(form: int) -> bytes:
 
 
 TARGETS: Final = {
+    "fragment": Target(erasure.read_fragment, erasure.FRAGMENT_SEEDS, erasure.FRAGMENT_WORDS),
+    "layout": Target(erasure.read_layout, erasure.LAYOUT_SEEDS, (*_JSON_WORDS, *erasure.LAYOUT_WORDS)),
     "tar": Target(
         read_tar,
         [

@@ -43,6 +43,8 @@ TIMEOUTS = {
     "observe.traces": ("SEND_TIMEOUT_S",),
     "runtime": ("QUEUE_WAIT_MAX_S",),
     "storage.aws.credentials": ("METADATA_TIMEOUT_S",),
+    "storage.erasure.local_disk": ("HUNG_S",),
+    "storage.erasure.pool": ("REFRESH_WAIT_MAX_S", "WAIT_MAX_S"),
     "storage.local.backend": ("PROBE_SLOW_S",),
     "storage.remote.backend": ("THREAD_WAIT_MAX_S",),
     "storage.remote.retry": ("CONNECT_TIMEOUT_S", "READ_TIMEOUT_S"),

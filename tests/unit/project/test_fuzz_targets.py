@@ -37,7 +37,7 @@ def test_mutated_bytes_cause_no_unexpected_exception(name: str, data: st.DataObj
     target.read(bytes(changed))
 
 
-@pytest.mark.parametrize("name", ["policy", "jwt", "admin"])
+@pytest.mark.parametrize("name", ["policy", "jwt", "layout", "admin"])
 @given(data=st.data())
 def test_json_values_of_the_wrong_type_cause_no_unexpected_exception(name: str, data: st.DataObject) -> None:
     def changed(value: object) -> object:
