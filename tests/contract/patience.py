@@ -10,6 +10,7 @@ import pytest
 from bleepstore import runtime
 from bleepstore.metadata.engines import group_commit
 from bleepstore.metadata.sqlite import connections, store as sqlite
+from bleepstore.storage.erasure import pool as erasure_pool
 from bleepstore.storage.remote import credentials, part_memory, probe as remote_probe, retry
 from bleepstore.storage.sqlite import database as sqlite_file
 from tests.support.waiting import NEVER_S
@@ -21,6 +22,7 @@ def lift_common_timeouts(patch: pytest.MonkeyPatch) -> None:
     lift(patch, group_commit, "CHECK_MAX_S")
     lift(patch, connections, "OPEN_WAIT_MS")
     lift(patch, sqlite_file, "BUSY_WAIT_MS")
+    lift(patch, erasure_pool, "REFRESH_WAIT_MAX_S", "WAIT_MAX_S")
     lift(patch, remote_probe, "WAIT_MAX_S")
     lift(patch, credentials, "RETRY_DELAY_S")
     for function in (
