@@ -167,7 +167,7 @@ def _open_blob(store: Store, blob: StoredBlob, start: int, length: int, data_key
         found = storage.threads.offload(read_whole, storage, blob.ref, length, blob.etag, blob.checksum)
     elif found is None:
         found = storage.threads.offload(storage.read, blob.ref, start, length)
-    return OpenBody(found, storage.threads)
+    return OpenBody(found, storage.threads, storage.reads_ahead)
 
 
 def _part_bodies(

@@ -15,7 +15,7 @@ from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.erasure import codec, marker
 from bleepstore.storage.erasure.calls import Batch, DiskCalls, successes
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
-from bleepstore.storage.erasure.disk import LAYOUT, READ_BLOCKS_MAX
+from bleepstore.storage.erasure.disk import LAYOUT, READ_BLOCKS_MAX, Disk
 from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
 from bleepstore.storage.erasure.local_disk import LocalDisk
 from bleepstore.storage.erasure.pool import Pool
@@ -43,6 +43,7 @@ class ErasureStorage(ObjectStorage):
 
     name = "erasure"
     shared = True
+    reads_ahead = True
     keeps_mark = True
     replicates_mark = True
 
@@ -149,7 +150,7 @@ class ErasureStorage(ObjectStorage):
         return self.pool.layout if self.pool.node else self.pool.create()
 
     def _require_any_disk(self) -> None:
-        if not successes(self._calls.each(self.pool.refresh().disks, lambda disk: disk.read_document(LAYOUT))):
+        if not successes(self._calls.each(self.pool.refresh().disks, _responds)):
             raise PlaceGone("No disk of the storage pool is available.")
 
     def _examine(self) -> Health:
@@ -157,20 +158,32 @@ class ErasureStorage(ObjectStorage):
             layout = self.pool.layout
         except ServiceUnavailable as error:
             return Health(ok=False, detail=error.message)
-        members = [member for member in layout.disks if member not in layout.draining]
-        batch, answered = Batch[object](self._calls), set[Member]()
+        draining = layout.draining
+        members = [member for member in layout.disks if member not in draining]
+        batch, answers = Batch[bool](self._calls), dict[Member, bool | Exception]()
         for member in members:
-            batch.start(member, lambda disk: disk.read_document(LAYOUT))
+            # One oversized blob makes a disk count as full for a while, so the disk itself is asked in that case.
+            batch.start(member, _responds if self.pool.is_writable(member) else _has_room)
         while batch.running and (answer := batch.next(CHECK_WAIT_MAX_S)):
-            answered.update(successes(dict([answer])))
+            answers[answer[0]] = answer[1]
         batch.give_up(())
-        missing = [member for member in members if member not in answered]
-        full = [member for member in members if member not in missing and not self.pool.is_writable(member)]
-        usable = set(members).difference(missing, full)
+        has_room = successes(answers)
+        missing = [member for member in members if member not in has_room]
+        full = [member for member in members if has_room.get(member) is False]
+        usable = set(filter(has_room.get, members))
         is_ready = any(plan_for(layout, number, usable) for number in range(SETS))
         details = [] if is_ready else ["too few disks can be written"]
         details += [_describe(what, disks) for what, disks in (("missing", missing), ("full", full)) if disks]
         return Health(ok=is_ready, detail="; ".join(details))
+
+
+def _responds(disk: Disk) -> bool:
+    disk.read_document(LAYOUT)
+    return True
+
+
+def _has_room(disk: Disk) -> bool:
+    return disk.state().is_writable
 
 
 def _describe(condition: str, members: Sequence[Member]) -> str:

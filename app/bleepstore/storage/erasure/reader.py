@@ -25,9 +25,9 @@ from bleepstore.storage.erasure.disk import Fragment, FragmentDamaged
 from bleepstore.storage.erasure.layout import Member, set_of
 from bleepstore.storage.erasure.locate import Found, Located, locate, read_blocks
 
-# One search can miss a fragment that the healer moves meanwhile. The next search finds it, because the healer deletes
-# the old fragment only after the new one is durable.
-SEARCHES_MAX: Final = 2
+# The first search uses the cached layout, and the others refresh it. A search can miss a fragment that the healer moves
+# meanwhile. The next one finds it, because the healer deletes the old fragment only after the new one is durable.
+SEARCHES_MAX: Final = 3
 UNKNOWN: Final = sys.maxsize  # the size of a blob before a disk has reported it
 
 Blocks = tuple[Fragment, bytes]
@@ -105,12 +105,15 @@ class BlobReader(Iterator[bytes]):
     def _read(self) -> bytes:
         """Return the next chunk, from the fragments of any code that has enough of them."""
         for searches in range(SEARCHES_MAX + 1):
-            if searches:
-                self._search()
+            if searches and self._given is None:
+                pool = self._calls.pool
+                self._faults = locate(self._calls, self._ref, (pool.layout if searches == 1 else pool.refresh()).disks)
+                self._sources = self._faults.fragments
             for code in sorted({source.fragment.code for source in self._sources}):
                 if (chunk := self._read_in(code)) is not None:
                     self._at += len(chunk)
-                    if self.damaged:
+                    # A blob that is only in another code than expected has been reported by its writer.
+                    if any(each.fragment.code == code for each in self.damaged):
                         self._report([source.member for source in self._sources])
                     return chunk
         raise self._failure()
@@ -171,7 +174,7 @@ class BlobReader(Iterator[bytes]):
         asked: dict[Member, Located] = {}
         late: Collection[Member] = ()
         try:
-            while len(blocks) < window.code.data and not all(each in blocks for each in self._wanted(window)):
+            while not self._is_enough(window, blocks):
                 # Once a disk is late, every other source is asked, so that several hung disks cost only one wait.
                 coming = blocks.keys() | {asked[member].fragment.position for member in batch.running}
                 source = untried[0] if late and untried else self._choose(window, untried, coming)
@@ -182,7 +185,7 @@ class BlobReader(Iterator[bytes]):
                     else:
                         asked[source.member] = source
                         batch.start(source.member, partial(read_blocks, *arguments))
-                elif not batch.running:
+                elif not self._is_enough(window, coming):
                     return None
                 elif answer := batch.next(limits.HUNG_S):
                     self._accept(asked[answer[0]], answer[1], window, blocks)
@@ -196,13 +199,15 @@ class BlobReader(Iterator[bytes]):
                 self._accept(asked[member], error, window, blocks)
         return blocks
 
+    def _is_enough(self, window: _Window, positions: Collection[int]) -> bool:
+        return len(positions) >= window.code.data or all(each in positions for each in self._wanted(window))
+
     def _choose(self, window: _Window, untried: Sequence[Located], coming: Collection[int]) -> Located | None:
         """Return the next source to ask, or None if the positions that have been asked for (`coming`) should do."""
-        lacking = {position for position in self._wanted(window) if position not in coming}
-        if not lacking or len(coming) >= window.code.data:
+        if self._is_enough(window, coming):
             return None
-        useful = [source for source in untried if source.fragment.position not in coming]
-        preferred = (source for source in useful if source.fragment.position in lacking)
+        useful, wanted = [each for each in untried if each.fragment.position not in coming], self._wanted(window)
+        preferred = (source for source in useful if source.fragment.position in wanted)
         return next(preferred, useful[0] if useful else None)
 
     def _accept(self, source: Located, result: Blocks | Exception, window: _Window, blocks: dict[int, bytes]) -> None:
@@ -239,12 +244,6 @@ class BlobReader(Iterator[bytes]):
             self._end = blob_bytes
         if not self._at <= self._end <= blob_bytes:
             raise InternalError(f"blob {self._ref} has {blob_bytes} bytes, asked for [{self._at}, {self._end})")
-
-    def _search(self) -> None:
-        """Replace the sources with the fragments that the disks report now."""
-        if self._given is None:
-            self._faults = locate(self._calls, self._ref, self._calls.pool.refresh().disks)
-            self._sources = self._faults.fragments
 
     def _report(self, holders: Sequence[Member]) -> None:
         """Add the blob to the pending lists of two disks that have a fragment, without waiting for them."""

@@ -51,6 +51,19 @@ def plan_for(layout: Layout, set_number: int, usable: Collection[Member]) -> Pla
     return Plan(code, copies) if survives_loss(layout, code, copies) else None
 
 
+def new_reference(layout: Layout, writable: set[Member]) -> BlobRef:
+    """Return a random reference, in a set that has as many `writable` disks as a few tries can find."""
+    best, best_count = 0, -1
+    for _ in range(SET_CHOICES_MAX):
+        number = secrets.randbelow(SETS)
+        count = len(writable.intersection(layout.disks_of(number)))
+        if count > best_count:
+            best, best_count = number, count
+        if count == min(layout.target.width, len(writable)):
+            break
+    return BlobRef(f"{best:02x}{secrets.token_hex(15)}")
+
+
 class ErasureWriter(RoomWriter):
     """Writes one blob, under the reference `ref` or under a new one. Only one thread at a time may use it.
 
@@ -149,23 +162,15 @@ class ErasureWriter(RoomWriter):
         raise too_few_disks(self._failures.values())
 
     def _choose(self) -> tuple[BlobRef, Plan | None]:
-        """Return the blob's reference and plan. A new blob gets a set whose disks all work, if one is found."""
+        """Return the blob's reference and plan."""
         layout = self._layout = self._calls.pool.layout
         if self._stripe_bytes % (layout.target.data * BLOCK_BYTES):
             raise ServiceUnavailable("The code of the storage pool changed during the upload.")
         usable = {member for member in layout.disks if self._calls.pool.is_up(member) and member not in self._failures}
-        if self._ref is not None:
-            return self._ref, plan_for(layout, set_of(self._ref), usable)
-        good = set(filter(self._calls.pool.is_writable, usable))
-        best, best_count = 0, -1
-        for _ in range(SET_CHOICES_MAX):
-            number = secrets.randbelow(SETS)
-            count = len(good.intersection(layout.disks_of(number)))
-            if count > best_count:
-                best, best_count = number, count
-            if count == min(layout.target.width, len(good)):
-                break
-        return BlobRef(f"{best:02x}{secrets.token_hex(15)}"), plan_for(layout, best, usable)
+        writable = set(filter(self._calls.pool.is_writable, usable))
+        ref = self._ref or new_reference(layout, writable)
+        # A disk that was too full for another blob may have room for this one, and otherwise gives the right error.
+        return ref, plan_for(layout, set_of(ref), writable) or plan_for(layout, set_of(ref), usable)
 
     def _open(self, fan_out: FanOut) -> FanOut:
         fan_out.write(b"")

@@ -20,6 +20,8 @@ from tests.support.pools import flip_bit
 from tests.unit.core.ownership.test_monitor import Server, token_in
 from tests.unit.core.ownership.test_rollback import Database
 
+pytestmark = pytest.mark.ci
+
 homes = map(str, itertools.count())
 
 

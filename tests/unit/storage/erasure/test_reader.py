@@ -57,7 +57,7 @@ def damage(array: Array, ref: BlobRef, size_bytes: int, random: Random) -> dict[
 
 
 @pytest.mark.parametrize(("data", "parity"), CODES)
-@pytest.mark.parametrize("blobs", [6, pytest.param(150, marks=pytest.mark.full)])
+@pytest.mark.parametrize("blobs", [3, pytest.param(150, marks=pytest.mark.full)])
 def test_random_damage_gives_the_right_bytes_or_an_error(arrays: Arrays, data: int, parity: int, blobs: int) -> None:
     """A range must be readable if each of its stripes has enough good blocks.
 

@@ -7,7 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+from bleepstore.domain.types import Health
 from bleepstore.storage.buffers import SCARCE_ABOVE
 from bleepstore.storage.erasure import calls, placement
 from bleepstore.storage.erasure.calls import Batch, DiskCalls
@@ -18,6 +19,8 @@ from bleepstore.storage.erasure.writer import plan_for
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all
 from tests.support.erasure import Array, Arrays
 from tests.support.waiting import PATIENCE_S, eventually, takes_at_least
+
+pytestmark = pytest.mark.ci
 
 
 def has_no_temporary_files(array: Array) -> bool:
@@ -77,6 +80,14 @@ def test_a_disk_is_lost_during_an_upload(arrays: Arrays, data: int, parity: int,
                 writer.commit()
             assert not list(array.storage.scan(FAR_FUTURE_MS))
     assert eventually(lambda: has_no_temporary_files(array))
+
+
+def test_a_blob_that_is_too_large_for_the_disks_affects_neither_readiness_nor_other_blobs(arrays: Arrays) -> None:
+    array = arrays(2, 1)
+    with pytest.raises(SlowDown):
+        array.storage.create(1 << 60)
+    assert array.storage.check() == Health(ok=True)
+    assert array.codes(put(array.storage, SHORT)) == ["2+1"] * 3
 
 
 def test_new_blobs_avoid_the_sets_of_a_missing_disk(arrays: Arrays) -> None:
