@@ -74,6 +74,7 @@ def test_a_replayed_client_is_refused(plain: Listener) -> None:
     plain.peer(relay.address).call("count", {})
     replay = plain.connect()
     replay.sendall(relay.requests)
+    replay.shutdown(socket.SHUT_WR)
     assert handshake.WRONG_SECRET.encode() in read_to_end(replay)
     assert len(calls) == 1
     assert SECRET.encode() not in relay.requests + relay.responses
