@@ -166,7 +166,7 @@ class PeerServer:
         session = Session()
         try:
             messages, caller = self._admit(connection)
-            while True:
+            while not self._stopping.is_set():
                 connection.allow(IDLE_MAX_S if session.upload is None else UPLOAD_IDLE_MAX_S)
                 self._serve(connection, messages, caller, session)
         except (PeerRejected, BadMessage) as error:
