@@ -89,9 +89,9 @@ class _Routes:
 
 
 def _write(session: Session, disk: Disk, fields: Fields, data: memoryview) -> _Response:
-    """Append a piece to the connection's upload. Offset 0 begins an upload, and `blob_bytes` commits it."""
+    """Append a piece to the connection's upload. The field `code` begins an upload, and `blob_bytes` commits it."""
     offset = _number(fields, "offset")
-    if offset == 0:
+    if "code" in fields:
         session.discard_upload()
         session.upload = _Upload(disk, fields)
     upload = session.upload

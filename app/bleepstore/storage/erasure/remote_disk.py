@@ -74,10 +74,12 @@ class RemoteDisk(Disk):
         return DiskState(*(found[name] for name in DiskState._fields))
 
     def create(self, ref: BlobRef, code: Code, position: int, size_hint: int | None = None) -> FragmentWriter:
-        """Return a writer without contacting the node. The writer's methods report a full or missing disk."""
-        fragment = {"disk": self.id, "ref": ref, "code": code, "position": position, "size_hint": size_hint}
-        is_small = size_hint is not None and size_hint <= DATA_MAX_BYTES
-        return _Writer(_DiskChannel(self._peer), fragment, is_small=is_small)
+        """Return a writer. If the fragment fits in one request, only the writer reports a full or missing disk."""
+        opening = {"code": code, "position": position, "size_hint": size_hint}
+        writer = _Writer(_DiskChannel(self._peer), {"disk": self.id, "ref": ref}, opening)
+        if size_hint is None or size_hint > DATA_MAX_BYTES:
+            writer.begin()
+        return writer
 
     def read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes]:
         fields = {"ref": ref, "code": code, "first_block": first_block, "count": count}
@@ -146,14 +148,19 @@ class _Writer(FragmentWriter):
     while the node writes, and the node is always ready to read what is sent, however slow its disk is.
     """
 
-    def __init__(self, channel: Channel, fragment: Fields, *, is_small: bool) -> None:
+    def __init__(self, channel: Channel, fragment: Fields, opening: Fields) -> None:
         self._channel = channel
         self._fragment = fragment
-        self._is_small = is_small
+        self._opening = opening  # the further fields of the first request; empty once that has been sent
         self._piece: list[Chunk] = []
         self._piece_bytes = 0
         self._sent_bytes = 0
         self._is_finished = False
+
+    def begin(self) -> None:
+        """Have the node accept the upload, while the caller can still choose other disks."""
+        self._send({})
+        self._receive()
 
     def write(self, chunk: bytes | memoryview) -> None:
         rest = memoryview(chunk)
@@ -164,10 +171,9 @@ class _Writer(FragmentWriter):
             room_bytes = DATA_MAX_BYTES - self._piece_bytes
             part, rest = rest[:room_bytes], rest[room_bytes:]
             self._piece_bytes += len(part)
-            is_first = not self._sent_bytes
-            is_due = self._piece_bytes >= PIECE_MIN_BYTES and not (is_first and self._is_small)
-            # The channel keeps the first piece after sending it, in case it has to send it again.
-            self._piece.append(part if is_immutable or (is_due and not is_first) else bytes(part))
+            # The first request is held back, because it may be the only one. Its data must stay valid for a retry.
+            is_due = self._piece_bytes >= PIECE_MIN_BYTES and not self._opening
+            self._piece.append(part if is_immutable or is_due else bytes(part))
             if is_due:
                 self._send({})
 
@@ -188,11 +194,12 @@ class _Writer(FragmentWriter):
         self._channel.abort()
 
     def _send(self, fields: Fields) -> None:
-        piece, offset = self._piece, self._sent_bytes
-        self._piece, self._piece_bytes, self._sent_bytes = [], 0, offset + self._piece_bytes
-        if offset:
+        piece, fields = self._piece, self._fragment | self._opening | fields | {"offset": self._sent_bytes}
+        self._sent_bytes += self._piece_bytes
+        self._piece, self._piece_bytes, self._opening = [], 0, {}
+        if self._channel.unanswered:
             self._receive()
-        self._channel.send("disk.write", self._fragment | fields | {"offset": offset}, piece)
+        self._channel.send("disk.write", fields, piece)
 
     def _receive(self) -> Fields:
         try:

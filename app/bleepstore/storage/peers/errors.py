@@ -53,7 +53,8 @@ def rebuild(fields: dict[str, Any], expected: ErrorClasses = ()) -> Exception:
     """
     listed, message = fields.get("error"), str(fields.get("message"))[:MESSAGE_CHARS_MAX]
     names = [str(name) for name in listed] if isinstance(listed, list) else []
-    known = {each.__name__: each for each in (PeerUnavailable, UnknownRoute, ValueError, *expected)}
+    classes: ErrorClasses = (PeerUnavailable, UnknownRoute, ValueError, *expected)
+    known = {each.__name__: each for each in classes}
     for name in names:
         if name == PeerRejected.__name__:
             return PeerRejected(message, str(fields.get("reason")))
@@ -61,6 +62,5 @@ def rebuild(fields: dict[str, Any], expected: ErrorClasses = ()) -> Exception:
             return known[name](message)
         found = getattr(s3_errors, name, None)
         if isinstance(found, type) and issubclass(found, S3Error):
-            error: S3Error = found(message)
-            return error
+            return found(message)
     return RemoteError(message, *names[:1])

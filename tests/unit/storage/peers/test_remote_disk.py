@@ -68,11 +68,11 @@ def temporary_files(disks: Disks) -> list[Path]:
 def begin_upload(disk: Disk, disks: Disks) -> FragmentWriter:
     writer = disk.create(REF, COPY, 0)
     writer.write(CONTENT[:PIECE_MIN_BYTES])
-    wait_until(lambda: temporary_files(disks), "the upload's file")
+    assert temporary_files(disks)
     return writer
 
 
-@pytest.mark.parametrize(("size_bytes", "size_hint"), [(0, None), (5_000, None), (DATA_MAX_BYTES, DATA_MAX_BYTES)])
+@pytest.mark.parametrize(("size_bytes", "size_hint"), [(0, 0), (5_000, 4_000), (DATA_MAX_BYTES, DATA_MAX_BYTES)])
 def test_a_small_fragment_takes_one_request(disk: Disk, relay: Relay, size_bytes: int, size_hint: int | None) -> None:
     writer = disk.create(REF, COPY, 0, size_hint)
     for start in range(0, size_bytes, 1_000):
@@ -129,14 +129,12 @@ def test_a_paused_upload_outlasts_idle_connections(disk: Disk, disks: Disks, pla
     assert stored(disks.disk(0)) == CONTENT
 
 
-def test_an_abandoned_upload_is_discarded(disk: Disk, disks: Disks, relay: Relay, monkeypatch) -> None:
+def test_an_abandoned_upload_is_discarded(disk: Disk, disks: Disks, monkeypatch) -> None:
     monkeypatch.setattr(server, "UPLOAD_IDLE_MAX_S", 0)
-    relay.responses.clear()
     writer = disk.create(REF, COPY, 0)
-    writer.write(CONTENT[:PIECE_MIN_BYTES])
-    wait_until(lambda: b"200 OK" in relay.responses and not temporary_files(disks), "the end of the upload")
+    wait_until(lambda: not temporary_files(disks), "the end of the upload")
     with pytest.raises(DiskUnavailable):
-        complete(writer, PIECE_MIN_BYTES)
+        complete(writer, 0)
 
 
 @pytest.mark.parametrize(("before", "after"), [(b"content", b"cOntent"), (b'"ref":"4f0', b'"ref":"4f1')])
@@ -162,6 +160,13 @@ def test_a_full_disk_raises_slow_down(plain: Listener, disks: Disks) -> None:
     for content in (b"small", CONTENT):
         with pytest.raises(SlowDown, match="nearly full"):
             put_fragment(RemoteDisk(plain.peer(), disks.member(0).id), REF, content)
+
+
+@pytest.mark.parametrize("size_hint", [None, DATA_MAX_BYTES + 1])
+def test_a_large_upload_is_refused_before_its_first_byte(plain: Listener, disks: Disks, size_hint: int | None) -> None:
+    plain.serve_disks(disks.another_pool(reserve_bytes=1 << 60))
+    with pytest.raises(SlowDown, match="nearly full"):
+        RemoteDisk(plain.peer(), disks.member(0).id).create(REF, COPY, 0, size_hint)
 
 
 def test_an_unknown_disk_or_route_makes_the_disk_unavailable(plain: Listener, disks: Disks) -> None:
