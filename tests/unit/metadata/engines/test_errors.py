@@ -51,7 +51,7 @@ class TestPostgres:
         with closing(keyspace_of(server)) as keyspace, require_python(Postgres.package).connect(server.url) as admin:
             keyspace.prepare()
             keyspace.commit(S, Batch({}, {b"first": b""}))
-            (pid,) = admin.execute("SELECT pid FROM pg_stat_activity WHERE query ~ '[.]change[(]'").fetchone()
+            (pid,) = admin.execute("SELECT pid FROM pg_stat_activity WHERE query ~ '[.]change_and_add'").fetchone()
             admin.close()
             command = [require("strace"), "-e", "trace=fdatasync", "-e", f"inject=fdatasync:error={error}", f"-p{pid}"]
             with subprocess.Popen(command, stderr=subprocess.PIPE) as tracer:
