@@ -53,6 +53,7 @@ def read_layout(data: bytes) -> bool:
         Layout.load(data)
     try:
         fields = json.loads(data)
+        del fields["checksum"]
         stored = sealed.dump(fields | {"sets": (fields["sets"] * SETS)[:SETS]}, fields["format"])
     except (ValueError, TypeError, KeyError, RecursionError):
         return False

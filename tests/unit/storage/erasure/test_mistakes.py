@@ -17,6 +17,8 @@ from bleepstore.storage.erasure.pool import Pool
 from tests.contract.disk_contract import OTHER, REF
 from tests.support.pools import Disks, flip_bit, put_fragment, snapshot
 
+pytestmark = pytest.mark.ci
+
 
 @pytest.fixture
 def disks(tmp_path: Path) -> Iterator[Disks]:
