@@ -191,4 +191,40 @@ WORKERS = Row(
     ),
 )  # fmt: skip
 
-ROWS = (UP, FAST, FAILS, USERS, FULL, WRITER, BACKENDS, WORKERS)
+GREEN_FROM_ONE = ((None, "red"), (0.0, "orange"), (1.0, "green"))
+RED_FROM_ONE = ((None, "green"), (1.0, "red"))
+
+CLUSTER = Row(
+    "Cluster",
+    (
+        _stat("Nodes up", 'min(bleepstore_cluster_nodes{SELECT,state="up"})'),
+        _stat("Nodes down", 'max(bleepstore_cluster_nodes{SELECT,state="down"})', steps=RED_FROM_ONE),
+        _stat("Spare voters", "min(bleepstore_cluster_spare_voters{SELECT})", text="The number of nodes that can fail without the loss of the quorum. Negative: there is no quorum.", steps=GREEN_FROM_ONE),
+        Panel("Leader", (Query("max by (node) (bleepstore_cluster_raft_leader{SELECT}) == 1", "{{node}}"),), "short", "stat", 12, 4, options={"textMode": "name"}),
+        Panel("Raft entries not yet applied", (Query("max by (node) (bleepstore_cluster_raft_lag_entries{SELECT})", "{{node}}"),)),
+        Panel("Raft term", (Query("max(bleepstore_cluster_raft_term{SELECT})", "term"),), text="The term rises with each election."),
+        Panel("Largest clock difference to another node", (Query("max by (instance) (abs(bleepstore_cluster_clock_offset_seconds{SELECT}))", "{{instance}}"),), "s"),
+    ),
+)  # fmt: skip
+
+HEALING = Row(
+    "Redundancy and healing",
+    (
+        _stat("Failures tolerated", "min(bleepstore_erasure_tolerated_failures{SELECT})", text="The number of disks, or of nodes in a cluster, that can be lost without the loss of a blob.", steps=GREEN_FROM_ONE),
+        _stat("Lost blobs", "max(bleepstore_erasure_blobs_lost{SELECT})", steps=RED_FROM_ONE),
+        Panel("Disks by state", (Query("max by (state) (bleepstore_erasure_disks{SELECT})", "{{state}}"),), "short", "stat", 16, 4, options={"textMode": "value_and_name"}),
+        Panel(
+            "Work for the healer",
+            (Query("max(bleepstore_erasure_blobs_waiting{SELECT})", "degraded blobs"), Query("max(bleepstore_erasure_survey_sets_remaining{SELECT})", "sets to survey")),
+        ),
+        Panel("Healing rate", (Query(_rate("background_actions_total", where=',action="bytes_written"') + " or vector(0)", "written"),), "Bps"),
+        Panel(
+            "Pool disk usage",
+            (Query("1 - min by (node, disk) (bleepstore_erasure_disk_free_bytes{SELECT} / bleepstore_erasure_disk_size_bytes{SELECT})", "{{node}} {{disk}}"),),
+            "percentunit",
+            maximum=1.0,
+        ),
+    ),
+)  # fmt: skip
+
+ROWS = (UP, FAST, FAILS, USERS, FULL, WRITER, BACKENDS, WORKERS, CLUSTER, HEALING)

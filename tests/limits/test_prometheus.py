@@ -12,6 +12,6 @@ from tests.support.waiting import wait_until
 def test_a_scrape_is_quick(tmp_path: Path, figure: Figure) -> None:
     with running_scene(tmp_path) as scene:
         wait_until(lambda: scene.load.rounds > 200, "the load to make every kind of request")
-        wait_until(lambda: len(scene.prometheus.query("up == 1")) == 2, "scrapes of both servers")
+        wait_until(lambda: len(scene.prometheus.query("up == 1")) == 3, "scrapes of all servers")
         longest_s = max(each["lastScrapeDuration"] for each in scene.prometheus.targets())
     figure("a scrape by Prometheus under load", longest_s, "s", at_most=1)

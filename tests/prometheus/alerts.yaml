@@ -271,3 +271,101 @@ tests:
       - {series: 'bleepstore_clock_difference_seconds{job="bleepstore", instance="s3:9000"}', values: '400x10 90x20'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreClockDiffers", alertstate="firing"})', eval_time: 20m, exp_samples: []}
+  - name: BleepStoreHasNoQuorum fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_cluster_spare_voters{job="bleepstore", instance="s3:9000"}', values: '1x10 -1x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasNoQuorum", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{alertname="BleepStoreHasNoQuorum", severity="critical", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreHasNoQuorum is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_cluster_spare_voters{job="bleepstore", instance="s3:9000"}', values: '1x10 0x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasNoQuorum", alertstate="firing"})', eval_time: 15m, exp_samples: []}
+  - name: BleepStoreNodeIsDown fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_cluster_nodes{job="bleepstore", instance="s3:9000", state="down"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreNodeIsDown", alertstate="firing"})', eval_time: 17m, exp_samples: [{labels: '{alertname="BleepStoreNodeIsDown", severity="warning", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreNodeIsDown is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_cluster_nodes{job="bleepstore", instance="s3:9000", state="down"}', values: '0x10 1x3 0x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreNodeIsDown", alertstate="firing"})', eval_time: 17m, exp_samples: []}
+  - name: BleepStoreNodeLags fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_cluster_raft_lag_entries{job="bleepstore", instance="s3:9000", node="b"}', values: '0x10 5000x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreNodeLags", alertstate="firing"})', eval_time: 17m, exp_samples: [{labels: '{alertname="BleepStoreNodeLags", severity="warning", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreNodeLags is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_cluster_raft_lag_entries{job="bleepstore", instance="s3:9000", node="b"}', values: '0x10 5000x3 40x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreNodeLags", alertstate="firing"})', eval_time: 17m, exp_samples: []}
+  - name: BleepStoreLeaderChangesOften fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_cluster_raft_term{job="bleepstore", instance="s3:9000"}', values: '2+1x40'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreLeaderChangesOften", alertstate="firing"})', eval_time: 35m, exp_samples: [{labels: '{alertname="BleepStoreLeaderChangesOften", severity="warning", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreLeaderChangesOften is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_cluster_raft_term{job="bleepstore", instance="s3:9000"}', values: '2x10 3x5 4x5 5x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreLeaderChangesOften", alertstate="firing"})', eval_time: 35m, exp_samples: []}
+  - name: BleepStoreDiskIsMissing fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_erasure_disks{job="bleepstore", instance="s3:9000", state="missing"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreDiskIsMissing", alertstate="firing"})', eval_time: 17m, exp_samples: [{labels: '{alertname="BleepStoreDiskIsMissing", severity="warning", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreDiskIsMissing is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_erasure_disks{job="bleepstore", instance="s3:9000", state="missing"}', values: '0x10 1x3 0x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreDiskIsMissing", alertstate="firing"})', eval_time: 17m, exp_samples: []}
+  - name: BleepStoreHasNoRedundancy fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_erasure_tolerated_failures{job="bleepstore", instance="s3:9000"}', values: '1x10 0x60'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasNoRedundancy", alertstate="firing"})', eval_time: 45m, exp_samples: [{labels: '{alertname="BleepStoreHasNoRedundancy", severity="critical", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreHasNoRedundancy is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_erasure_tolerated_failures{job="bleepstore", instance="s3:9000"}', values: '1x10 0x20 1x40'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasNoRedundancy", alertstate="firing"})', eval_time: 45m, exp_samples: []}
+  - name: BleepStoreHealingStands fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_erasure_blobs_waiting{job="bleepstore", instance="s3:9000"}', values: '7x130'}
+      - {series: 'bleepstore_background_actions_total{job="bleepstore", instance="s3:9000", task="heal", action="blobs_healed"}', values: '5x130'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHealingStands", alertstate="firing"})', eval_time: 120m, exp_samples: [{labels: '{alertname="BleepStoreHealingStands", severity="warning", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreHealingStands is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_erasure_blobs_waiting{job="bleepstore", instance="s3:9000"}', values: '7x130'}
+      - {series: 'bleepstore_background_actions_total{job="bleepstore", instance="s3:9000", task="heal", action="blobs_healed"}', values: '5+1x130'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHealingStands", alertstate="firing"})', eval_time: 120m, exp_samples: []}
+  - name: BleepStoreHasLostBlobs fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_erasure_blobs_lost{job="bleepstore", instance="s3:9000"}', values: '0x10 2x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasLostBlobs", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{alertname="BleepStoreHasLostBlobs", severity="critical", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreHasLostBlobs is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_erasure_blobs_lost{job="bleepstore", instance="s3:9000"}', values: '2x10 0x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasLostBlobs", alertstate="firing"})', eval_time: 15m, exp_samples: []}

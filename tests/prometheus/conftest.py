@@ -1,4 +1,4 @@
-"""The setup that all tests here share: two servers under load, and a Prometheus that scrapes both."""
+"""The setup that all tests here share: two servers under load, a cluster, and a Prometheus that scrapes them."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ import pytest
 from tests import ROOT
 from tests.prometheus.load import Load
 from tests.prometheus.running import Prometheus, prometheus
+from tests.support.cluster import Cluster
 from tests.support.components import require_prometheus, require_python
 from tests.support.fault_proxy import FaultProxy
 from tests.support.gateways import BUCKET, aws_environment
@@ -61,7 +62,8 @@ def running_scene(directory: Path) -> Iterator[Scene]:
         gateway = RunningServer(directory / "gateway", token, environ=aws_environment(proxy.url, upstream))
         stack.callback(gateway.kill9)
         gateway.start()
-        targets = [f"127.0.0.1:{port}", f"127.0.0.1:{gateway.port}"]
+        cluster = stack.enter_context(Cluster(directory, args=token).running())
+        targets = [f"127.0.0.1:{each}" for each in (port, gateway.port, cluster.nodes[0].port)]
         running = stack.enter_context(prometheus(directory, targets, rules=RULES, token=TOKEN))
         load = stack.enter_context(Load(embedded, gateway, proxy))
         yield Scene(running, embedded, port, load)

@@ -82,13 +82,13 @@ def test_annotation_queries_are_valid(scene: Scene) -> None:
         scene.prometheus.query(filled(annotation["expr"]))
 
 
-def test_both_servers_are_scraped_with_the_token_and_every_rule_is_evaluated(scene: Scene) -> None:
+def test_all_servers_are_scraped_with_the_token_and_every_rule_is_evaluated(scene: Scene) -> None:
     assert eventually(lambda: all(rule["health"] == "ok" for rule in scene.prometheus.rules())), (
         scene.prometheus.rules()
     )
     assert [rule["lastError"] for rule in scene.prometheus.rules() if rule.get("lastError")] == []
     assert eventually(
-        lambda: [(each["health"], each["lastError"]) for each in scene.prometheus.targets()] == [("up", "")] * 2
+        lambda: [(each["health"], each["lastError"]) for each in scene.prometheus.targets()] == [("up", "")] * 3
     )
 
 

@@ -189,3 +189,68 @@ groups:
           summary: The clock of BleepStore at {{ $labels.instance }} differs from the store's date
           description: The machine's clock and the time that the store uses for expiry differ by {{ $value | humanizeDuration }}. Lifecycle rules may run late, and object locks may last longer.
           runbook: specs/alerts.md#bleepstoreclockdiffers
+
+  - name: bleepstore-cluster
+    rules:
+      - alert: BleepStoreHasNoQuorum
+        expr: bleepstore_cluster_spare_voters < 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} cannot reach a majority of its cluster
+          description: This node cannot read or write metadata, so its requests fail. If other nodes do not report this, the network is partitioned.
+          runbook: specs/alerts.md#bleepstorehasnoquorum
+      - alert: BleepStoreNodeIsDown
+        expr: bleepstore_cluster_nodes{state="down"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} reports that a node of its cluster is down
+          description: "{{ $value }} of the cluster's nodes have not been serving for five minutes. The cluster may not survive another failure."
+          runbook: specs/alerts.md#bleepstorenodeisdown
+      - alert: BleepStoreNodeLags
+        expr: bleepstore_cluster_raft_lag_entries > 1000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The metadata of the BleepStore node {{ $labels.node }} is behind
+          description: The node has {{ $value }} entries of the Raft log left to apply, and has been behind for five minutes.
+          runbook: specs/alerts.md#bleepstorenodelags
+      - alert: BleepStoreLeaderChangesOften
+        expr: delta(bleepstore_cluster_raft_term[30m]) > 10
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster of BleepStore at {{ $labels.instance }} holds elections often
+          description: There were {{ $value | humanize }} elections in half an hour. Requests wait for a few seconds during each.
+          runbook: specs/alerts.md#bleepstoreleaderchangesoften
+      - alert: BleepStoreDiskIsMissing
+        expr: bleepstore_erasure_disks{state="missing"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} cannot use a disk of its pool
+          description: "{{ $value }} of the pool's disks have been missing for five minutes. The blobs that belong on them have less redundancy."
+          runbook: specs/alerts.md#bleepstorediskismissing
+      - alert: BleepStoreHasNoRedundancy
+        expr: bleepstore_erasure_tolerated_failures < 1
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} would not survive the loss of another disk or node
+          description: For half an hour, some blobs have had no spare fragment. One more failure would make them unreadable.
+          runbook: specs/alerts.md#bleepstorehasnoredundancy
+      - alert: BleepStoreHealingStands
+        expr: (bleepstore_erasure_blobs_waiting unless on (job) sum by (job) (increase(bleepstore_background_actions_total{action="blobs_healed"}[30m])) > 0) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} is not healing its degraded blobs
+          description: "{{ $value }} blobs are waiting to be healed, and no node has healed any for over an hour."
+          runbook: specs/alerts.md#bleepstorehealingstands
+      - alert: BleepStoreHasLostBlobs
+        expr: bleepstore_erasure_blobs_lost > 0
+        labels: {severity: critical}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} has blobs that cannot be rebuilt
+          description: "{{ $value }} blobs have too few intact fragments. Reads of their objects fail."
+          runbook: specs/alerts.md#bleepstorehaslostblobs
