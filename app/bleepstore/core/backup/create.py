@@ -79,7 +79,8 @@ class Backup:
                     self._raise_if_damaged(damaged, skips_damaged=skips_damaged)
                     self._begin("saving the metadata")
                     writer = SnapshotWriter(self._repository, self._scratch, self.report, self.tick)
-                    origin = Origin(owner, self._store.metadata.name, moment_ms, self.repository_lock.suffix)
+                    engine = copy.engine or self._store.metadata.name
+                    origin = Origin(owner, engine, moment_ms, self.repository_lock.suffix)
                     return writer.write(copy, origin, damaged.keys() if has_objects else None)
             finally:
                 self._pin.end()

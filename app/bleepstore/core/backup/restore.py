@@ -35,6 +35,8 @@ PINS: Final = "backup"
 SESSION: Final = "run"
 OWNERSHIP_RECORDS: Final = "place:"
 
+_SNAPSHOT_ENGINES: Final = {"raft": "sqlite"}  # engines that use the snapshots of another (`MetadataCopy.engine`)
+
 
 def find(repository: Repository, snapshot: str | None) -> Manifest:
     """Return the manifest of `snapshot`, or of the newest snapshot if that is None. Raises: BackupError."""
@@ -186,7 +188,7 @@ class Restore:
 
     def _check(self, *, has_objects: bool) -> None:
         manifest, backends = self._manifest, self._storage.members()
-        if manifest.engine != self._metadata.name:
+        if manifest.engine != _SNAPSHOT_ENGINES.get(self._metadata.name, self._metadata.name):
             raise BackupError(
                 f"The backup was made with the metadata engine {manifest.engine}: set metadata.engine to that."
             )

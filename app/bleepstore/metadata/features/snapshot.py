@@ -32,6 +32,7 @@ class MetadataCopy(ABC):
     """
 
     size_bytes: int
+    engine: str = ""  # the engine in whose format the snapshot is, if that is not the engine that made it
 
     @abstractmethod
     def blobs(self, backend: str | None) -> Iterator[CopiedBlob]:

@@ -79,6 +79,8 @@ SELECT buckets.name || '/' || found.key FROM (
 
 
 class SqliteCopy(MetadataCopy):
+    engine = "sqlite"
+
     def __init__(self, path: str, progress: Callable[[float], object]) -> None:
         """Open the database copy at `path`. During long statements, `progress` is called periodically."""
         self._path = path
