@@ -31,6 +31,7 @@ security: [{token: []}, {signature: []}]
 
 tags:
   - {name: Server}
+  - {name: Cluster, description: These operations need no quorum. They return 404 on a server that is not a node of a cluster.}
   - {name: Users}
   - {name: Groups}
   - {name: Policies}
@@ -112,6 +113,66 @@ paths:
           content:
             application/json: {schema: {$ref: '#/components/schemas/StorageStats'}}
         '400': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/cluster/status:
+    get:
+      operationId: GetClusterStatus
+      tags: [Cluster]
+      summary: GetClusterStatus
+      description: Returns the state of the nodes and disks, and whether a node can be stopped now.
+      x-iam-action: [admin:ServerInfo]
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}
+        '404': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/cluster/nodes:
+    get:
+      operationId: ListClusterNodes
+      tags: [Cluster]
+      summary: ListClusterNodes
+      description: Lists the members of the cluster with their states.
+      x-iam-action: [admin:ServerInfo]
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/ClusterNodes'}}
+        '404': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/cluster/raft/stats:
+    get:
+      operationId: GetRaftStats
+      tags: [Cluster]
+      summary: GetRaftStats
+      description: Returns each node's view of the Raft cluster.
+      x-iam-action: [admin:ServerInfo]
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/RaftViews'}}
+        '404': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/cluster/raft/snapshot:
+    post:
+      operationId: TakeRaftSnapshot
+      tags: [Cluster]
+      summary: TakeRaftSnapshot
+      description: Makes each node compact its Raft log, and returns the outcome for each.
+      x-iam-action: [admin:ConfigUpdate]
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/RaftSnapshots'}}
+        '404': {$ref: '#/components/responses/Error'}
         default: {$ref: '#/components/responses/Error'}
 
   /admin/users:
@@ -858,6 +919,124 @@ components:
         objects: {type: integer, minimum: 0, description: The number of current objects.}
         versions: {type: integer, minimum: 0, description: "The number of versions, excluding delete markers."}
         size_bytes: {type: integer, minimum: 0, description: The total size of all versions.}
+
+    ClusterStatus:
+      type: object
+      additionalProperties: false
+      required: [health, can_lose_node, obstacles, warnings, leader, spare_voters, nodes, storage]
+      properties:
+        health: {enum: [healthy, degraded, unavailable]}
+        can_lose_node: {type: boolean, description: "Whether any one node can be stopped now."}
+        obstacles: {type: array, items: {type: string}, description: "The reasons why no node should be stopped."}
+        warnings: {type: array, items: {type: string}}
+        leader: {type: [string, 'null']}
+        spare_voters: {type: [integer, 'null'], description: "How many more voters can fail. Negative without a quorum, and null without Raft."}
+        nodes: {type: array, items: {$ref: '#/components/schemas/ClusterNode'}}
+        storage: {$ref: '#/components/schemas/Pool'}
+
+    ClusterNodes:
+      type: object
+      additionalProperties: false
+      required: [nodes]
+      properties:
+        nodes: {type: array, items: {$ref: '#/components/schemas/ClusterNode'}}
+
+    ClusterNode:
+      type: object
+      description: A member of the cluster. What is unknown is null.
+      additionalProperties: false
+      required: [id, address, state, reason, release, uptime_s, raft_role, is_voter, lag_entries, clock_offset_ms]
+      properties:
+        id: {type: string}
+        address: {type: string}
+        state: {type: string, examples: [serving, down, waiting, refused, starting, paused, stopping]}
+        reason: {type: [string, 'null'], description: "Why the node is not serving."}
+        release: {type: [string, 'null']}
+        uptime_s: {type: [integer, 'null']}
+        raft_role: {type: [string, 'null'], examples: [leader, follower, candidate]}
+        is_voter: {type: boolean}
+        lag_entries: {type: [integer, 'null'], description: "Committed entries of the Raft log that the node has yet to apply."}
+        clock_offset_ms: {type: [integer, 'null'], description: "The node's clock minus that of the server that answers."}
+
+    Pool:
+      type: object
+      description: The disks of all nodes. What is unknown without the metadata is null.
+      additionalProperties: false
+      required: [pool, layout_version, code, healthy, tolerated_disks, tolerated_nodes, has_unreadable_blobs, blobs_waiting, lost_blobs, survey_sets_left, disks]
+      properties:
+        pool: {type: string, description: "The id of the cluster."}
+        layout_version: {type: integer}
+        code: {type: string, description: "Data and parity fragments. Three copies are 1+2."}
+        healthy: {type: boolean}
+        tolerated_disks: {type: [integer, 'null']}
+        tolerated_nodes: {type: [integer, 'null']}
+        has_unreadable_blobs: {type: boolean}
+        blobs_waiting: {type: integer, description: "Blobs that wait for healing."}
+        lost_blobs: {type: [array, 'null'], items: {type: string}}
+        survey_sets_left: {type: [integer, 'null'], description: "Sets of blobs, of 256, that the healer has yet to check."}
+        disks: {type: array, items: {$ref: '#/components/schemas/PoolDisk'}}
+
+    PoolDisk:
+      type: object
+      additionalProperties: false
+      required: [id, node, path, state, reason, size_bytes, free_bytes, scrub_share, last_scrub]
+      properties:
+        id: {type: string}
+        node: {type: string}
+        path: {type: string}
+        state: {enum: [up, missing, full, draining, rebuilding]}
+        reason: {type: [string, 'null']}
+        size_bytes: {type: [integer, 'null']}
+        free_bytes: {type: [integer, 'null']}
+        scrub_share: {type: [number, 'null']}
+        last_scrub: {type: [string, 'null'], format: date-time}
+
+    RaftViews:
+      type: object
+      additionalProperties: false
+      required: [nodes]
+      properties:
+        nodes: {type: array, items: {$ref: '#/components/schemas/RaftView'}}
+
+    RaftView:
+      type: object
+      additionalProperties: false
+      required: [node, stats]
+      properties:
+        node: {type: string}
+        stats: {oneOf: [{$ref: '#/components/schemas/RaftStats'}, {type: 'null'}]}
+
+    RaftStats:
+      type: object
+      additionalProperties: false
+      required: [id, role, leader, term, last_log_index, commit_index, applied_index, last_snapshot_index, voters, non_voters]
+      properties:
+        id: {type: string, description: "The node's id in Raft."}
+        role: {type: string}
+        leader: {type: string, description: "The leader's id in Raft, or empty."}
+        term: {type: integer}
+        last_log_index: {type: integer}
+        commit_index: {type: integer}
+        applied_index: {type: integer}
+        last_snapshot_index: {type: integer}
+        voters: {type: array, items: {type: string}}
+        non_voters: {type: array, items: {type: string}}
+
+    RaftSnapshots:
+      type: object
+      additionalProperties: false
+      required: [nodes]
+      properties:
+        nodes: {type: array, items: {$ref: '#/components/schemas/RaftSnapshot'}}
+
+    RaftSnapshot:
+      type: object
+      additionalProperties: false
+      required: [node, index, error]
+      properties:
+        node: {type: string}
+        index: {type: [integer, 'null'], description: "The last entry of the log that the node's snapshot covers."}
+        error: {type: [string, 'null']}
 
     User:
       type: object

@@ -418,7 +418,7 @@ paths:
   /info:
     get:
       operationId: MinioInfo
-      description: Return the server's usage and uptime.
+      description: Return the server's usage and uptime, and a cluster's nodes and disks. Without a quorum, the usage is absent.
       x-iam-action: [admin:ServerInfo]
       responses:
         '200':
@@ -635,7 +635,7 @@ components:
     Info:
       type: object
       properties:
-        mode: {const: online}
+        mode: {enum: [online, offline]}
         buckets: {$ref: '#/components/schemas/Count'}
         objects: {$ref: '#/components/schemas/Count'}
         versions: {$ref: '#/components/schemas/Count'}
@@ -645,4 +645,4 @@ components:
             size: {type: integer, minimum: 0}
         backend: {type: object}
         servers: {type: array, items: {type: object}}
-      required: [mode, buckets, objects, versions, usage, backend, servers]
+      required: [mode, backend, servers]

@@ -88,7 +88,10 @@ def test_every_operation_responds_as_documented(admin: Admin, administered: Runn
     for path in (f"credentials/{key['access_key']}", f"users/{name}", f"groups/{name}", f"policies/{name}"):
         assert ask("DELETE", f"/admin/{path}").status == 204
         assert ask("GET", f"/admin/{path}").status == 404
-    assert admin.answered == set(operations())
+    of_cluster = {name: each for name, each in operations().items() if each.node["tags"] == ["Cluster"]}
+    for each in of_cluster.values():  # tests/cluster/test_operation.py calls them on a node
+        assert "not a node of a cluster" in ask(each.method, each.path).body["message"]
+    assert admin.answered == set(operations()) - set(of_cluster)
 
 
 @pytest.mark.parametrize("path", ["/docs/admin.json", "/openapi.json"])

@@ -98,12 +98,12 @@ def export(invocation: Invocation) -> int:
 
 def import_(invocation: Invocation) -> int:
     from bleepstore import registry
+    from bleepstore.cli.exclusive import exclusive_use
     from bleepstore.cli.failures import print_error
     from bleepstore.core.export.file_reader import ImportRefused, open_checked
     from bleepstore.core.export.importer import Importer, abandon, bucket_being_filled
     from bleepstore.domain.errors import S3Error
-    from bleepstore.server.locks import DataLock, DataLocked
-    from bleepstore.util import file_modes
+    from bleepstore.server.locks import DataLocked
 
     options, config = invocation.options, invocation.config
     if config.metadata.engine == "memory":
@@ -112,9 +112,7 @@ def import_(invocation: Invocation) -> int:
         try:
             scratch = config.data_dir if config.data_dir is not None and os.path.isdir(config.data_dir) else None
             file = None if options.abandon else stack.enter_context(open_checked(options.file, scratch))
-            if config.data_dir is not None:
-                file_modes.make_directories(config.data_dir)
-                stack.enter_context(DataLock(config.data_dir).exclusive(wait_ms=0))
+            stack.enter_context(exclusive_use(config))
             metadata = registry.metadata_store(config.metadata.engine, config)
             metadata.migrate()
             metadata.open()

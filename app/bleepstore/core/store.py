@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from bleepstore.core.access_logs.spool import Spool
 from bleepstore.core.clock.local_clock import LocalClock
@@ -101,6 +101,8 @@ class Store:
     access_logs: Spool | None = None  # None if there is no data directory for the spool
     identities: Callable[[], Identities] = no_identities
     local_clock: LocalClock | None = None  # the source of `now_ms`; None if `now_ms` is a trusted wall clock
+    # Describes the nodes and disks of the `erasure` backend, as the admin API's ClusterStatus does.
+    cluster_status: Callable[[], Mapping[str, Any]] | None = None
 
     def date_ms(self) -> int:
         """Return a conservative estimate of the current time, which is never later than the real time.

@@ -4,6 +4,8 @@
     /readyz   every required component would accept a write; otherwise 503
     /health   the status of every component and the duration of its check; 503 if any component fails
 
+MinIO's `/minio/health/cluster?maintenance=true` also asks whether this node can be stopped, and gets 412 if not.
+
 Results are cached for a second, and only one check runs at a time, so frequent probes cannot overload the components.
 Required components are checked first. If a check takes longer than CHECK_MAX_S, its component is reported as failed
 until the check ends.
@@ -39,7 +41,8 @@ class HealthChecks:
     """Runs the components' health checks and caches the results.
 
     The parameter `checks` maps component names to check functions, for example {"metadata": store.metadata.check}. The
-    parameter `optional` names the components that may fail without making the server unready.
+    parameter `optional` names the components that may fail without making the server unready. On a node of a cluster,
+    `obstacles` returns the reasons why the node should not be stopped now.
     """
 
     def __init__(
@@ -49,7 +52,9 @@ class HealthChecks:
         sleep: Callable[[float], None] | None = None,
         *,
         optional: Collection[str] = (),
+        obstacles: Callable[[], Collection[str]] = tuple,
     ) -> None:
+        self._obstacles = obstacles
         self._names = tuple(checks)
         self._checks = sorted(checks.items(), key=lambda item: item[0] in optional)
         self._optional = frozenset(optional)
@@ -70,6 +75,13 @@ class HealthChecks:
         if failed:
             return 503, _json({"status": "error", "failed": failed})
         return 200, ALIVE
+
+    def maintenance(self) -> tuple[int, bytes]:
+        """Return the status and the JSON for the question whether this node can be stopped."""
+        status, body = self.readiness()
+        if status == 200 and self._obstacles():  # the reasons name addresses and paths, and anybody may ask
+            return 412, _json({"status": "error", "detail": "see `bleepstore cluster status`"})
+        return status, body
 
     def health(self) -> tuple[int, bytes]:
         """Return the status and the JSON for /health."""
@@ -137,6 +149,13 @@ PROBES: Mapping[str, Callable[[HealthChecks], tuple[int, bytes]]] = {
 }
 NOTHING_HERE = b'{"status": "error", "detail": "nothing is served here"}'  # the body of a 404
 SERVICE_HEADERS = (("X-Content-Type-Options", "nosniff"), ("Cache-Control", "no-store"))
+
+
+def probe_for(path: str, query: str) -> Callable[[HealthChecks], tuple[int, bytes]] | None:
+    """Return the probe that a request asks for, or None if the path is not a probe's."""
+    if path == "/minio/health/cluster" and "maintenance=true" in query.split("&"):
+        return HealthChecks.maintenance
+    return PROBES.get(path)
 
 
 def _described(report: Report) -> dict[str, object]:

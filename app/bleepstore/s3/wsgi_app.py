@@ -16,7 +16,7 @@ from time import perf_counter
 from typing import TYPE_CHECKING, Any
 
 from bleepstore import runtime
-from bleepstore.observe.health import NOTHING_HERE, PROBES, SERVICE_HEADERS, HealthChecks
+from bleepstore.observe.health import NOTHING_HERE, SERVICE_HEADERS, HealthChecks, probe_for
 from bleepstore.s3.routing.service_paths import (
     ADMIN,
     ADMIN_PAGE,
@@ -140,7 +140,7 @@ class WsgiApp:
 
     def _dispatch(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         path = path_of(environ)
-        probe = PROBES.get(path)
+        probe = probe_for(path, environ.get("QUERY_STRING", ""))
         if not is_served_by_listener(environ) or (path in self._elsewhere and self._is_hidden(environ)):
             status, body = 404, NOTHING_HERE
         elif path == "/" and (environ.get(LISTENER) or self._greets(environ)):

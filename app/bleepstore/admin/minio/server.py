@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Mapping
+from typing import Any
 
 from bleepstore import runtime
 from bleepstore.admin.minio.call import Call, NoSuchOperation, json_response
@@ -13,9 +15,9 @@ from bleepstore.version import __version__
 
 
 def info(call: Call) -> S3Response:
-    """Report the server's state and usage. Like a single-drive MinIO, it reports no pools or erasure sets."""
-    request = call.request
-    usage = runtime.offload_scan(request.store.metadata.usage, 0)
+    """Report the state and usage of the server, or of all nodes and disks if it has the `erasure` backend."""
+    request, store = call.request, call.request.store
+    status = None if store.cluster_status is None else store.cluster_status()
     server = {
         "state": "online",
         "endpoint": request.headers.get("host") or "",
@@ -24,17 +26,22 @@ def info(call: Call) -> S3Response:
         "uptime": int(time.time() - start_time_s(os.getppid())),
         "version": f"BleepStore {__version__}",
     }
-    return json_response(
-        {
-            "mode": "online",
+    document: dict[str, Any] = {
+        "mode": "online",
+        "backend": {"backendType": "FS", "onlineDisks": 1, "offlineDisks": 0},
+        "servers": [server],
+    }
+    if status is not None:
+        document |= _of_pool(status, server)
+    if status is None or status["storage"]["survey_sets_left"] is not None:  # otherwise the metadata does not answer
+        usage = runtime.offload_scan(store.metadata.usage, 0)
+        document |= {
             "buckets": {"count": usage.buckets},
             "objects": {"count": usage.objects},
             "versions": {"count": usage.versions},
             "usage": {"size": usage.size_bytes},
-            "backend": {"backendType": "FS", "onlineDisks": 1, "offlineDisks": 0},
-            "servers": [server],
         }
-    )
+    return json_response(document)
 
 
 def refuse_service(call: Call) -> S3Response:
@@ -44,3 +51,55 @@ def refuse_service(call: Call) -> S3Response:
         f"BleepStore does not {what} itself. Use what started it, "
         f"such as `docker {what} NAME` or `systemctl {what} NAME`."
     )
+
+
+def _of_pool(status: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:
+    """Describe the nodes and disks as one pool with one erasure set. `own` describes the server that answers."""
+    disks, nodes = status["storage"]["disks"], status["nodes"]
+    network = {node["address"]: "online" if node["state"] == "serving" else "offline" for node in nodes}
+
+    def drives(node_id: str) -> list[dict[str, Any]]:
+        return [_drive(index, disk) for index, disk in enumerate(disks) if disk["node"] == node_id]
+
+    servers = [
+        {
+            "state": network[node["address"]],
+            "endpoint": node["address"],
+            "version": f"BleepStore {node['release']}" if node["release"] else "",
+            "uptime": node["uptime_s"] or 0,
+            "network": network,
+            "drives": drives(node["id"]),
+        }
+        for node in nodes
+    ] or [{**own, "drives": drives("")}]
+    online = sum(disk["size_bytes"] is not None for disk in disks)
+    return {
+        "mode": "offline" if status["health"] == "unavailable" else "online",
+        "deploymentID": status["storage"]["pool"],
+        "backend": {
+            "backendType": "Erasure",
+            "onlineDisks": online,
+            "offlineDisks": len(disks) - online,
+            "standardSCParity": int(status["storage"]["code"].partition("+")[2]),
+            "totalSets": [1],
+            "totalDrivesPerSet": [len(disks)],
+        },
+        "servers": [{**each, "poolNumber": 1, "poolNumbers": [1]} for each in servers],
+    }
+
+
+def _drive(index: int, disk: Mapping[str, Any]) -> dict[str, Any]:
+    size_bytes, free_bytes = disk["size_bytes"] or 0, disk["free_bytes"] or 0
+    return {
+        "endpoint": f"{disk['node']}:{disk['path']}".removeprefix(":"),
+        "path": disk["path"],
+        "uuid": disk["id"],
+        "state": "offline" if disk["size_bytes"] is None else "ok",
+        "healing": disk["state"] == "rebuilding",
+        "totalspace": size_bytes,
+        "usedspace": size_bytes - free_bytes,
+        "availspace": free_bytes,
+        "pool_index": 0,
+        "set_index": 0,
+        "disk_index": index,
+    }

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from bleepstore.core.backup.format import Manifest
     from bleepstore.core.backup.prune import Pruned
     from bleepstore.core.backup.workers import BackupReport
+    from bleepstore.metadata.base import MetadataStore
 
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
 
@@ -41,7 +42,7 @@ def add_commands(add: Add) -> None:
     parser.add_argument(
         "--skip-damaged", action="store_true", dest="skips_damaged", help="skip objects that cannot be read"
     )
-    parser = add("restore", restore, "Restore a backup into an empty data directory.")
+    parser = add("restore", restore, "Restore a backup into an empty data directory, or into a new cluster.")
     parser.usage = "bleepstore restore [OPTION …] PLACE"
     _add_repository_options(parser)
     parser.add_argument("--snapshot", metavar="ID", help="snapshot to restore; default: the newest")
@@ -177,10 +178,9 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
 def _restore(options: argparse.Namespace, config: Config) -> int:
     from bleepstore import registry
     from bleepstore.cli.backup.repo_factory import locked_for_reading, open_repository
+    from bleepstore.cli.exclusive import exclusive_use
     from bleepstore.core.backup.restore import Restore, find
-    from bleepstore.server.locks import DataLock
     from bleepstore.server.recovery import run_recovery
-    from bleepstore.util import file_modes
 
     directory = config.data_dir
     if config.metadata.engine == "memory" or directory is None:
@@ -196,8 +196,10 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         target = stack.enter_context(open_repository(options.repository, options.endpoint_url, makes=False))
         renew = stack.enter_context(locked_for_reading(target))
         manifest = find(target, options.snapshot)
-        file_modes.make_directories(directory)
-        stack.enter_context(DataLock(directory).exclusive(wait_ms=0))
+        stack.callback(metadata.close)
+        if config.metadata.engine == "raft":  # before the nodes are paused, because this may be the wrong cluster
+            _require_unused_rqlite(config, metadata, manifest)
+        stack.enter_context(exclusive_use(config))
         _require_no_metadata(config)
         run = Restore(
             metadata,
@@ -214,7 +216,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         finally:
             display.end()
             _show(run.report.problems)
-    print(f"restore: {_described(manifest)} is in {directory}")
+    print(f"restore: {_described(manifest)} is in {'the cluster' if config.is_cluster else directory}")
     return 1 if run.report.problems else 0
 
 
@@ -247,6 +249,14 @@ def _require_no_metadata(config: Config) -> None:
             f"{path} exists already. Move it away, or restore to another --data-dir. Paths that the configuration "
             "names take precedence over --data-dir."
         )
+
+
+def _require_unused_rqlite(config: Config, metadata: MetadataStore, manifest: Manifest) -> None:
+    """Check, before hours of copying, that rqlite will accept the metadata. Raises: S3Error."""
+    from bleepstore.metadata.sqlite import rqlite_format
+
+    rqlite_format.require_loadable(manifest.metadata_bytes)
+    rqlite_format.require_unused(metadata, config)
 
 
 def _described(manifest: Manifest) -> str:

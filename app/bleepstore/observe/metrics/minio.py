@@ -1,6 +1,6 @@
 """BleepStore's metrics under MinIO's version 2 names, for dashboards and alerts written for MinIO.
 
-Only metrics with the same meaning are included, so there are none for drive healing, other nodes or scanners. In
+Only metrics with the same meaning are included, so there are none for MinIO's healing or its scanner. In
 MinIO's format, a distribution is a gauge with an `le` label, and the `api` label is the request's operation.
 
 Source: "Metrics version 2", MinIO documentation.
@@ -83,17 +83,23 @@ class _Samples:
 
 
 def _cluster(ours: _Samples) -> Iterator[Metric]:
-    for what, text in (("raw", "Capacity"), ("usable", "Usable capacity")):
-        yield from _gauge(f"cluster_capacity_{what}_total_bytes", text, ours.of("disk_size_bytes", disk="storage"))
-        yield from _gauge(
-            f"cluster_capacity_{what}_free_bytes", f"{text} that is free", ours.of("disk_free_bytes", disk="storage")
-        )
+    usable_share = (ours.of("erasure_fragments", kind="data") or 1) / (ours.total("erasure_fragments") or 1)
+    for what, text, share in (("raw", "Capacity", 1.0), ("usable", "Usable capacity", usable_share)):
+        for part, series, suffix in (("total", "disk_size_bytes", ""), ("free", "disk_free_bytes", " that is free")):
+            raw = ours.total(f"erasure_{series}") if ours.all("erasure_disks") else ours.of(series, disk="storage")
+            yield from _gauge(f"cluster_capacity_{what}_{part}_bytes", text + suffix, raw and raw * share)
     yield from _gauge("cluster_usage_object_total", "Objects", ours.total("objects_total"))
     yield from _gauge("cluster_usage_total_bytes", "Bytes of all objects", ours.total("bucket_bytes"))
     for name in ("cluster_bucket_total", "cluster_buckets_total"):  # MinIO's actual name, and the documented one
         yield from _gauge(name, "Buckets", ours.total("buckets_total"))
-    yield from _gauge("cluster_nodes_online_total", "Online servers (always 1)", 1)
-    yield from _gauge("cluster_nodes_offline_total", "Offline servers (always 0)", 0)
+    online = ours.of("cluster_nodes", state="up")
+    yield from _gauge("cluster_nodes_online_total", "Online servers", 1 if online is None else online)
+    yield from _gauge("cluster_nodes_offline_total", "Offline servers", ours.of("cluster_nodes", state="down") or 0)
+    if (drives := ours.total("erasure_disks")) is not None:
+        answering = len(ours.all("erasure_disk_size_bytes"))
+        yield from _gauge("cluster_drive_total", "Drives", drives)
+        yield from _gauge("cluster_drive_online_total", "Online drives", answering)
+        yield from _gauge("cluster_drive_offline_total", "Offline drives", drives - answering)
 
 
 def _node(ours: _Samples) -> Iterator[Metric]:

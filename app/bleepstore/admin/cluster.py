@@ -1,0 +1,63 @@
+"""Admin API views for a cluster: its status, its nodes, and Raft."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import flask
+
+from bleepstore import runtime
+from bleepstore.admin.call import allowed, call
+from bleepstore.admin.errors import NotFound
+from bleepstore.config import Config
+
+bp = flask.Blueprint("cluster", __name__, url_prefix="/cluster")
+
+
+@bp.get("/status")
+@allowed("admin:ServerInfo")
+def get_cluster_status() -> dict[str, Any]:
+    _node_config()
+    return dict(_status())
+
+
+@bp.get("/nodes")
+@allowed("admin:ServerInfo")
+def list_cluster_nodes() -> dict[str, Any]:
+    _node_config()
+    return {"nodes": _status()["nodes"]}
+
+
+@bp.get("/raft/stats")
+@allowed("admin:ServerInfo")
+def get_raft_stats() -> dict[str, Any]:
+    config = _node_config(needs_raft=True)
+    from bleepstore.cluster.status import nodes_of, raft_stats
+
+    return {"nodes": raft_stats(runtime.offload(nodes_of, config))}
+
+
+@bp.post("/raft/snapshot")
+@allowed("admin:ConfigUpdate")
+def take_raft_snapshot() -> dict[str, Any]:
+    config = _node_config(needs_raft=True)
+    from bleepstore.cluster.status import take_snapshots
+
+    return {"nodes": runtime.offload(take_snapshots, config)}
+
+
+def _status() -> Mapping[str, Any]:
+    read = call().store.cluster_status
+    assert read is not None, "a node always has the erasure backend"
+    return read()
+
+
+def _node_config(*, needs_raft: bool = False) -> Config:
+    """Return the server's configuration. Raise NotFound before a view imports code that only a node needs."""
+    config = call().server.config
+    if not config.is_cluster:
+        raise NotFound("This server is not a node of a cluster: cluster.peers is empty.")
+    if needs_raft and not config.manages_rqlite:
+        raise NotFound("This cluster keeps its metadata in a database server, so its nodes do not run Raft.")
+    return config

@@ -1,0 +1,210 @@
+"""The `bleepstore cluster` commands."""
+
+from __future__ import annotations
+
+import json
+import logging
+import sys
+import time
+from argparse import Namespace
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, closing, contextmanager
+from functools import partial
+from typing import Any, Final
+
+from bleepstore import registry
+from bleepstore.cli import tables
+from bleepstore.cli.disk import summary
+from bleepstore.cli.failures import print_error
+from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
+from bleepstore.cli.progress import LINE_EVERY_S
+from bleepstore.cluster.conversion import Conversion, embedded_config
+from bleepstore.cluster.lost_quorum import make_only_voter
+from bleepstore.cluster.membership import Membership
+from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.status import ClusterStatus, cluster_status, take_snapshots
+from bleepstore.config import Config
+from bleepstore.config.addresses import bind
+from bleepstore.config.kinds import ConfigError
+from bleepstore.domain.errors import S3Error
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.server.locks import DataLock, DataLocked
+from bleepstore.server.recovery import run_recovery
+from bleepstore.server.supervised import LOCK_NAME as SUPERVISOR_LOCK
+from bleepstore.storage.erasure.pool import Pool
+from bleepstore.storage.peers.errors import RemoteError
+
+POLL_S: Final = 1.0
+FOLLOW: Final = "Its blobs are copied in the background. `bleepstore cluster status` shows the progress."
+
+
+def run(invocation: Invocation) -> int:
+    """Run the subcommand that `options.action` names."""
+    if not invocation.config.is_cluster:
+        raise ConfigError("cluster.peers: is not set. Run this command with the configuration of a cluster's node")
+    logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
+    try:
+        return _COMMANDS[invocation.options.action](invocation.config, invocation.options)
+    except (Refusal, RemoteError, S3Error, DataLocked, OSError) as error:
+        return print_error(error)
+
+
+def _status(config: Config, options: Namespace) -> int:
+    until_s, report = time.monotonic() + options.wait, _Reporter()
+    while True:
+        is_last = time.monotonic() >= until_s
+        try:
+            with _metadata(config) as metadata:
+                status = cluster_status(config, metadata)
+        except Refusal as refusal:  # the cluster may still be forming
+            if is_last:
+                raise
+            report(f"waiting: {refusal}")
+        else:
+            if is_last or not status.obstacles:
+                print(json.dumps(status.to_json(), indent=2) if options.json else rendered(status))
+                return PROBLEMS if status.obstacles else OK
+            report(f"waiting: {status.obstacles[0]}")
+        time.sleep(POLL_S)
+
+
+def _init(config: Config, _: Namespace) -> int:
+    conversion, embedded = Conversion(config, _Reporter(every_s=0)), embedded_config(config)
+    if conversion.is_needed():
+        with DataLock(embedded.data_dir or ".").exclusive(wait_ms=0), _stopped_node(config):
+            conversion.run(partial(run_recovery, embedded))
+    print(
+        f"The store is the node {config.cluster.node_id} of a cluster. Start it with `bleepstore serve`. Then start each "
+        "other node, and add it with `bleepstore cluster join ADDRESS`."
+    )
+    return OK
+
+
+def _join(config: Config, options: Namespace) -> int:
+    with _membership(config) as membership:
+        node = membership.join(_address(options.node_address))
+    print(f"{node.id} is a member of the cluster. {FOLLOW}")
+    return OK
+
+
+def _replace(config: Config, options: Namespace) -> int:
+    with _membership(config) as membership:
+        node = membership.replace(options.node, options.node_address and _address(options.node_address))
+    print(f"{node.id} has been replaced, and is serving at {node.address}. {FOLLOW}")
+    return OK
+
+
+def _leave(config: Config, options: Namespace) -> int:
+    with _membership(config) as membership:
+        membership.leave(options.node, reduces_redundancy=options.reduces_redundancy)
+    print(f"{options.node} has left the cluster. Stop it, and remove it from cluster.peers and the load balancer.")
+    return OK
+
+
+def _snapshot(config: Config, options: Namespace) -> int:
+    _require_raft(config)
+    outcomes = take_snapshots(config)
+    if options.json:
+        print(json.dumps({"nodes": outcomes}, indent=2))
+    else:
+        for each in outcomes:
+            print(f"{each['node']}: {each['error'] or 'the snapshot covers the log up to entry ' + str(each['index'])}")
+    return PROBLEMS if any(each["error"] for each in outcomes) else OK
+
+
+def _recover(config: Config, options: Namespace) -> int:
+    _require_raft(config)
+    if not options.accepts_loss:
+        raise ConfigError(
+            "cluster recover discards the latest writes that this node did not receive, and the other nodes must never "
+            "start with their old data again. If they are lost for good, add --accept-data-loss"
+        )
+    with _stopped_node(config):
+        others = ", ".join(make_only_voter(config))
+    print(
+        f"{config.cluster.node_id} will be the only voter. Start it. Then start the other nodes with empty data "
+        f"directories, and run `bleepstore cluster replace` for each: {others}. Finally run `bleepstore fsck`."
+    )
+    return OK
+
+
+_COMMANDS: Final[dict[str, Callable[[Config, Namespace], int]]] = {
+    "status": _status,
+    "init": _init,
+    "join": _join,
+    "replace": _replace,
+    "leave": _leave,
+    "snapshot": _snapshot,
+    "recover": _recover,
+}
+
+
+def rendered(status: ClusterStatus) -> str:
+    """Return the status for people: the verdict, the nodes, and the state of the metadata and the blobs."""
+    document, nodes = status.to_json(), status.nodes
+    verdict = "No node should be stopped now:" if status.obstacles else "Any one node can be stopped now."
+    lines = [f"The cluster is {document['health']}. {verdict}", *(f"  {each}" for each in status.obstacles), ""]
+    columns = ["node", "address", "state", "release", *(["raft", "lag"] if nodes.has_raft else []), "clock"]
+    lines.append(tables.table((_row(each, status) for each in document["nodes"]), [*columns, "disks", "free_bytes"]))
+    if nodes.has_raft and nodes.has_quorum:
+        following, voters = len(nodes.following), len(nodes.voters)
+        lines.append(f"{following} of {voters} voters are in the quorum, which needs {voters // 2 + 1}.")
+    return "\n".join([*lines, *summary(status.pool), *status.warnings])
+
+
+def _row(node: dict[str, Any], status: ClusterStatus) -> dict[str, Any]:
+    disks = [each for each in status.pool.disks if each.member.node == node["id"]]
+    conditions = [each.condition for each in disks]
+    free = [each.state.free_bytes for each in disks if each.state is not None]
+    role, offset_ms = node["raft_role"], node["clock_offset_ms"]
+    return node | {
+        "node": node["id"],
+        "raft": role if node["is_voter"] or role is None else "non-voter",
+        "lag": node["lag_entries"],
+        "clock": None if offset_ms is None else f"{offset_ms / 1_000:+.1f} s",
+        "disks": [f"{conditions.count(each)} {each}" for each in dict.fromkeys(conditions)],
+        "free_bytes": sum(free) if free else None,
+    }
+
+
+@contextmanager
+def _metadata(config: Config) -> Iterator[MetadataStore]:
+    """Open the metadata engine without calling it, because it may have no quorum."""
+    with closing(registry.metadata_store(config.metadata.engine, config)) as metadata:
+        metadata.open()
+        yield metadata
+
+
+@contextmanager
+def _membership(config: Config) -> Iterator[Membership]:
+    with _metadata(config) as metadata, closing(Pool.from_config(config)) as pool:
+        yield Membership(config, metadata, pool, _Reporter())
+
+
+def _stopped_node(config: Config) -> AbstractContextManager[object]:
+    """Keep the node from starting. Raises: DataLocked if it is running."""
+    return DataLock(config.cluster.data_dir, name=SUPERVISOR_LOCK).exclusive(wait_ms=0)
+
+
+def _address(text: str) -> str:
+    if problem := bind(text) if text else "expected HOST:PORT":
+        raise ConfigError(f"the node's address: {problem}")
+    return text
+
+
+def _require_raft(config: Config) -> None:
+    if not config.manages_rqlite:
+        raise ConfigError("metadata.engine: this command needs the rqlite that the nodes run themselves")
+
+
+class _Reporter:
+    """Prints what a command is waiting for on standard error, at most once in `every_s`."""
+
+    def __init__(self, every_s: float = LINE_EVERY_S) -> None:
+        self._every_s = every_s
+        self._due_s = 0.0
+
+    def __call__(self, text: str) -> None:
+        if time.monotonic() >= self._due_s:
+            self._due_s = time.monotonic() + self._every_s
+            print(f"… {text}", file=sys.stderr, flush=True)

@@ -1,0 +1,28 @@
+"""Gives a command that replaces metadata the sole use of a store."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from typing import TYPE_CHECKING
+
+from bleepstore.server.locks import DataLock
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+
+@contextmanager
+def exclusive_use(config: Config) -> Iterator[None]:
+    """Lock the data directory. Raises: DataLocked if a server uses it; ServiceUnavailable.
+
+    The nodes of a cluster must keep running, because they hold the metadata and the disks. They are paused instead.
+    """
+    with ExitStack() as stack:
+        if config.is_cluster:
+            from bleepstore.cluster.pause import paused
+
+            stack.enter_context(paused(config))
+        if config.data_dir is not None:
+            stack.enter_context(DataLock(config.data_dir).exclusive(wait_ms=0))
+        yield

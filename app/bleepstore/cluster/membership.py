@@ -1,0 +1,285 @@
+"""Adds, replaces and removes the nodes of a cluster.
+
+The layout is the membership, so each operation takes effect in a change of the layout. Every step before and after that
+change can be repeated. An operation that was interrupted is therefore completed by running it again.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from bleepstore.cluster import connection, hello
+from bleepstore.cluster.nodes import NodeReport, Nodes
+from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.status import current_nodes
+from bleepstore.healing import layout_changes
+from bleepstore.healing.status import PoolStatus, pool_status
+from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
+from bleepstore.metadata.rqlite_admin import RqliteAdmin
+from bleepstore.storage.erasure import placement
+from bleepstore.storage.erasure.layout import Layout, Member, Node
+from bleepstore.storage.erasure.pool import Pool
+from bleepstore.storage.peers.errors import PeerUnavailable
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+POLL_S: Final = 0.5
+LEADER_WAIT_S: Final = 60.0
+START_WAIT_S: Final = 600.0  # a new node first receives the whole database
+
+
+class Membership:
+    """The operations on a cluster's members. `report` is told what an operation is waiting for.
+
+    The operations raise Refusal or an S3 error. They raise Refusal before they change anything, unless its message says
+    otherwise.
+    """
+
+    def __init__(self, config: Config, metadata: MetadataStore, pool: Pool, report: Callable[[str], object]) -> None:
+        self._config = config
+        self._metadata = metadata
+        self._pool = pool
+        self._report = report
+
+    def join(self, address: str) -> Node:
+        """Add the node that waits at `address`, and return it once it is serving."""
+        self._require_quorum()
+        layout = self._layout()
+        greeting = self._greet(address, layout)
+        node = _find(layout, greeting.node)
+        if node is None:
+            _require_free_address(layout, greeting.address, greeting.node)
+            new, disks = hello.prepare(self._config, address)
+            layout_changes.change(self._metadata, self._pool, lambda layout: joined(layout, new, disks))
+            node = new
+        elif node.incarnation != greeting.incarnation or greeting.status == hello.REFUSED:
+            raise _id_in_use(node)
+        self._wait_until_serving(node)
+        return node
+
+    def replace(self, node_id: str, address: str = "") -> Node:
+        """Put the node that waits at `address`, by default the member's own, in the place of a member."""
+        member = _report_of(self._require_quorum(), node_id)
+        node = member.node
+        if member.has_data:
+            # An interrupted replacement looks the same, but has work left.
+            if not self._remove_former_members() and member.state == hello.SERVING:
+                raise Refusal(f"{node_id} is running with its data at {node.address}, so there is nothing to replace")
+        else:
+            address, layout = address or node.address, self._layout()
+            greeting = self._greet(address, layout)
+            if greeting.node != node_id:
+                raise Refusal(f"the node at {address} has the id {greeting.node}: set its cluster.node_id to {node_id}")
+            _require_free_address(layout, greeting.address, node_id)
+            node, disks = hello.prepare(self._config, address)
+            layout_changes.change(self._metadata, self._pool, lambda layout: replaced(layout, member.node, node, disks))
+            self._remove_former_members()
+        self._wait_until_serving(node)
+        return node
+
+    def leave(self, node_id: str, *, reduces_redundancy: bool = False) -> None:
+        """Move a member's blobs to the other nodes, and then remove it. This takes as long as the move does."""
+        nodes = self._require_quorum()
+        if _find(self._layout(), node_id) is None and self._remove_former_members():
+            return
+        require_quorum_without(nodes, _report_of(nodes, node_id).node)
+        _require_other_copies(pool_status(self._pool, self._metadata), node_id)
+        layout_changes.change(
+            self._metadata, self._pool, lambda layout: draining(layout, node_id, reduces_redundancy=reduces_redundancy)
+        )
+        self._wait_until_drained(node_id)
+        nodes = self._require_quorum()  # the move may have taken hours
+        require_quorum_without(nodes, _report_of(nodes, node_id).node)
+        layout_changes.change(self._metadata, self._pool, lambda layout: removed(layout, node_id))
+        self._remove_former_members()
+
+    def _layout(self) -> Layout:
+        return layout_changes.synchronise(self._metadata, self._pool)
+
+    def _require_quorum(self) -> Nodes:
+        nodes = current_nodes(self._config, self._pool)
+        if not nodes.has_quorum:
+            raise Refusal(
+                "the members cannot be changed, because the cluster has no quorum. Start the nodes that are down. If "
+                "a majority has lost its data for good, see `bleepstore cluster recover --help`"
+            )
+        # The last operation may have been interrupted before any disk had its layout.
+        is_current = self._layout().nodes == tuple(each.node for each in nodes.reports)
+        return nodes if is_current else current_nodes(self._config, self._pool)
+
+    def _greet(self, address: str, layout: Layout) -> hello.Hello:
+        """Greet a node that is to become a member."""
+        try:
+            greeting = hello.greet(self._config, address)
+        except PeerUnavailable as error:
+            raise Refusal(f"{error.message.rstrip('.')}. Start the new node first, with the cluster's secret") from None
+        if greeting.pool not in ("", layout.pool):
+            raise Refusal(f"the node {greeting.node} at {address} belongs to another cluster")
+        if greeting.address != address and hello.greet(self._config, greeting.address).run != greeting.run:
+            raise Refusal(f"{address} has the cluster.advertise_addr {greeting.address}, where another node answers")
+        return greeting
+
+    def _remove_former_members(self) -> bool:
+        """Remove the Raft members that the layout does not list. Return whether there were any."""
+        if not self._config.manages_rqlite:
+            return False
+        until_s, has_found = time.monotonic() + LEADER_WAIT_S, False
+        while True:
+            try:
+                addresses = [node.address for node in self._pool.layout.nodes]
+                leader = RqliteAdmin.of_leader(connection.raft_settings(self._config, addresses))
+                stats = leader.stats()
+                # The layout is read second, so that it lists every node that has joined Raft legitimately.
+                listed = set(map(connection.raft_id, self._layout().nodes))
+                for raft_id in {*stats.voters, *stats.non_voters} - listed:
+                    has_found = True
+                    leader.remove(raft_id)
+                return has_found
+            except MetadataUnavailable:  # the former member may have been the leader
+                if time.monotonic() > until_s:
+                    raise
+                time.sleep(POLL_S)
+
+    def _wait_until_serving(self, node: Node) -> None:
+        until_s = time.monotonic() + START_WAIT_S
+        while True:
+            try:
+                greeting = hello.greet(self._config, node.address)
+                state, reason = greeting.status, greeting.reason
+            except PeerUnavailable as error:
+                state, reason = "down", error.message
+            if state == hello.SERVING:
+                return
+            if time.monotonic() > until_s:
+                raise Refusal(f"{node.id} has become a member, but is still {state}. {reason}".strip())
+            self._report(f"waiting for {node.id} to start serving")
+            time.sleep(POLL_S)
+
+    def _wait_until_drained(self, node_id: str) -> None:
+        """Wait until the healer has taken the node's disks out of the layout, which proves that no blob needs them."""
+        while any(disk.node == node_id for disk in self._layout().disks):
+            status = pool_status(self._pool, self._metadata)
+            hindrances = "".join(
+                f"; the disk {disk.member.path} of {disk.member.node} is {disk.condition}"
+                for disk in status.disks
+                if disk.condition in ("missing", "full")
+            )
+            self._report(f"moving blobs: {status.survey_sets_left} sets left, {status.waiting} blobs wait{hindrances}")
+            time.sleep(POLL_S)
+
+
+# -- Changes of the layout. Each may be applied to a layout that another command has changed meanwhile. ------------
+
+
+def joined(layout: Layout, node: Node, disks: Sequence[Member]) -> Layout:
+    """Return the layout with a new member. Raises: Refusal, PoolRefused."""
+    if (known := _find(layout, node.id)) is not None:
+        if known != node:
+            raise _id_in_use(known)
+        return layout
+    _require_free_address(layout, node.address, node.id)
+    return placement.rebalanced(layout, (*layout.disks, *disks), (*layout.nodes, node), _ids(layout.draining))
+
+
+def replaced(layout: Layout, old: Node, new: Node, disks: Sequence[Member]) -> Layout:
+    """Return the layout in which `new` has the place of `old`. Raises: Refusal, PoolRefused.
+
+    The disks of `old` that are not among `disks` are drained rather than dropped, in case they hold a last copy.
+    """
+    if new in layout.nodes:
+        return layout
+    if old not in layout.nodes:
+        raise Refusal(f"another command has just replaced or removed {old.id}")
+    layout = replace(layout, nodes=tuple(new if each == old else each for each in layout.nodes))
+    active = [each for each in layout.disks if each.node == old.id and each not in layout.draining]
+    gone = [each for each in active if each.id not in _ids(disks)]
+    added = [each for each in disks if each.id not in _ids(layout.disks)]
+    if len(gone) != len(added):
+        return placement.rebalanced(layout, (*layout.disks, *added), layout.nodes, _ids((*layout.draining, *gone)))
+    for before, after in zip(gone, added, strict=True):  # no fragment has to move between the other nodes
+        layout = layout_changes.replacing(layout, before, after)
+    return layout
+
+
+def draining(layout: Layout, node_id: str, *, reduces_redundancy: bool) -> Layout:
+    """Return the layout in which a node's disks are in no set. Raises: Refusal, PoolRefused."""
+    leaving = [each for each in layout.disks if each.node == node_id and each not in layout.draining]
+    if not leaving:
+        return layout
+    others = {each.node for each in layout.disks if each not in layout.draining} - {node_id}
+    if not others:
+        raise Refusal(f"{node_id} holds the last copy of every blob, because no other node stores any")
+    result = placement.rebalanced(layout, layout.disks, layout.nodes, _ids((*layout.draining, *leaving)))
+    if (len(others) < 3 or result.target != layout.target) and not reduces_redundancy:
+        raise Refusal(
+            f"without {node_id}, the cluster would have {len(others)} nodes and store blobs as {result.target}, so it "
+            "would survive fewer failures. Add a node first, use `bleepstore cluster replace`, or accept this with "
+            "--reduce-redundancy"
+        )
+    return result
+
+
+def removed(layout: Layout, node_id: str) -> Layout:
+    """Return the layout without a node whose disks have been drained. Raises: Refusal."""
+    if any(disk.node == node_id for disk in layout.disks):
+        raise Refusal(f"another command has just given {node_id} a disk. Run this command again")
+    return replace(layout, nodes=tuple(each for each in layout.nodes if each.id != node_id))
+
+
+# -- Checks ------------------------------------------------------------------------------------------------------
+
+
+def require_quorum_without(nodes: Nodes, node: Node) -> None:
+    """Raise Refusal unless a majority of the other voters is running."""
+    leaving = {connection.raft_id(node)}
+    others, needed = set(nodes.following) - leaving, len(set(nodes.voters) - leaving) // 2 + 1
+    if len(nodes.reports) == 1:
+        raise Refusal(f"{node.id} is the only node, and holds the last copy of all data")
+    if nodes.has_raft and len(others) < needed:
+        raise Refusal(
+            f"without {node.id}, the cluster would lose its quorum, which takes {needed} running voters and would have "
+            f"{len(others)}. Start the nodes that are down, or add a node first"
+        )
+
+
+def _require_other_copies(status: PoolStatus, node_id: str) -> None:
+    if status.has_unreadable and any(disk.member.node == node_id and disk.state is None for disk in status.disks):
+        raise Refusal(
+            f"{node_id} may hold the last copy of some blobs, and its disks do not answer. Start it, or bring back "
+            "the other disks that are missing"
+        )
+
+
+def _require_free_address(layout: Layout, address: str, node_id: str) -> None:
+    for node in layout.nodes:
+        if node.address == address and node.id != node_id:
+            raise Refusal(
+                f"{address} is the address of the member {node.id}. To put the node in that member's place, give it "
+                f"that id and run `bleepstore cluster replace {node.id}`"
+            )
+
+
+def _id_in_use(node: Node) -> Refusal:
+    return Refusal(
+        f"the cluster has a member with the id {node.id} at {node.address}. Give the new node another cluster.node_id, "
+        f"or run `bleepstore cluster replace {node.id}` if that member has lost its data"
+    )
+
+
+def _report_of(nodes: Nodes, node_id: str) -> NodeReport:
+    for each in nodes.reports:
+        if each.node.id == node_id:
+            return each
+    raise Refusal(f"{node_id} is not a member. The members are {', '.join(each.node.id for each in nodes.reports)}")
+
+
+def _find(layout: Layout, node_id: str) -> Node | None:
+    return next((node for node in layout.nodes if node.id == node_id), None)
+
+
+def _ids(disks: Collection[Member]) -> set[str]:
+    return {disk.id for disk in disks}

@@ -1,0 +1,140 @@
+"""The state of a cluster's nodes and of their Raft cluster, as seen from this machine. It needs no quorum."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, Final
+
+from bleepstore import runtime
+from bleepstore.cluster import connection, hello
+from bleepstore.cluster.hello import Hello
+from bleepstore.domain.errors import S3Error
+from bleepstore.healing.parallel import in_parallel
+from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.metadata.rqlite_admin import STATUS_MAX_S, RaftStats, RqliteAdmin
+from bleepstore.storage.erasure.layout import Layout, Node
+from bleepstore.storage.peers.errors import RemoteError
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+DOWN: Final = "down"
+ANSWER_MAX_S: Final = hello.HELLO_MAX_S + STATUS_MAX_S
+
+
+@dataclass(frozen=True, slots=True)
+class NodeReport:
+    """What a member of the layout said about itself."""
+
+    node: Node
+    state: str = DOWN  # otherwise a value of `Hello.status`
+    reason: str = ""  # why the node is not serving
+    greeting: Hello | None = None  # None if no node with this id answered
+    clock_offset_ms: int | None = None  # the node's clock minus this machine's
+    raft: RaftStats | None = None
+
+    @property
+    def has_data(self) -> bool:
+        """Whether the node is running with the data directory that the layout lists, and is allowed to use it."""
+        is_same = self.greeting is not None and self.greeting.incarnation == self.node.incarnation
+        return is_same and self.state != hello.REFUSED
+
+
+@dataclass(frozen=True)
+class Nodes:
+    """The reports of all members. `has_raft` is false if the nodes do not keep the metadata themselves."""
+
+    reports: tuple[NodeReport, ...]
+    has_raft: bool
+
+    @cached_property
+    def leader(self) -> NodeReport | None:
+        """The node that leads in the newest term, if one does."""
+        term = max((each.raft.term for each in self.reports if each.raft), default=0)
+        return next(
+            (each for each in self.reports if each.raft and (each.raft.role, each.raft.term) == ("leader", term)), None
+        )
+
+    @cached_property
+    def voters(self) -> tuple[str, ...]:
+        """The Raft ids of the voters, according to the leader or else to the node with the longest log."""
+        views = [each.raft for each in ([self.leader] if self.leader else self.reports) if each.raft]
+        return max(views, key=lambda view: view.last_log_index).voters if views else ()
+
+    @cached_property
+    def following(self) -> tuple[str, ...]:
+        """The Raft ids of the voters that are the leader or are in contact with it."""
+        leader = connection.raft_id(self.leader.node) if self.leader else None
+        views = [each.raft for each in self.reports if each.raft]
+        return tuple(view.id for view in views if view.id in self.voters and view.leader == leader)
+
+    @property
+    def spare_voters(self) -> int:
+        """How many more voters can fail without the loss of the quorum. It is negative if there is no quorum."""
+        return len(self.following) - (len(self.voters) // 2 + 1)
+
+    @property
+    def has_quorum(self) -> bool:
+        return not self.has_raft or self.spare_voters >= 0
+
+    def lag(self, report: NodeReport) -> int | None:
+        """Return how many committed entries of the Raft log a node has yet to apply, or None if that is unknown."""
+        if self.leader is None or self.leader.raft is None or report.raft is None:
+            return None
+        return max(0, self.leader.raft.commit_index - report.raft.applied_index)
+
+    def to_json(self) -> list[dict[str, Any]]:
+        return [
+            {
+                "id": each.node.id,
+                "address": each.node.address,
+                "state": each.state,
+                "reason": each.reason or None,
+                "release": each.greeting and each.greeting.release,
+                "uptime_s": each.greeting and each.greeting.uptime_s,
+                "raft_role": each.raft and each.raft.role,
+                "is_voter": connection.raft_id(each.node) in self.voters,
+                "lag_entries": self.lag(each),
+                "clock_offset_ms": each.clock_offset_ms,
+            }
+            for each in self.reports
+        ]
+
+
+def ask_nodes(config: Config, layout: Layout) -> Nodes:
+    """Ask all members at once. This blocks for some seconds if one hangs, so never call it in the hub's thread."""
+    answers = in_parallel(partial(_ask, config), layout.nodes, timeout_s=ANSWER_MAX_S)
+    silent = f"It did not answer within {ANSWER_MAX_S:g} seconds."
+    reports = tuple(answers.get(node) or NodeReport(node, reason=silent) for node in layout.nodes)
+    return Nodes(reports, config.is_cluster and config.manages_rqlite)
+
+
+def rqlite_of(config: Config, node: Node) -> RqliteAdmin:
+    settings = connection.raft_settings(config, [node.address])
+    return RqliteAdmin(settings, settings.urls[0])
+
+
+def _ask(config: Config, node: Node) -> NodeReport:
+    try:
+        greeting, offset_ms = _greet_and_compare_clocks(config, node)
+    except (S3Error, RemoteError, ValueError) as error:
+        return NodeReport(node, reason=error.message if isinstance(error, S3Error) else str(error))
+    if greeting.node != node.id:
+        return NodeReport(node, reason=f"The node at {node.address} has the id {greeting.node}.")
+    state, reason, raft = greeting.status, greeting.reason, None
+    if greeting.incarnation != node.incarnation:
+        if state not in (hello.WAITING, hello.REFUSED):
+            state, reason = DOWN, f"The node at {node.address} has another data directory than this machine expects."
+    elif config.manages_rqlite:
+        with suppress(MetadataUnavailable):  # the missing role shows it
+            raft = rqlite_of(config, node).stats()
+    return NodeReport(node, state, reason, greeting, offset_ms, raft)
+
+
+def _greet_and_compare_clocks(config: Config, node: Node) -> tuple[Hello, int]:
+    """Greet a node. Also return the smallest difference between the clocks that is consistent with its answer."""
+    before_ms = runtime.now_ms()
+    greeting = hello.greet(config, node.address)
+    return greeting, greeting.clock_ms - min(max(greeting.clock_ms, before_ms), runtime.now_ms())

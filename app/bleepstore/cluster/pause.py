@@ -1,0 +1,60 @@
+"""Keeps a cluster's nodes from serving S3 requests while a command replaces the metadata."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from bleepstore.cluster import hello
+from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.status import current_nodes
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.healing.parallel import in_parallel
+from bleepstore.storage.erasure.pool import Pool
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+LEASE_S: Final = 60.0  # the nodes resume by themselves this long after the command was killed
+RENEW_EVERY_S: Final = 5.0
+
+
+@contextmanager
+def paused(config: Config) -> Iterator[None]:
+    """Stop the S3 server of every node, and start them again at the end. Their disks and rqlite stay available.
+
+    Raises: ServiceUnavailable, also if a node is not running.
+    """
+    addresses = _addresses(config)
+
+    def pause_quietly(seconds: float, address: str) -> None:
+        with suppress(ServiceUnavailable):  # the next renewal tries again, and a pause ends by itself
+            hello.pause(config, address, seconds)
+
+    def renew() -> None:
+        while not ended.wait(RENEW_EVERY_S):
+            in_parallel(partial(pause_quietly, LEASE_S), addresses)
+
+    ended, renewer = threading.Event(), threading.Thread(target=renew, daemon=True)
+    renewer.start()
+    try:
+        in_parallel(lambda address: hello.pause(config, address, LEASE_S), addresses)
+        yield
+    finally:
+        ended.set()
+        renewer.join()
+        in_parallel(partial(pause_quietly, 0), addresses)
+
+
+def _addresses(config: Config) -> list[str]:
+    with closing(Pool.from_config(config)) as pool:
+        try:
+            reports = current_nodes(config, pool).reports
+        except Refusal as refusal:
+            raise ServiceUnavailable(f"This command needs a running cluster: {refusal}.") from None
+    if absent := [each.node.id for each in reports if not each.has_data]:
+        raise ServiceUnavailable(f"This command needs all nodes of the cluster. Start {', '.join(absent)}.")
+    return [each.node.address for each in reports]

@@ -1,0 +1,167 @@
+"""The status of a cluster: its nodes, its disks, and whether a node can be stopped."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING, Any, Final
+
+from bleepstore.cluster import connection, hello
+from bleepstore.cluster.nodes import Nodes, ask_nodes, rqlite_of
+from bleepstore.cluster.state import Refusal
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.healing.status import PoolStatus, pool_status
+from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
+from bleepstore.storage.erasure.layout import Layout
+from bleepstore.storage.erasure.pool import Pool
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+LAG_MAX_ENTRIES: Final = 1_000  # the nodes are not asked at the same instant, so a busy follower seems a little behind
+CLOCK_OFFSET_MAX_MS: Final = 5_000
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterStatus:
+    nodes: Nodes
+    pool: PoolStatus
+
+    @property
+    def is_available(self) -> bool:
+        """Whether the metadata and all blobs can be read."""
+        return self.nodes.has_quorum and self.pool.survey is not None and not self.pool.has_unreadable
+
+    @property
+    def obstacles(self) -> list[str]:
+        """The reasons why no node should be stopped now. If there are none, any one node can be stopped."""
+        if not self.nodes.reports:
+            return []  # the disks are in one machine, whose operator expects an outage
+        return [*self._node_obstacles(), *self._pool_obstacles()]
+
+    @property
+    def warnings(self) -> list[str]:
+        """Problems that stopping a node would not make worse."""
+        reports, found = self.nodes.reports, []
+        if len(releases := {each.greeting.release for each in reports if each.greeting}) > 1:
+            found.append(f"The nodes run different releases: {', '.join(sorted(releases))}.")
+        found += [
+            f"The clock of {each.node.id} differs from this machine's by {abs(each.clock_offset_ms) // 1_000} seconds."
+            for each in reports
+            if each.clock_offset_ms is not None and abs(each.clock_offset_ms) > CLOCK_OFFSET_MAX_MS
+        ]
+        if self.pool.lost:
+            found.append(f"Blobs that cannot be rebuilt: {len(self.pool.lost)}. `bleepstore fsck` names their objects.")
+        return found
+
+    def to_json(self) -> dict[str, Any]:
+        nodes, obstacles = self.nodes, self.obstacles
+        is_degraded = bool(obstacles or self.pool.lost)
+        return {
+            "health": "unavailable" if not self.is_available else "degraded" if is_degraded else "healthy",
+            "can_lose_node": not obstacles,
+            "obstacles": obstacles,
+            "warnings": self.warnings,
+            "leader": nodes.leader and nodes.leader.node.id,
+            "spare_voters": nodes.spare_voters if nodes.has_raft else None,
+            "nodes": nodes.to_json(),
+            "storage": self.pool.to_json(),
+        }
+
+    def _node_obstacles(self) -> Iterator[str]:
+        nodes = self.nodes
+        if not nodes.has_quorum:
+            yield "The metadata has no quorum, so requests fail."
+        elif nodes.has_raft and not nodes.spare_voters:
+            yield f"The quorum needs all of the running voters ({len(nodes.following)} of {len(nodes.voters)})."
+        for each in nodes.reports:
+            if each.state != hello.SERVING:
+                yield f"{each.node.id} is {each.state}" + (f": {each.reason.rstrip('.')}." if each.reason else ".")
+            elif nodes.has_raft and nodes.leader is not None:
+                if each.raft is None or each.raft.leader != connection.raft_id(nodes.leader.node):
+                    yield f"The rqlite of {each.node.id} is not in contact with the leader."
+                elif (nodes.lag(each) or 0) > LAG_MAX_ENTRIES:
+                    yield f"The metadata of {each.node.id} is {nodes.lag(each)} entries behind."
+
+    def _pool_obstacles(self) -> Iterator[str]:
+        pool = self.pool
+        running = {each.node.id for each in self.nodes.reports if each.has_data}
+        for disk in pool.disks:
+            if disk.condition in ("missing", "full") and disk.member.node in running:
+                yield f"The disk {disk.member.path} of {disk.member.node} is {disk.condition}."
+        if pool.has_unreadable:
+            yield "So many disks are missing that some blobs cannot be read."
+        if pool.waiting:
+            yield f"Blobs that wait for healing: {pool.waiting}."
+        if pool.survey is None:
+            if self.nodes.has_quorum:
+                yield "The metadata does not answer."
+        elif pool.survey_sets_left:
+            yield f"The healer has yet to check {pool.survey_sets_left} of the {len(pool.layout.sets)} sets of blobs."
+        elif pool.tolerated_unit != "node" or not pool.tolerated:
+            yield "Some blobs would not survive the loss of a node."
+
+
+def cluster_status(config: Config, metadata: MetadataStore) -> ClusterStatus:
+    """Ask all nodes and disks. This blocks, and changes nothing. Raises: Refusal, ServiceUnavailable."""
+    with closing(Pool.from_config(config)) as pool:
+        nodes = current_nodes(config, pool)
+        if nodes.has_quorum:
+            with suppress(MetadataUnavailable):
+                return ClusterStatus(nodes, pool_status(pool, metadata))
+        return ClusterStatus(nodes, pool_status(pool, None))
+
+
+def nodes_of(config: Config) -> Nodes:
+    """Ask all nodes, but no disks. Raises: as `cluster_status`."""
+    with closing(Pool.from_config(config)) as pool:
+        return current_nodes(config, pool)
+
+
+def current_nodes(config: Config, pool: Pool) -> Nodes:
+    """Ask all members. If one has a newer layout than this machine, `pool` adopts it. Raises: Refusal."""
+    layout = own_layout(config, pool)
+    nodes = ask_nodes(config, layout)
+    greetings = [each.greeting for each in nodes.reports if each.greeting and each.greeting.pool == layout.pool]
+    newest = max(greetings, key=lambda greeting: greeting.layout_version, default=None)
+    if newest is None or newest.layout_version <= layout.version:
+        return nodes
+    with suppress(ServiceUnavailable):  # the node has stopped meanwhile
+        pool.adopt(hello.fetch_layout(config, newest.address))
+    return ask_nodes(config, pool.layout)
+
+
+def own_layout(config: Config, pool: Pool) -> Layout:
+    """Return this machine's newest layout. Raises: Refusal, which says why the node has none."""
+    if pool.known_layout() is not None or not config.is_cluster:
+        return pool.refresh()
+    try:
+        own = hello.greet(config, config.cluster.advertise_addr)
+    except ServiceUnavailable:
+        raise Refusal(
+            f"{config.cluster.data_dir} belongs to no cluster, and its node is not running. Run this command on a "
+            "member, with that node's configuration"
+        ) from None
+    raise Refusal(f"this node is not a member of a cluster yet. It is {own.status}: {own.reason}")
+
+
+def raft_stats(nodes: Nodes) -> list[dict[str, Any]]:
+    """Return each node's view of the Raft cluster, as JSON."""
+    return [{"node": each.node.id, "stats": each.raft and asdict(each.raft)} for each in nodes.reports]
+
+
+def take_snapshots(config: Config) -> list[dict[str, Any]]:
+    """Make each node in turn take a Raft snapshot. Return the outcomes as JSON. Raises: as `cluster_status`."""
+    outcomes = []
+    for each in nodes_of(config).reports:
+        index, problem = None, each.reason or "Its rqlite is not running."
+        if each.raft is not None:
+            rqlite = rqlite_of(config, each.node)
+            try:
+                rqlite.snapshot()
+                index = rqlite.stats().last_snapshot_index
+            except MetadataUnavailable as error:
+                problem = error.advice
+        outcomes.append({"node": each.node.id, "index": index, "error": problem if index is None else None})
+    return outcomes

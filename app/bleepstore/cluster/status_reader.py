@@ -1,0 +1,43 @@
+"""Gives a worker's requests the status of the cluster, without letting them overload the nodes."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from bleepstore import runtime
+from bleepstore.observe.singleflight import SingleFlight
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+    from bleepstore.metadata.base import MetadataStore
+
+KEEP_S: Final = 1.0
+
+
+class StatusReader:
+    """Returns `ClusterStatus.to_json`, at most KEEP_S old. Call it in the hub's thread. Raises: ServiceUnavailable.
+
+    The nodes are asked in a thread of their own, so that a node that hangs cannot delay listings.
+    """
+
+    def __init__(self, config: Config, metadata: MetadataStore) -> None:
+        self._config = config
+        self._metadata = metadata
+        self._thread = runtime.Threads(1)
+        self._shared: SingleFlight[Mapping[str, Any]] = SingleFlight()
+        self._status: Mapping[str, Any] = {}
+        self._until_s = -math.inf
+
+    def __call__(self) -> Mapping[str, Any]:
+        if time.monotonic() >= self._until_s:
+            self._status = self._shared.get("", lambda: self._thread.offload(self._read))
+            self._until_s = time.monotonic() + KEEP_S
+        return self._status
+
+    def _read(self) -> Mapping[str, Any]:
+        from bleepstore.cluster.status import cluster_status  # most workers are never asked
+
+        return cluster_status(self._config, self._metadata).to_json()

@@ -1,0 +1,20 @@
+"""`python -m tests.cluster.killed FUNCTION ARGUMENT…` runs a command, and kills it when it first calls FUNCTION."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from types import FrameType
+
+from bleepstore.cli import main
+
+if __name__ == "__main__":
+    function, *arguments = sys.argv[1:]
+
+    def trace(frame: FrameType, *_: object) -> None:
+        if frame.f_code.co_qualname == function:
+            os.kill(os.getpid(), signal.SIGKILL)
+
+    sys.settrace(trace)
+    sys.exit(main(arguments))

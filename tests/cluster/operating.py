@@ -1,0 +1,70 @@
+"""What an operator does with a cluster: run commands, wait for its health, and check the objects."""
+
+from __future__ import annotations
+
+import json
+import random
+import signal
+from dataclasses import replace
+from typing import Any
+
+from tests.support.cluster import RunningNode
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S
+
+Objects = dict[str, bytes]
+
+
+def succeeds(node: RunningNode, *arguments: str) -> str:
+    done = node.run(*arguments)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def fails(node: RunningNode, *arguments: str, status: int = 1) -> str:
+    done = node.run(*arguments)
+    assert (done.returncode, "Traceback" in done.stderr) == (status, False), done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def kill_at(function: str, node: RunningNode, *arguments: str) -> None:
+    """Run a command, and kill it when it calls the function with this qualified name."""
+    done = replace(node, module="tests.cluster.killed").run(function, *arguments)
+    assert done.returncode == -signal.SIGKILL, f"{function} was not called: {done.stdout}{done.stderr}"
+
+
+def status(node: RunningNode) -> dict[str, Any]:
+    done = node.run("cluster", "status", "--json")
+    assert done.stdout, done.stderr
+    found: dict[str, Any] = json.loads(done.stdout)
+    assert done.returncode == (0 if found["can_lose_node"] else 1)
+    return found
+
+
+def healthy(node: RunningNode) -> dict[str, Any]:
+    """Wait as the script for a rolling upgrade does, and return the status."""
+    found: dict[str, Any] = json.loads(succeeds(node, "cluster", "status", "--json", "--wait", f"{3 * PATIENCE_S:.0f}"))
+    assert found["health"] == "healthy"
+    return found
+
+
+def fill(node: RunningServer, bucket: str, count: int = 12) -> Objects:
+    """Create a bucket with objects of which every third is inline."""
+    s3, chance = node.client(), random.Random(bucket)
+    s3.create_bucket(Bucket=bucket)
+    objects = {f"{bucket}/{number}": chance.randbytes((100, 9_000, 200_000)[number % 3]) for number in range(count)}
+    for name, body in objects.items():
+        s3.put_object(Bucket=bucket, Key=name.partition("/")[2], Body=body)
+    return objects
+
+
+def assert_serves(node: RunningServer, objects: Objects) -> None:
+    s3 = node.client()
+    for name, body in objects.items():
+        bucket, _, key = name.partition("/")
+        assert s3.get_object(Bucket=bucket, Key=key)["Body"].read() == body, name
+
+
+def copies_on(node: RunningNode) -> set[str]:
+    """Return the references of the blobs of which the node's disk has a copy with checksums."""
+    return {path.name for path in (node.disk / "fragments/copies").glob("*/*/*")}

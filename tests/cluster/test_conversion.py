@@ -1,0 +1,175 @@
+"""`cluster init`, backups, export and import, on a store that a released version filled with every kind of object."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import tempfile
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from bleepstore.cluster import hello
+from tests.cluster.operating import assert_serves, copies_on, fails, fill, healthy, kill_at, status, succeeds
+from tests.released.dump import differences, dump
+from tests.released.identities import dump_identities
+from tests.released.stores import StoreServer, unpack
+from tests.support.cluster import Cluster, RunningNode
+from tests.support.servers import RunningServer, ServerDied
+
+RELEASED = "schema8-v0.4-local"
+SETTINGS = {
+    "BLEEPSTORE_STORAGE_UPLOAD_EXPIRY_DAYS": "3650",
+    "BLEEPSTORE_AUTH_USERS": '[{"name": "ann", "access_key": "ann-key", "secret_key": "ann-secret-of-a-test"}]',
+    "BLEEPSTORE_ENCRYPTION_KEYS": "released:AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=",
+}
+
+
+@pytest.fixture
+def embedded(tmp_path: Path) -> Iterator[StoreServer]:
+    server = unpack(RELEASED, tmp_path)
+    yield server
+    server.kill9()
+
+
+@pytest.fixture
+def cluster(embedded: StoreServer, tmp_path: Path) -> Iterator[Cluster]:
+    """Three nodes that have not been started. The first has the embedded store's data directory."""
+    cluster = Cluster(tmp_path, environ=SETTINGS)
+    cluster.nodes[0].data_dir = embedded.data_dir
+    yield cluster
+    cluster.kill9()
+
+
+def assert_has_the_released_data(server: RunningServer, folder: Path) -> None:
+    def is_read(key: str) -> bool:
+        return not key.startswith("public/") or key.endswith("00")
+
+    before: dict[str, Any] = json.loads((folder / "dump.json").read_text())
+    for bucket in before.values():
+        bucket["versions"] = [each for each in bucket["versions"] if is_read(each["key"])]
+    assert differences(before, dump(server.client(), is_read=is_read)) == []
+    assert differences(json.loads((folder / "identities.json").read_text())["dump"], dump_identities(server)) == []
+
+
+def assert_refuses_to_start(server: RunningServer, reason: str) -> None:
+    before = len(server.log())
+    with pytest.raises(ServerDied):
+        server.start()
+    assert reason in server.log()[before:]
+
+
+def test_an_embedded_store_becomes_a_cluster_that_survives_the_loss_of_its_first_node(
+    embedded: StoreServer, cluster: Cluster, tmp_path: Path
+) -> None:
+    """C-14. `test_dump_comparison_detects_a_missing_blob` shows that the comparison can fail."""
+    first, second, third = cluster.nodes
+    assert "cluster init" in first.refusal()
+    embedded.start()
+    assert "Stop the server first" in fails(first, "cluster", "init")
+    embedded.kill9()
+    succeeds(first, "cluster", "init")
+    succeeds(first, "cluster", "init")
+    cluster.start(first)
+    assert_has_the_released_data(first, tmp_path)
+    assert "last copy" in fails(first, "cluster", "leave", "node1", "--reduce-redundancy")
+    assert not status(first)["can_lose_node"]
+    for node in (second, third):
+        node.start(wait=False).wait_for(hello.WAITING, "cluster join")
+        succeeds(first, "cluster", "join", node.address)
+    healthy(first)
+    assert copies_on(second) == copies_on(third) != set()
+    first.wipe()
+    cluster.leader()
+    assert_has_the_released_data(second, tmp_path)
+    assert_serves(third, fill(second, "afterwards"))
+
+
+@pytest.mark.parametrize("is_in_place", [False, True], ids=["moved", "in place"])
+def test_a_killed_conversion_loses_nothing_and_never_lets_both_stores_start(
+    embedded: StoreServer, cluster: Cluster, tmp_path: Path, is_in_place: bool
+) -> None:
+    first, objects = cluster.nodes[0], {}
+    if is_in_place:
+        first.environ = {**first.environ, "BLEEPSTORE_STORAGE_ERASURE_DISKS": str(embedded.data_dir / "objects")}
+    for number, function in enumerate(("single_voter", "RqliteAdmin.boot", "Pool.publish", "Conversion._retire")):
+        kill_at(function, first, "cluster", "init")
+        assert "cluster init" in first.refusal()
+        objects |= fill(embedded.start(), f"between-{number}", 3)
+        embedded.kill9()
+    for function in ("Conversion._take_over_files", "Conversion._finish"):
+        kill_at(function, first, "cluster", "init")
+        assert "cluster init" in first.refusal()
+        assert_refuses_to_start(embedded, "converted into a cluster")
+    succeeds(first, "cluster", "init")
+    shutil.copy(embedded.data_dir / "metadata.db.converted", tmp_path / "old.db")
+    embedded.environ = {**embedded.environ, "BLEEPSTORE_METADATA_SQLITE_PATH": str(tmp_path / "old.db")}
+    assert_refuses_to_start(embedded, "converted into a cluster")
+    cluster.start(first)
+    assert_serves(first, objects)
+    assert_has_the_released_data(first, tmp_path)
+    succeeds(first, "fsck")
+
+
+def test_a_conversion_that_cannot_succeed_leaves_the_embedded_store_usable(
+    embedded: StoreServer, cluster: Cluster, tmp_path: Path
+) -> None:
+    first, second, _ = cluster.nodes
+    assert "there is no embedded store" in fails(second, "cluster", "init")
+    assert "was not found" in fails(first, "cluster", "init", "--cluster.rqlited", str(tmp_path / "missing"))
+    (tmp_path / "other/blobs").mkdir(parents=True)
+    fails(first, "cluster", "init", "--storage.local.root_dir", str(tmp_path / "other"))
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as elsewhere:
+        assert "cannot be renamed" in fails(first, "cluster", "init", "--storage.erasure.disks", elsewhere)
+    assert_has_the_released_data(embedded.start(), tmp_path)
+
+
+def test_backups_move_between_embedded_stores_and_clusters(embedded: StoreServer, tmp_path: Path) -> None:
+    (tmp_path / "nodes").mkdir()
+    with ExitStack() as stack:
+        embedded.start().kill9()
+        plain = RunningNode(embedded.data_dir, environ=SETTINGS)  # without peers, it is an embedded store
+        succeeds(plain, "backup", str(tmp_path / "of-embedded"))
+        cluster = stack.enter_context(Cluster(tmp_path / "nodes", environ=SETTINGS).running())
+        first, second, third = cluster.nodes
+        restore = ("restore", str(tmp_path / "of-embedded"))
+        kill_at("SnapshotReader.restore_metadata", first, *restore)
+        succeeds(first, *restore)
+        healthy(first)
+        assert_has_the_released_data(third, tmp_path)
+        assert "has buckets or users already" in fails(second, *restore)
+
+        objects = fill(second, "afterwards")
+        succeeds(second, "export", str(tmp_path / "export.jsonl"), "--with-secrets")
+        third.kill9()
+        assert "Start node3" in fails(first, "import", str(tmp_path / "export.jsonl"))
+        cluster.leader()
+        succeeds(first, "backup", str(tmp_path / "of-cluster"))  # while a node is down
+        cluster.start(third)
+        succeeds(third, "fsck")
+        succeeds(first, "restore", "--verify", str(tmp_path / "of-cluster"))
+        cluster.kill9()
+
+        plain.data_dir = tmp_path / "restored"
+        succeeds(plain, "restore", str(tmp_path / "of-cluster"))
+        succeeds(plain, "fsck")
+        server = RunningServer(plain.data_dir, environ=SETTINGS)
+        stack.callback(server.kill9)
+        assert_has_the_released_data(server.start(), tmp_path)
+        assert_serves(server, objects)
+
+
+def test_an_import_reaches_every_node(tmp_path: Path) -> None:
+    with Cluster(tmp_path).running() as cluster:
+        first, second, third = cluster.nodes
+        objects = fill(first, "exported")
+        succeeds(second, "export", str(tmp_path / "export.jsonl"))
+        third.client().delete_object(Bucket="exported", Key="1")
+        command = ("import", "--replace", str(tmp_path / "export.jsonl"))
+        kill_at("Importer.run", first, *command)
+        succeeds(first, *command)
+        healthy(first)
+        assert_serves(third, objects)
