@@ -62,7 +62,8 @@ def test_a_healthy_cluster_fits_on_one_screen(cluster: Cluster) -> None:
 
 def test_the_admin_api_answers_as_documented(admin: Admin) -> None:
     assert wait_until(lambda: admin.ask("GET", "/admin/cluster/status").body["can_lose_node"], "a healthy status")
-    assert [each["id"] for each in admin.ask("GET", "/admin/cluster/nodes").body["nodes"]] == ["node1", "node2", "node3"]
+    nodes = admin.ask("GET", "/admin/cluster/nodes").body["nodes"]
+    assert [each["id"] for each in nodes] == ["node1", "node2", "node3"]
     before = [each["stats"] for each in admin.ask("GET", "/admin/cluster/raft/stats").body["nodes"]]
     assert [len(each["voters"]) for each in before] == [3, 3, 3]
     taken = admin.ask("POST", "/admin/cluster/raft/snapshot").body["nodes"]

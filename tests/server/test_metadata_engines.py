@@ -180,7 +180,6 @@ def test_two_servers_share_metadata(start_server: StartServer, database: Databas
         (Redis, "local", "copy the metadata directory"),
         (Redis, "redis", "files of Redis"),
         (Postgres, "postgres", "pg_dump"),
-        (Rqlite, "raft", "rqlite's own backups"),
     ],
     indirect=["database"],
 )

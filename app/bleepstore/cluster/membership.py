@@ -15,8 +15,9 @@ from bleepstore.cluster import connection, hello
 from bleepstore.cluster.nodes import NodeReport, Nodes
 from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.status import current_nodes
-from bleepstore.healing import layout_changes
+from bleepstore.healing import layout_changes, survey_state
 from bleepstore.healing.status import PoolStatus, pool_status
+from bleepstore.healing.survey_state import SurveyState
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.metadata.rqlite_admin import RqliteAdmin
 from bleepstore.storage.erasure import placement
@@ -76,6 +77,7 @@ class Membership:
                 raise Refusal(f"the node at {address} has the id {greeting.node}: set its cluster.node_id to {node_id}")
             _require_free_address(layout, greeting.address, node_id)
             node, disks = hello.prepare(self._config, address)
+            self._doubt(_ids(disks) & _ids(layout.disks))
             layout_changes.change(self._metadata, self._pool, lambda layout: replaced(layout, member.node, node, disks))
             self._remove_former_members()
         self._wait_until_serving(node)
@@ -122,6 +124,15 @@ class Membership:
         if greeting.address != address and hello.greet(self._config, greeting.address).run != greeting.run:
             raise Refusal(f"{address} has the cluster.advertise_addr {greeting.address}, where another node answers")
         return greeting
+
+    def _doubt(self, disk_ids: Collection[str]) -> None:
+        """Make the healer survey disks that a node keeps, because they may have been restored with it."""
+
+        def edit(survey: SurveyState) -> SurveyState:
+            return replace(survey, doubted=tuple(sorted({*survey.doubted, *disk_ids}))).restarted()
+
+        if disk_ids:
+            survey_state.update(self._metadata, self._layout(), edit)
 
     def _remove_former_members(self) -> bool:
         """Remove the Raft members that the layout does not list. Return whether there were any."""

@@ -182,8 +182,8 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
     from bleepstore.core.backup.restore import Restore, find
     from bleepstore.server.recovery import run_recovery
 
-    directory = config.data_dir
-    if config.metadata.engine == "memory" or directory is None:
+    directory = config.data_dir or "."
+    if config.metadata.engine == "memory":
         raise ConfigError("metadata.engine: memory keeps no data on disk, so nothing can be restored to it")
     metadata, storage = registry.metadata_store(config.metadata.engine, config), registry.object_storages(config)
     in_memory = [name for name, backend in storage.members().items() if not backend.shared]

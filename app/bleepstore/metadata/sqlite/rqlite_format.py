@@ -23,6 +23,7 @@ import apsw
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import EditNotes, MetadataStore
 from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, RqliteAdmin
+from bleepstore.metadata.sql.operations import OLDEST_NOTE
 from bleepstore.metadata.sql.remote import SCHEMA, RemoteSqlStore
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.sqlite import snapshot
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
     from bleepstore.config.metadata import Raft
 
 _VERSION: Final = "schema_version"
-_RQLITE_PROPERTIES: Final = (_VERSION, "schema_oldest", "identities")
+_RQLITE_PROPERTIES: Final = (_VERSION, OLDEST_NOTE, "identities")
 _ANY_ROW: Final = "SELECT 1 FROM versions UNION ALL SELECT 1 FROM uploads UNION ALL SELECT 1 FROM identities LIMIT 1"
 _OBJECTS: Final = "SELECT type, name, sql FROM {}.sqlite_master WHERE name NOT LIKE 'sqlite%' ORDER BY rowid"
 
