@@ -155,6 +155,10 @@ def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
         from bleepstore.healing.metrics import PoolCollector
 
         metrics.register(PoolCollector(config, store))
+    if config.is_cluster:
+        from bleepstore.cluster.metrics import ClusterCollector
+
+        metrics.register(ClusterCollector(config))
 
 
 def _health_checks(store: Store) -> HealthChecks:
@@ -170,7 +174,8 @@ def _health_checks(store: Store) -> HealthChecks:
     backends = store.storage.members()
     names = {name: "storage" if name == MAIN else f"storage.{name}" for name in backends}
     checks = {"metadata": store.metadata.check, **{names[name]: each.check for name, each in backends.items()}}
-    return HealthChecks(checks, optional=[names[name] for name in backends if name != needed])
+    optional, status = [names[name] for name in backends if name != needed], store.cluster_status
+    return HealthChecks(checks, optional=optional, obstacles=lambda: status()["obstacles"] if status else ())
 
 
 def _traces(config: Config) -> Traces | None:

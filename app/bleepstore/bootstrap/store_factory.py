@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from bleepstore.auth.credentials import Credential
+    from bleepstore.cluster.status_reader import StatusReader
     from bleepstore.config import Config
     from bleepstore.config.model import Encryption
     from bleepstore.core.encryption.data_keys import Keys
@@ -82,6 +83,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         access_logs=None if spool_dir is None else Spool(spool_dir, is_alone=config.data_dir is None),
         identities=identities or no_identities,
         local_clock=clock,
+        cluster_status=_cluster_status(config, metadata),
     )
 
 
@@ -132,6 +134,14 @@ def if_enabled(counters: Metrics | NoMetrics | None) -> Metrics | None:
     from bleepstore.observe.metrics.registry import NoMetrics
 
     return None if isinstance(counters, NoMetrics) else counters
+
+
+def _cluster_status(config: Config, metadata: MetadataStore) -> StatusReader | None:
+    if config.storage.backend != "erasure":
+        return None
+    from bleepstore.cluster.status_reader import StatusReader
+
+    return StatusReader(config, metadata)
 
 
 def _identities(

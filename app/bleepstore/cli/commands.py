@@ -46,7 +46,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     arguments = sys.argv[1:] if arguments is None else list(arguments)
     if arguments[:1] == ["minio"]:
         arguments = arguments[1:]  # a container may be given `minio server /data`, whatever its entrypoint is
-    parser = _parser(with_admin=arguments[:1] == ["admin"])
+    parser = _parser(with_admin=arguments[:1] == ["admin"], with_cluster=arguments[:1] == ["cluster"])
     options, unknown = parser.parse_known_args(arguments)
     if unknown:
         parser.error(_unknown(unknown))
@@ -130,6 +130,12 @@ def disk(invocation: Invocation) -> int:
     return disk.COMMANDS[invocation.options.action](invocation)
 
 
+def cluster(invocation: Invocation) -> int:
+    from bleepstore.cli import cluster
+
+    return cluster.run(invocation)
+
+
 def move_bucket(invocation: Invocation) -> int:
     from bleepstore.cli import store
 
@@ -210,10 +216,11 @@ def config_show(invocation: Invocation) -> int:
 # -- The parser --------------------------------------------------------------------------------------------------
 
 
-def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
+def _parser(*, with_admin: bool = True, with_cluster: bool = True) -> argparse.ArgumentParser:
     """Build the parser for all commands.
 
     `with_admin=False` omits the many `admin` subcommands, because building their parsers slows down startup.
+    `with_cluster=False` does the same for `cluster`.
     """
     settings, server_settings = _settings_parser(), _settings_parser(SHORT_FLAGS)
     # A new setting could change the meaning of an abbreviated flag, hence allow_abbrev=False everywhere.
@@ -260,6 +267,11 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
     ).add_argument("--json", action="store_true", help="print the result as JSON")
     group = commands.add_parser("disk", help="Inspect and change the disks of the erasure backend.", allow_abbrev=False)
     _add_disk(partial(add, command=disk, to=group.add_subparsers(metavar="COMMAND", required=True), prefix="disk "))
+    group = commands.add_parser("cluster", help="Inspect and change a cluster. Run on a node.", allow_abbrev=False)
+    if with_cluster:
+        from bleepstore.cli import cluster_options
+
+        cluster_options.add_commands(group, partial(add, command=cluster))
     move = add("move-bucket", move_bucket, "Move a bucket's data to another backend while the bucket is in use.")
     move.usage = "bleepstore move-bucket [OPTION …] BUCKET BACKEND"
     move.add_argument("bucket", metavar="BUCKET")

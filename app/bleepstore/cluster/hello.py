@@ -49,6 +49,7 @@ class Hello:
     reason: str = ""  # why the node is waiting or refused
     release: str = ""
     clock_ms: int = 0  # the wall clock
+    uptime_s: int = 0
     layout_version: int = 0
     counter: int = 0  # 0 until the node has been admitted
     seen: Mapping[str, int] = field(default_factory=dict)  # see NodeState

@@ -50,6 +50,7 @@ class ClusterNode:
         self._layout = state.load_layout(self._directory)
         self._found: Layout | None = None  # the layout of a cluster that does not list this node
         self._run = secrets.token_hex(8)
+        self._started_s = time.monotonic()
         self._settings = hello.shared_settings(config)
         self._neighbours = Neighbours(config, self._identity, self._hello)
         self._answers: Answers = {}
@@ -259,6 +260,7 @@ class ClusterNode:
             reason=self.reason,
             release=__version__,
             clock_ms=time.time_ns() // 1_000_000,
+            uptime_s=int(time.monotonic() - self._started_s),
             layout_version=layout.version if layout and own.pool else 0,
             counter=own.counter if self._is_admitted else 0,
             seen=self._seen,

@@ -39,6 +39,9 @@ class PoolCollector:
 def _of_pool(status: PoolStatus) -> Iterator[Metric]:
     counts: Samples = {(name,): sum(each.condition == name for each in status.disks) for name in CONDITIONS}
     yield gauge("erasure_disks", "Disks of the pool, by state", counts, "state")
+    code = status.layout.target
+    fragments: Samples = {("data",): code.data, ("parity",): code.parity}
+    yield gauge("erasure_fragments", "Fragments of each blob; further copies count as parity", fragments, "kind")
     lost = None if status.lost is None else len(status.lost)
     for name, text, value in (
         ("blobs_waiting", "Blobs on the pending lists, which wait for healing", status.waiting),

@@ -57,6 +57,9 @@ class OwnershipMarker(NamedTuple):
     # Reveals rollbacks on engines that lack `MetadataStore.progress` (see core/clock/ticks.py). It cannot share the
     # field `progress`, because earlier releases would mistake it for a copy of the engine's counter.
     ticks: int = 0
+    # The id of the cluster into which `bleepstore cluster init` has converted the store. Such a marker has the format 2,
+    # so that releases without this field refuse it too.
+    cluster: str = ""
 
 
 class ServerRun(NamedTuple):
@@ -119,6 +122,10 @@ def parse_marker(text: bytes | None) -> OwnershipMarker | None:
         raise UnreadableMark(
             "its identity.json is damaged: restore it, or delete it if the blobs are certainly yours"
         ) from error
+    if marker.cluster:
+        raise UnreadableMark(
+            "this store has been converted into a cluster: start it with the `cluster` settings of that cluster's node"
+        )
     if marker.format > FORMAT:
         raise UnreadableMark("its identity.json was written by a newer version of BleepStore: run that version")
     return marker

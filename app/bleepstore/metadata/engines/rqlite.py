@@ -12,7 +12,7 @@ from __future__ import annotations
 import re
 import secrets
 from base64 import b64decode
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final, Self
 
@@ -38,6 +38,7 @@ from bleepstore.metadata.threads import in_threads
 if TYPE_CHECKING:
     from bleepstore.config import Config
     from bleepstore.config.metadata import Raft
+    from bleepstore.metadata.base import EditNotes, MetadataCopy
 
 INLINE_MAX_BYTES: Final = 16_384  # every node stores inline bytes in its log, its database and its snapshots
 VERSION_NOTE: Final = "schema_version"
@@ -72,12 +73,29 @@ class RqliteStore(RemoteSqlStore):
         self._consistency = consistency
         self.inline_max_bytes = INLINE_MAX_BYTES
         self._client = client
+        self._config: Config | None = None  # backups use their own connections
         self._trouble = ""
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
         client = client_of(config.metadata.raft)
-        return cls(client, config.cluster.read_consistency, cache_max_bytes=config.storage.cache_max_bytes)
+        store = cls(client, config.cluster.read_consistency, cache_max_bytes=config.storage.cache_max_bytes)
+        store._config = config
+        return store
+
+    def copy(self, path: str, progress: Callable[[float], object]) -> MetadataCopy:
+        if self._config is None:
+            return super().copy(path, progress)
+        from bleepstore.metadata.sqlite import rqlite_format  # only backups need it
+
+        return rqlite_format.download(self._config.metadata.raft, path, progress)
+
+    def restore(self, pieces: Iterable[bytes], edit_notes: EditNotes = dict) -> None:
+        if self._config is None:
+            return super().restore(pieces, edit_notes)
+        from bleepstore.metadata.sqlite import rqlite_format
+
+        return rqlite_format.upload(self, self._config, pieces, edit_notes)
 
     def migrate(self) -> None:
         """Create or upgrade the schema.
