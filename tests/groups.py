@@ -68,6 +68,7 @@ BACKENDS = (
     "local",
     "memory",
     "sqlite",
+    "erasure",
     "aws",
     "aws-moto+metadata-postgres",
     "gcp+metadata-raft",

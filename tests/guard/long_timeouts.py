@@ -43,6 +43,8 @@ TIMEOUTS = {
     "observe.traces": ("SEND_TIMEOUT_S",),
     "runtime": ("QUEUE_WAIT_MAX_S",),
     "storage.aws.credentials": ("METADATA_TIMEOUT_S",),
+    "storage.erasure.backend": ("CHECK_WAIT_MAX_S",),
+    "storage.erasure.calls": ("HUNG_S", "NEEDED_HUNG_S", "WAIT_MAX_S"),
     "storage.erasure.local_disk": ("HUNG_S",),
     "storage.erasure.pool": ("REFRESH_WAIT_MAX_S", "WAIT_MAX_S"),
     "storage.erasure.remote_disk": ("READ_MAX_S", "WORK_MAX_S"),
