@@ -72,7 +72,7 @@ def arrays(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Arrays]:
 
 def lift_timeouts(patch: pytest.MonkeyPatch) -> None:
     """Lengthen the time after which a disk counts as hung, so that a stalled machine fails no test."""
-    lift(patch, calls, "HUNG_S", "NEEDED_HUNG_S", "WAIT_MAX_S")
+    lift(patch, calls, "HUNG_S", "NEEDED_HUNG_S", "WAIT_MAX_S", "PROBE_WAIT_MAX_S")
     lift(patch, backend, "CHECK_WAIT_MAX_S")
     lift(patch, local_disk, "HUNG_S")
     lift(patch, pool, "HUNG_S", "REFRESH_WAIT_MAX_S", "WAIT_MAX_S")

@@ -160,14 +160,11 @@ class ErasureStorage(ObjectStorage):
             return Health(ok=False, detail=error.message)
         draining = layout.draining
         members = [member for member in layout.disks if member not in draining]
-        batch, answers = Batch[bool](self._calls), dict[Member, bool | Exception]()
+        batch = Batch[bool](self._calls)
         for member in members:
             # One oversized blob makes a disk count as full for a while, so the disk itself is asked in that case.
             batch.start(member, _responds if self.pool.is_writable(member) else _has_room)
-        while batch.running and (answer := batch.next(CHECK_WAIT_MAX_S)):
-            answers[answer[0]] = answer[1]
-        batch.give_up(())
-        has_room = successes(answers)
+        has_room = successes(batch.results_within(CHECK_WAIT_MAX_S))
         missing = [member for member in members if member not in has_room]
         full = [member for member in members if has_room.get(member) is False]
         usable = set(filter(has_room.get, members))

@@ -15,6 +15,7 @@ import os
 import threading
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
+from functools import partial
 from logging import getLogger
 from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Final, Generic, TypeVar
@@ -34,6 +35,7 @@ STEP_S: Final = 0.1
 HUNG_S: Final = 2.0  # how long a disk may be silent if the caller can do without it
 NEEDED_HUNG_S: Final = 4.0  # how long a disk may be silent if the caller fails without it
 WAIT_MAX_S: Final = 30.0  # the limit if all disks are silent, or if a disk completes other calls but not this one
+PROBE_WAIT_MAX_S: Final = 0.5
 
 R = TypeVar("R")
 
@@ -63,6 +65,17 @@ class DiskCalls:
         if not is_optional or (self.pool.is_up(member) and threads.backlog < BACKLOG_MAX):
             threads.put(lambda: self.attempt(member, work))
 
+    def probe_down_disks(self) -> None:
+        """Ask the disks that count as down whether they are back. Call this before a request fails for lack of them.
+
+        The pool probes only while it is in use, so an idle process may not know that a node has returned.
+        """
+        pool, batch = self.pool, Batch[bool](self)
+        for member in pool.layout.disks:
+            if not pool.is_up(member):
+                batch.start(member, partial(self._probe, member), even_if_down=True)
+        batch.results_within(PROBE_WAIT_MAX_S)
+
     def attempt(self, member: Member, work: Callable[[Disk], R]) -> R | Exception:
         """Call `work` in the current thread, and return its result or its exception."""
         try:
@@ -73,6 +86,9 @@ class DiskCalls:
             elif not isinstance(error, FragmentMissing | FragmentDamaged):
                 _log.error("disk.call_failed", extra={"disk": member.path, "node": member.node}, exc_info=True)
             return error
+
+    def _probe(self, member: Member, _: Disk) -> bool:
+        return self.pool.probe(member)
 
     def threads_of(self, member: Member) -> _DiskThreads:
         key = os.getpid(), member.id  # threads do not survive a fork
@@ -92,14 +108,14 @@ class Batch(Generic[R]):
         """The disks whose results have not been collected."""
         return self._running.keys()
 
-    def start(self, member: Member, work: Callable[[Disk], R]) -> None:
+    def start(self, member: Member, work: Callable[[Disk], R], *, even_if_down: bool = False) -> None:
         calls, done = self._calls, self._done
 
         def job() -> None:
             done.put((member, calls.attempt(member, work)))
 
         self._running[member] = job
-        if calls.pool.is_up(member):
+        if even_if_down or calls.pool.is_up(member):
             calls.threads_of(member).put(job)
         else:
             done.put((member, DiskUnavailable("A disk is not available.")))
@@ -134,6 +150,14 @@ class Batch(Generic[R]):
             if found is None:
                 return results | self.give_up(self.running)
             results[found[0]] = found[1]
+        return results
+
+    def results_within(self, silence_max_s: float) -> dict[Member, R | Exception]:
+        """Return the results of the disks that are not silent for `silence_max_s`. The others are not reported."""
+        results: dict[Member, R | Exception] = {}
+        while self._running and (found := self.next(silence_max_s)):
+            results[found[0]] = found[1]
+        self.give_up(())
         return results
 
     def give_up(self, hung: Collection[Member]) -> dict[Member, Exception]:

@@ -25,8 +25,8 @@ from bleepstore.storage.erasure.disk import Fragment, FragmentDamaged
 from bleepstore.storage.erasure.layout import Member, set_of
 from bleepstore.storage.erasure.locate import Found, Located, locate, read_blocks
 
-# The first search uses the cached layout, and the others refresh it. A search can miss a fragment that the healer moves
-# meanwhile. The next one finds it, because the healer deletes the old fragment only after the new one is durable.
+# The pool is refreshed after the first search. A search can miss a fragment that the healer moves meanwhile. The next
+# one finds it, because the healer deletes the old fragment only after the new one is durable.
 SEARCHES_MAX: Final = 3
 UNKNOWN: Final = sys.maxsize  # the size of a blob before a disk has reported it
 
@@ -106,8 +106,10 @@ class BlobReader(Iterator[bytes]):
         """Return the next chunk, from the fragments of any code that has enough of them."""
         for searches in range(SEARCHES_MAX + 1):
             if searches and self._given is None:
-                pool = self._calls.pool
-                self._faults = locate(self._calls, self._ref, (pool.layout if searches == 1 else pool.refresh()).disks)
+                if searches == 2:
+                    self._calls.pool.refresh()
+                    self._calls.probe_down_disks()
+                self._faults = locate(self._calls, self._ref)
                 self._sources = self._faults.fragments
             for code in sorted({source.fragment.code for source in self._sources}):
                 if (chunk := self._read_in(code)) is not None:

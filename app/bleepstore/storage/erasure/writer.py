@@ -150,6 +150,9 @@ class ErasureWriter(RoomWriter):
         for _ in range(ATTEMPTS_MAX):
             ref, plan = self._choose()
             if plan is None:
+                self._calls.probe_down_disks()
+                ref, plan = self._choose()
+            if plan is None:
                 break
             is_enough = partial(survives_loss, self._layout, plan.code)
             fan_out = self._fan_out = FanOut(self._calls, ref, *plan, self._size_hint, is_enough)

@@ -13,6 +13,7 @@ from bleepstore.storage.buffers import SCARCE_ABOVE
 from bleepstore.storage.erasure import calls, placement
 from bleepstore.storage.erasure.calls import Batch, DiskCalls
 from bleepstore.storage.erasure.code import Code
+from bleepstore.storage.erasure.disk import DiskUnavailable
 from bleepstore.storage.erasure.fan_out import write_fragments
 from bleepstore.storage.erasure.layout import Member, Node
 from bleepstore.storage.erasure.writer import plan_for
@@ -88,6 +89,13 @@ def test_a_blob_that_is_too_large_for_the_disks_affects_neither_readiness_nor_ot
         array.storage.create(1 << 60)
     assert array.storage.check() == Health(ok=True)
     assert array.codes(put(array.storage, SHORT)) == ["2+1"] * 3
+
+
+def test_a_request_does_not_fail_for_lack_of_disks_that_are_back(arrays: Arrays) -> None:
+    array = arrays(1, 2)
+    for number in (0, 1):
+        array.pool.failed(array.member(number), DiskUnavailable("It was away a while ago."))
+    assert len(array.codes(put(array.storage, SHORT))) == 3
 
 
 def test_new_blobs_avoid_the_sets_of_a_missing_disk(arrays: Arrays) -> None:
