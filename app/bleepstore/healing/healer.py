@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from dataclasses import asdict
 from functools import partial
@@ -60,10 +61,20 @@ class Task(Background):
     """A background task whose batches block, and therefore run in a thread of its own."""
 
     def __init__(
-        self, name: str, lease: str, store: Store, holder: str, report: HealReport, watch: StepObserver | None
+        self,
+        name: str,
+        lease: str,
+        store: Store,
+        holder: str,
+        report: HealReport,
+        watch: StepObserver | None,
+        *,
+        monotonic: Callable[[], float] = time.monotonic,
+        sleep: Callable[[float], object] = runtime.sleep,
     ) -> None:
         # The base class would count the actions only at the end of a run, which can take days.
-        super().__init__(name, store, holder, report, watch=watch and _RunsOnly(watch))
+        runs = None if watch is None else _RunsOnly(watch)
+        super().__init__(name, store, holder, report, monotonic=monotonic, sleep=sleep, watch=runs)
         self.steps: list[Step] = []
         self._lease = lease
         self._actions = watch

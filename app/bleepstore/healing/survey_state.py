@@ -59,7 +59,9 @@ class SurveyState:
         if layout.version <= last.version:
             return self
         if _placement(layout) == _placement(last) and _ids(layout) <= _ids(last):
-            return replace(self, layouts=(*self.layouts[:-1], layout))
+            state = replace(self, layouts=(*self.layouts[:-1], layout))
+            # A survey that ended without a result may have lacked only a disk that the operator has now given up.
+            return state if self.cursor.sets_left or self.is_settled else state.restarted()
         is_known = self.is_known and len(self.layouts) < LAYOUTS_MAX
         return replace(self, layouts=(*self.layouts, layout)[-LAYOUTS_MAX:], is_known=is_known).restarted()
 
@@ -75,7 +77,7 @@ class SurveyState:
     def _may_have_missed_blobs(self) -> bool:
         if not self.absent:
             return False
-        others = {each.id for layout in self.layouts for each in layout.disks} - {*self.absent}
+        others = _ids(self.layouts[-1]) - {*self.absent}
         return not self.is_known or any(tolerance(self.layouts, number, others) < 0 for number in range(SETS))
 
 

@@ -1,0 +1,1 @@
+"""Tests of `bleepstore.healing`, on real disks and without a server."""

@@ -1,0 +1,100 @@
+"""Changing the layout, and the refusals of the commands that change disks."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+
+import pytest
+
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.healing import disk_changes, layout_changes, records
+from bleepstore.healing.layout_changes import change, synchronise
+from bleepstore.metadata.engines.memory import MemoryStore
+from bleepstore.storage.erasure.disk import PoolRefused
+from tests.unit.healing.rig import Process, killed_at, once_at
+
+
+def resized(index, size_bytes):
+    def edit(layout):
+        disks = list(layout.disks)
+        disks[index] = replace(disks[index], size_bytes=size_bytes)
+        return replace(layout, disks=tuple(disks))
+
+    return edit
+
+
+def versions(rig):
+    return [rig.disk(number).state().layout_version for number in range(len(rig.paths))]
+
+
+@pytest.mark.parametrize("step", [1, 2, 3])
+def test_two_changes_at_once_both_apply(new_rig, step) -> None:
+    rig = new_rig(1, 1)
+    process = Process(rig, once_at(step, lambda: change(rig.metadata, rig.pool, resized(0, 10))))
+    layout = change(process.store.metadata, process.pool, resized(1, 11))
+    assert (layout.version, [each.size_bytes for each in layout.disks]) == (3, [10, 11])
+    assert versions(rig) == [3, 3]
+
+
+@pytest.mark.parametrize(("step", "version"), [(3, 1), (4, 2), (5, 2)])
+def test_an_interrupted_change_is_completed_or_absent(new_rig, step, version) -> None:
+    rig = new_rig(1, 1)
+    process = Process(rig, killed_at(step))
+    with suppress(ServiceUnavailable):
+        change(process.store.metadata, process.pool, resized(0, 10))
+    Process(rig).repairs.disks()
+    assert versions(rig) == [version] * 2
+
+
+def test_the_disks_overrule_metadata_that_is_older_or_of_another_pool(new_rig) -> None:
+    rig, other = new_rig(1, 1), new_rig(1, 1)
+    first = rig.pool.layout
+    second = change(rig.metadata, rig.pool, resized(0, 10))
+    for noted in (first, replace(other.pool.layout, version=9)):
+        restored = MemoryStore()
+        restored.put_note(layout_changes.NOTE, noted.dump().decode(), None)
+        assert synchronise(restored, rig.pool) == second
+        assert restored.note(layout_changes.NOTE) == second.dump().decode()
+
+
+def test_a_record_of_a_newer_format_is_refused_and_a_damaged_one_is_ignored() -> None:
+    with pytest.raises(ServiceUnavailable, match="newer version"):
+        records.load("p", '{"format":2,"pool":"p"}')
+    for text in (None, b"\xff", "[]", "7", '{"pool":"p"}', records.dump("other", {"tick": 1})):
+        assert records.load("p", text) == {}
+
+
+def test_mistakes_are_refused_by_name_and_change_nothing(new_rig, tmp_path) -> None:
+    rig = new_rig(1, 2)
+    paths, empty, used = [str(each) for each in rig.paths], tmp_path / "empty", tmp_path / "used"
+    empty.mkdir()
+    used.mkdir()
+    (used / "photo.jpg").touch()
+
+    def refused(command, path, reason) -> None:
+        with pytest.raises(PoolRefused, match=reason):
+            command(rig.metadata, rig.pool, str(path))
+        assert (rig.pool.refresh().version, list(empty.iterdir())) == (1, [])
+
+    refused(disk_changes.add, paths[0], "already a disk")
+    refused(disk_changes.add, tmp_path / "absent", "not a directory")
+    refused(disk_changes.add, used, "photo.jpg")
+    refused(disk_changes.replace, paths[0], "is a working disk")
+    refused(disk_changes.replace, empty, "no disk of this machine is missing")
+    refused(disk_changes.remove, empty, "not a disk of the pool")
+    refused(disk_changes.remove, paths[0], "could not keep the redundancy")
+    refused(disk_changes.abandon, paths[0], "can be drained")
+    rig.unplug(0)
+    rig.unplug(1)
+    refused(disk_changes.add, paths[0], "disk replace")
+    refused(disk_changes.replace, empty, "several disks are missing")
+    refused(disk_changes.abandon, paths[0], "still in use")
+
+
+def test_adding_a_draining_disk_ends_its_drain(new_rig) -> None:
+    rig = new_rig(1, 1, 3)
+    member = disk_changes.remove(rig.metadata, rig.pool, rig.member(0).id[:8])
+    assert rig.pool.layout.draining == (member,)
+    assert disk_changes.add(rig.metadata, rig.pool, member.path) == member
+    assert rig.pool.layout.draining == ()
