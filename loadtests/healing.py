@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import fcntl
+import logging
 import mmap
 import os
 import shutil
@@ -51,9 +52,10 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("directories", nargs="*", type=Path, help="one for each disk; they must not exist")
     parser.add_argument("--codes", default="1+2,4+2")
     parser.add_argument("--blob-kib", type=int, default=16_384)
-    parser.add_argument("--disk-mib", type=int, default=256, help="the data on each disk")
+    parser.add_argument("--disk-mib", type=int, default=512, help="the data on each disk")
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args(arguments)
+    logging.disable(logging.WARNING)  # the wiped disk is expected
     print(f"code  disk MB/s  healing MB/s  blobs/s  CPU s/GB  ratio (target {TARGET})")
     for text in options.codes.split(","):
         code = Code(*map(int, text.split("+")))

@@ -12,8 +12,8 @@ from functools import partial
 
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.domain.types import BlobRef
-from bleepstore.healing.fenced_disks import FencedDisks
-from bleepstore.healing.layout_changes import StaleLayout
+from bleepstore.healing.fenced_disks import FencedDisks, StaleLayout
+from bleepstore.healing.rebuild import rebuild
 from bleepstore.storage.erasure.code import COPY, Code
 from bleepstore.storage.erasure.disk import Disk, Fragment
 from bleepstore.storage.erasure.fan_out import write_fragments
@@ -149,17 +149,22 @@ class _Healing:
     def _write_from(self, sources: Sequence[Located], code: Code, wanted: Mapping[Member, int]) -> set[Member]:
         if not sources:
             raise InternalError(f"The blob {self._ref} has no fragments.")
-        blob_bytes = sources[0].fragment.blob_bytes
+        calls, blob_bytes = self._disks.calls, sources[0].fragment.blob_bytes
 
-        def chunks() -> Iterator[bytes]:
-            reader = BlobReader(self._disks.calls, self._ref, sources=sources)
-            yield from reader
-            self._damaged |= {each.member for each in reader.damaged if self._is_in_place(each)}
+        def before_commit() -> None:
             # Under a newer layout, the disks may hold fragments of other positions, which the commit would replace.
             if code.data > 1:
                 self._disks.confirm(wanted)
 
-        versions = write_fragments(self._disks.calls, self._ref, code, wanted, chunks(), blob_bytes)
+        def chunks() -> Iterator[bytes]:
+            reader = BlobReader(calls, self._ref, sources=sources)
+            yield from reader
+            self._damaged |= {each.member for each in reader.damaged if self._is_in_place(each)}
+            before_commit()
+
+        versions = rebuild(calls, self._ref, code, sources, wanted, before_commit) if code.data > 1 else None
+        if versions is None:
+            versions = write_fragments(calls, self._ref, code, wanted, chunks(), blob_bytes)
         if any(version > self._disks.layout.version for version in versions.values()):
             raise StaleLayout
         self.result.written += len(versions)

@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from functools import partial
 from typing import Final, TypeVar
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
-from bleepstore.healing.layout_changes import StaleLayout, fence
 from bleepstore.storage.erasure.calls import Batch, DiskCalls
-from bleepstore.storage.erasure.disk import Disk, DiskUnavailable
-from bleepstore.storage.erasure.layout import Layout, Member, set_of
+from bleepstore.storage.erasure.disk import LAYOUT, Disk, DiskUnavailable
+from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout, set_of
 
 R = TypeVar("R")
 
 PENDING_COPIES: Final = 2
 SILENCE_MAX_S: Final = 120.0  # longer than a request would wait, because listing a set on a cold disk is slow
+
+
+class StaleLayout(ServiceUnavailable):
+    """The layout has changed since the caller read it. The caller must stop, and start again with the new one."""
+
+    default = "The layout of the disks has changed meanwhile. Try again."
 
 
 class FencedDisks:
@@ -31,6 +35,7 @@ class FencedDisks:
     def __init__(self, calls: DiskCalls, layout: Layout) -> None:
         self.calls = calls
         self.layout = layout
+        self._text = layout.dump()
         self.ready = self.confirm(layout.disks)
 
     @property
@@ -39,7 +44,7 @@ class FencedDisks:
 
     def confirm(self, members: Iterable[Member]) -> list[Member]:
         """Check again that the disks have this layout, and return those that answered. Raises: StaleLayout."""
-        answers = self.ask(members, partial(fence, layout=self.layout))
+        answers = self.ask(members, self._fence)
         if not all(answers.values()):
             raise StaleLayout
         return list(answers)
@@ -72,3 +77,21 @@ class FencedDisks:
                 break
         if not added:
             raise ServiceUnavailable(f"No disk can record that the blob {ref} needs healing.")
+
+    def _fence(self, disk: Disk) -> bool:
+        """Write the layout to a disk that has an older one. Return False if the disk has a newer one instead."""
+        text = disk.read_document(LAYOUT)
+        if text == self._text:
+            return True
+        found = _parsed(text)
+        if found is None or found.version < self.layout.version:
+            disk.write_document(LAYOUT, self._text)  # the disk refuses to replace a layout of a newer format
+            found = _parsed(disk.read_document(LAYOUT))
+        return found == self.layout
+
+
+def _parsed(text: bytes | None) -> Layout | None:
+    try:
+        return Layout.load(text or b"")
+    except UnreadableLayout:
+        return None

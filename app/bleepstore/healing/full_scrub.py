@@ -10,7 +10,7 @@ from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.store import Store
 from bleepstore.healing import scrub, survey_state
 from bleepstore.healing.disk_watch import DiskWatch
-from bleepstore.healing.layout_changes import StaleLayout
+from bleepstore.healing.fenced_disks import StaleLayout
 from bleepstore.healing.pending import PendingBlobs
 from bleepstore.healing.repairs import HealReport, Repairs
 from bleepstore.healing.scrub_state import ScrubState

@@ -14,7 +14,7 @@ from bleepstore.core.clock.moment import Moment
 from bleepstore.core.gc.sweep_steps import Step, StepObserver
 from bleepstore.core.store import Store
 from bleepstore.healing.disk_watch import DiskWatch
-from bleepstore.healing.layout_changes import StaleLayout
+from bleepstore.healing.fenced_disks import StaleLayout
 from bleepstore.healing.pending import PendingBlobs
 from bleepstore.healing.repairs import HealReport, Repairs
 from bleepstore.healing.scrub import Scrub

@@ -11,23 +11,17 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 from typing import Final
 
-from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+from bleepstore.domain.errors import SlowDown
 from bleepstore.healing import survey_state
 from bleepstore.healing.parallel import in_parallel
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.storage.erasure.disk import LAYOUT, Disk, DiskUnavailable, PoolRefused
+from bleepstore.storage.erasure.disk import LAYOUT, DiskUnavailable, PoolRefused
 from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout
 from bleepstore.storage.erasure.pool import Pool
 
 NOTE: Final = "layout"
 TRIES_MAX: Final = 20
 ANSWER_MAX_S: Final = 5.0
-
-
-class StaleLayout(ServiceUnavailable):
-    """The layout has changed since the caller read it. The caller must stop, and start again with the new one."""
-
-    default = "The layout of the disks has changed meanwhile. Try again."
 
 
 def change(metadata: MetadataStore, pool: Pool, edit: Callable[[Layout], Layout]) -> Layout:
@@ -56,26 +50,6 @@ def change(metadata: MetadataStore, pool: Pool, edit: Callable[[Layout], Layout]
 def synchronise(metadata: MetadataStore, pool: Pool) -> Layout:
     """Return the newest layout. If only the metadata or only the disks have it, first copy it to the other."""
     return _newest(metadata, pool)[0]
-
-
-def fence(disk: Disk, layout: Layout) -> bool:
-    """Write a layout to a disk that has an older one. Return False if the disk has a newer one instead.
-
-    Afterwards, every writer and healer that uses an older layout learns of this one from the disk.
-
-    Raises: DiskUnavailable; SlowDown if the disk is full.
-    """
-    text = disk.read_document(LAYOUT)
-    if text == layout.dump():
-        return True
-    try:
-        found = None if text is None else Layout.load(text)
-    except UnreadableLayout:
-        found = None  # the disk itself refuses to replace a layout of a newer format
-    if found is None or found.version < layout.version:
-        disk.write_document(LAYOUT, layout.dump())
-        found = Layout.load(disk.read_document(LAYOUT) or b"")
-    return found == layout
 
 
 def replacing(layout: Layout, old: Member, new: Member) -> Layout:

@@ -9,7 +9,7 @@ import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.healing.blob import Outcome, heal
-from bleepstore.healing.layout_changes import StaleLayout
+from bleepstore.healing.fenced_disks import StaleLayout
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY
 from tests.support.pools import flip_bit, put_fragment
 from tests.unit.healing.rig import Process, killed_at, once_at, stripes
