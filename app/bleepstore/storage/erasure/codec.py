@@ -60,6 +60,19 @@ def decode(code: Code, blocks: Mapping[int, bytes], size_bytes: int) -> bytes:
     return b"".join(stripes)[:size_bytes]
 
 
+def rebuild(code: Code, blocks: Mapping[int, bytes], position: int) -> bytes:
+    """Return one position's blocks of consecutive stripes, which is faster than to decode and encode them.
+
+    `blocks` maps at least `code.data` other positions to their blocks of these stripes. `code` must not be copies.
+    """
+    driver, chosen = _driver(code), _choose(code, blocks)
+    pieces = []
+    for start in _block_starts(chosen):
+        (block,) = driver.reconstruct(_with_headers(code, chosen, start), [position])
+        pieces.append(memoryview(block)[-min(BLOCK_BYTES, len(chosen[min(chosen)]) - start) :])
+    return b"".join(pieces)
+
+
 def _choose(code: Code, blocks: Mapping[int, bytes]) -> dict[int, memoryview]:
     """Return the blocks of `code.data` positions. Data positions are preferred, because they need no arithmetic."""
     chosen = {position: memoryview(blocks[position]) for position in sorted(blocks)[: code.data]}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
@@ -54,6 +54,12 @@ class FanOut:
         self._send(data, is_last=True)
         return self.wait()
 
+    def send_pieces(self, pieces: Sequence[bytes] | Mapping[int, bytes], blob_bytes: int | None = None) -> None:
+        """Start to append encoded blocks, given by position. If `blob_bytes` is given, also start to commit."""
+        self.wait()
+        for member, position in self.targets.items():
+            self._batch.start(member, partial(self._streams[member].write, pieces[position], blob_bytes))
+
     def wait(self) -> dict[Member, int]:
         """Wait until the disks have written the last piece that they were given."""
         results = self._batch.results(self._suffice)
@@ -75,10 +81,7 @@ class FanOut:
     def _send(self, data: bytes | memoryview, *, is_last: bool) -> None:
         pieces = codec.encode(self.code, data)
         self._blob_bytes += len(data)
-        self.wait()
-        blob_bytes = self._blob_bytes if is_last else None
-        for member, position in self.targets.items():
-            self._batch.start(member, partial(self._streams[member].write, pieces[position], blob_bytes))
+        self.send_pieces(pieces, self._blob_bytes if is_last else None)
 
     def _suffice(self, members: Collection[Member]) -> bool:
         return self._is_enough({member: self.targets[member] for member in members})
