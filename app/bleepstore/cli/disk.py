@@ -14,6 +14,7 @@ from bleepstore.cli.failures import print_error, reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.store import opened
 from bleepstore.config import Config, ConfigError
+from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing import disk_changes
@@ -63,7 +64,9 @@ def remove(invocation: Invocation) -> int:
         if invocation.options.force:
             gone = disk_changes.abandon(store.metadata, pool, invocation.options.path)
             return f"The disk {gone.id[:8]} has left the pool. Run `bleepstore scrub` to learn whether blobs are lost."
-        member = disk_changes.remove(store.metadata, pool, invocation.options.path)
+        config = invocation.config
+        voters = VOTERS if config.manages_rqlite and not config.is_cluster else 0
+        member = disk_changes.remove(store.metadata, pool, invocation.options.path, voters=voters)
         return f"{member.path} will be drained. Keep it mounted until it is gone from the list of disks.\n{FOLLOW}"
 
     return _change(invocation.config, change)

@@ -63,6 +63,7 @@ class _Healing:
         self.result = Result()
         self._disks, self._ref, self._target = disks, ref, disks.layout.target
         self._is_thorough = listed is None
+        self._is_verified = False
         places = disks.layout.disks_of(set_of(ref))
         self._positions = {each: index if self._target.data > 1 else 0 for index, each in enumerate(places)}
         holders = {member for member, _ in listed or ()}
@@ -82,7 +83,9 @@ class _Healing:
             return Outcome.LOST  # nothing tells which of the fragments are the right ones
         self._sources = [each for each in self._sources if not sizes or each.fragment.blob_bytes in sizes]
         try:
-            in_place = self._in_place()
+            if self._is_thorough or (self._surplus and self._positions.keys() <= self._answered):
+                self._verify()
+            in_place = {each.member for each in self._sources if self._is_in_place(each)}
             wanted = self._at(self._answered - (in_place - self._damaged))
             if self._would_displace(wanted) and not self._store_copies():
                 return Outcome.FAILED
@@ -107,12 +110,11 @@ class _Healing:
         fragment, position = source.fragment, self._positions.get(source.member)
         return (fragment.code, fragment.position) == (self._target.stored, position) and not fragment.is_legacy
 
-    def _in_place(self) -> set[Member]:
-        """Return the disks of the set that have the right fragment. Verify those fragments if that is necessary."""
-        in_place = list(filter(self._is_in_place, self._sources))
-        if self._is_thorough or (self._surplus and self._positions.keys() <= self._answered):
+    def _verify(self) -> None:
+        """Read the fragments that are in place, unless that has been done, and record which are damaged."""
+        if not self._is_verified:
+            in_place, self._is_verified = filter(self._is_in_place, self._sources), True
             self._damaged |= {each.member for each in in_place if not is_intact(self._disks.calls, self._ref, each)}
-        return {each.member for each in in_place}
 
     def _would_displace(self, wanted: Mapping[Member, int]) -> bool:
         """Return whether a write would replace a fragment of another position, which may be the only one of its kind.
@@ -164,6 +166,8 @@ class _Healing:
 
         versions = rebuild(calls, self._ref, code, sources, wanted, before_commit) if code.data > 1 else None
         if versions is None:
+            if code.data > 1:
+                self._verify()  # the rebuild may have failed because of damage that the reader will not meet
             versions = write_fragments(calls, self._ref, code, wanted, chunks(), blob_bytes)
         if any(version > self._disks.layout.version for version in versions.values()):
             raise StaleLayout

@@ -6,6 +6,7 @@ All of them raise PoolRefused for an operator's mistake, and can be repeated aft
 from __future__ import annotations
 
 import os
+from typing import Final
 
 from bleepstore.healing import layout_changes
 from bleepstore.metadata.base import MetadataStore
@@ -14,7 +15,7 @@ from bleepstore.storage.erasure.disk import PoolRefused
 from bleepstore.storage.erasure.layout import Layout, Member
 from bleepstore.storage.erasure.pool import Pool
 
-ID_PREFIX_MIN = 8
+ID_PREFIX_MIN: Final = 8
 
 
 def add(metadata: MetadataStore, pool: Pool, path: str) -> Member:
@@ -66,8 +67,11 @@ def replace(metadata: MetadataStore, pool: Pool, path: str) -> tuple[Member, Mem
     return old, new
 
 
-def remove(metadata: MetadataStore, pool: Pool, name: str) -> Member:
-    """Start to drain the disk with the path or id `name`. It leaves the layout when no blob needs it."""
+def remove(metadata: MetadataStore, pool: Pool, name: str, *, voters: int = 0) -> Member:
+    """Start to drain the disk with the path or id `name`. It leaves the layout when no blob needs it.
+
+    `voters` is the number of disks that the metadata needs, if it is stored on the disks of this machine.
+    """
     member = _named(pool, layout_changes.synchronise(metadata, pool), name)
 
     def edit(layout: Layout) -> Layout:
@@ -81,6 +85,8 @@ def remove(metadata: MetadataStore, pool: Pool, name: str) -> Member:
                 f"without {member.path}, the pool could not keep the redundancy of the code {layout.target}: "
                 "add another disk first, or replace this one"
             )
+        if len(edited.disks) - len(edited.draining) < voters:
+            raise PoolRefused(f"the metadata needs {voters} disks: add another disk before you remove {member.path}")
         return edited
 
     layout_changes.change(metadata, pool, edit)

@@ -56,7 +56,9 @@ def rebuild(
 def _choose(node: str, code: Code, sources: Sequence[Located], wanted: Mapping[Member, int]) -> list[Located]:
     """Return up to `code.data` sources with different positions. Prefer those that only have to move, then local ones."""
     usable = [each for each in sources if each.fragment.code == code and each.member not in wanted]
-    usable.sort(key=lambda each: (each.fragment.position not in wanted.values(), each.member.node != node))
+    usable.sort(
+        key=lambda each: (each.fragment.position not in wanted.values(), each.member.node != node, each.fragment)
+    )
     by_position: dict[int, Located] = {}
     for each in usable:
         by_position.setdefault(each.fragment.position, each)

@@ -92,8 +92,10 @@ def test_mistakes_are_refused_by_name_and_change_nothing(new_rig, tmp_path) -> N
     refused(disk_changes.abandon, paths[0], "still in use")
 
 
-def test_adding_a_draining_disk_ends_its_drain(new_rig) -> None:
+def test_a_drain_leaves_enough_disks_for_the_metadata_and_can_be_called_off(new_rig) -> None:
     rig = new_rig(1, 1, 3)
+    with pytest.raises(PoolRefused, match="the metadata needs 3 disks"):
+        disk_changes.remove(rig.metadata, rig.pool, str(rig.paths[0]), voters=3)
     member = disk_changes.remove(rig.metadata, rig.pool, rig.member(0).id[:8])
     assert rig.pool.layout.draining == (member,)
     assert disk_changes.add(rig.metadata, rig.pool, member.path) == member

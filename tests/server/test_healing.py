@@ -1,0 +1,140 @@
+"""A real server on the erasure backend heals by itself, and the commands `disk` and `scrub` work beside it."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+import urllib.request
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from tests.conftest import StartServer
+from tests.support.pools import Disks, flip_bit
+from tests.support.servers import RunningServer
+from tests.support.waiting import eventually
+
+BUCKET = "healing"
+
+
+def flags(disks: Disks) -> list[str]:
+    return ["--storage.backend", "erasure", "--storage.erasure.disks", ",".join(map(str, disks.paths))]
+
+
+def run(server: RunningServer, *arguments: object, status: int = 0) -> str:
+    """Run a command with the server's settings, and return what it printed. JSON comes without standard error."""
+    command = [
+        sys.executable,
+        "-m",
+        "bleepstore",
+        *map(str, arguments),
+        "--data-dir",
+        str(server.data_dir),
+        *server.args,
+    ]
+    done = subprocess.run(command, env=server.environment(), capture_output=True, text=True, check=False)
+    assert done.returncode == status, done.stdout + done.stderr
+    return done.stdout if "--json" in arguments else done.stdout + done.stderr
+
+
+def metrics(server: RunningServer) -> dict[str, float]:
+    with urllib.request.urlopen(f"{server.endpoint}/metrics") as response:
+        lines = [each.removeprefix("bleepstore_") for each in response.read().decode().splitlines() if each[0] != "#"]
+    return {name: float(value) for name, value in (each.rsplit(" ", 1) for each in lines)}
+
+
+def wait_until_healthy(server: RunningServer, disks: int, tolerated: int = 2) -> None:
+    wanted = {
+        'erasure_disks{state="up"}': disks,
+        'erasure_disks{state="draining"}': 0,
+        "erasure_survey_sets_remaining": 0,
+        "erasure_tolerated_failures": tolerated,
+    }
+    assert eventually(lambda: wanted.items() <= metrics(server).items()), server.log()
+
+
+def fill(server: RunningServer, count: int = 12) -> dict[str, bytes]:
+    s3, random = server.client(), Random(1)
+    s3.create_bucket(Bucket=BUCKET)
+    objects = {str(number): random.randbytes(random.randrange(70_000, 1_500_000)) for number in range(count)}
+    for key, body in objects.items():
+        s3.put_object(Bucket=BUCKET, Key=key, Body=body)
+    return objects
+
+
+def assert_serves(server: RunningServer, objects: dict[str, bytes]) -> None:
+    s3 = server.client()
+    for key, body in objects.items():
+        assert s3.get_object(Bucket=BUCKET, Key=key)["Body"].read() == body
+
+
+@pytest.mark.ci
+def test_after_a_wiped_disk_is_replaced_two_other_disks_can_be_lost(start_server: StartServer, tmp_path: Path) -> None:
+    """Without the replacement, the last step leaves three of the four fragments that a read needs."""
+    disks = Disks(tmp_path, 6, is_created=False)
+    server = start_server(*flags(disks))
+    objects = fill(server)
+    wait_until_healthy(server, 6)
+    disks.wipe(0)
+    assert "missing" in run(server, "disk", "status", status=1)
+    run(server, "disk", "replace", disks.paths[0])
+    wait_until_healthy(server, 6)
+    assert metrics(server)['background_actions_total{action="blobs_healed",task="survey"}'] == len(objects)
+    disks.wipe(1)
+    disks.wipe(2)
+    assert_serves(server, objects)
+    found = metrics(server)
+    assert (found['erasure_disks{state="missing"}'], found["erasure_tolerated_failures"]) == (2, 0)
+
+
+@pytest.mark.full
+def test_a_disk_is_added_and_another_is_drained_without_a_restart(start_server: StartServer, tmp_path: Path) -> None:
+    disks, new = Disks(tmp_path, 4, is_created=False), tmp_path / "new"
+    server = start_server(*flags(disks), workers=2)
+    objects = fill(server)
+    assert "not enough" in run(server, "disk", "remove", disks.paths[0], status=1)
+    new.mkdir()
+    assert "storage.erasure.disks" in run(server, "disk", "add", new)
+    run(server, "disk", "remove", disks.paths[0])
+    wait_until_healthy(server, 4)
+    assert "2 more disks can be lost now" in run(server, "disk", "status")
+    for number in range(3):
+        disks.wipe(number)
+    assert_serves(server, objects)
+    assert_serves(server.restart(), objects)
+
+
+@pytest.mark.ci
+def test_scrub_repairs_damage_and_its_exit_code_tells_of_loss(start_server: StartServer, tmp_path: Path) -> None:
+    disks = Disks(tmp_path, 4, is_created=False)
+    server = start_server(*flags(disks))
+    fill(server, 2)
+    first, second = sorted(each.name for each in disks.paths[0].glob("fragments/*/*/*/*"))
+    intact = disks.files(0, first)[0].read_bytes()
+    disks.corrupt(0, first)
+    report = json.loads(run(server, "scrub", "--json"))
+    assert (report["fragments_damaged"], report["healthy"], report["tolerated_disks"]) == (1, True, 2)
+    assert disks.files(0, first)[0].read_bytes() == intact
+    for number in range(3):
+        flip_bit(disks.files(number, second)[0], 0)
+    assert second in run(server, "scrub", status=3)
+    found = metrics(server)
+    assert found["erasure_blobs_lost"] == 1
+    assert found[f'erasure_last_scrub_timestamp_seconds{{disk="{disks.paths[0]}",node=""}}'] > 0
+
+
+@pytest.mark.full
+def test_a_local_store_is_converted_through_a_backup(start_server: StartServer, tmp_path: Path) -> None:
+    old, disks = start_server(), Disks(tmp_path, 4, is_created=False)
+    objects = fill(old)
+    assert "needs the erasure backend" in run(old, "scrub", status=2)
+    old.terminate()
+    run(old, "backup", tmp_path / "backup")
+    new = RunningServer(tmp_path / "new", flags(disks))
+    run(new, "restore", tmp_path / "backup")
+    run(new, "scrub")
+    disks.wipe(0)
+    disks.wipe(1)
+    assert_serves(start_server(*flags(disks), data_dir=new.data_dir), objects)
