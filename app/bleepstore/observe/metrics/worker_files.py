@@ -115,10 +115,10 @@ def _make_directory(parent: str) -> str:
         created = tempfile.mkdtemp(prefix=DIRECTORY_PREFIX, dir=parent)
         # This descriptor is never closed, and workers inherit it. The lock thus shows that a server process is alive.
         alive = os.open(_alive_path(created), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        if _lock(alive):
+        if _lock(alive) and os.path.exists(_alive_path(created)):
             os.write(alive, b"%d" % os.getpid())
             return created
-        os.close(alive)  # another server that is starting mistook the directory for a leftover, and is removing it
+        os.close(alive)  # another server that is starting mistook the directory for a leftover, and removes it
     raise OSError(f"cannot create a directory for metrics in {parent}")
 
 

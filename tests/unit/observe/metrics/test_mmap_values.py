@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import threading
 from pathlib import Path
@@ -198,3 +199,18 @@ def test_start_up_clean_up_tolerates_directories_that_disappear(tmp_path: Path) 
     finally:
         is_over.set()
         other.join()
+
+
+def test_a_directory_that_another_starting_server_removes_before_it_is_locked_is_not_used(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The nodes of a cluster on one machine start at the same time."""
+    flock = fcntl.flock
+
+    def lock_after_a_clean_up(descriptor: int, operation: int) -> None:
+        monkeypatch.setattr(fcntl, "flock", flock)
+        worker_files.remove_left_over(str(tmp_path))
+        flock(descriptor, operation)
+
+    monkeypatch.setattr(fcntl, "flock", lock_after_a_clean_up)
+    assert os.path.isdir(worker_files._make_directory(str(tmp_path)))
