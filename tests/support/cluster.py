@@ -20,6 +20,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self
 
+from botocore.exceptions import ClientError
+
 from bleepstore.cluster import connection, hello, state
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.rqlite_api import RaftMember, RqliteApi
@@ -28,16 +30,25 @@ from bleepstore.storage.peers import credentials
 from bleepstore.storage.peers.errors import PeerUnavailable
 from tests.support import process_tree
 from tests.support.components import require_database
-from tests.support.ports import free_port
+from tests.support.ports import STEP, free_port
 from tests.support.servers import STOP_TIMEOUT_S, RunningServer, ServerDied
-from tests.support.waiting import PATIENCE_S, attempts, wait_until
+from tests.support.waiting import PATIENCE_S, attempts, eventually, wait_until
 
 SECRET = "the-secret-of-a-test-cluster-0123456789"
+SAMPLE = bytes(range(256)) * 400
 
 
 def free_address() -> str:
     """Return an address for a node. `free_port` leaves the next two ports unused, and rqlite takes them."""
     return f"127.0.0.1:{free_port()}"
+
+
+def free_range(count: int) -> int:
+    """Return the first of `count` consecutive ports that no other test will get."""
+    while True:
+        ports = [free_port() for _ in range(0, count, STEP)]
+        if ports == list(range(ports[0], ports[0] + count, STEP)):
+            return ports[0]
 
 
 @dataclass
@@ -80,6 +91,23 @@ class RunningNode(RunningServer):
             command, cwd=self.cwd, env=environ, input=stdin, capture_output=True, text=True, timeout=4 * PATIENCE_S,
             check=False,
         )  # fmt: skip
+
+    def store_sample(self) -> None:
+        """Create a bucket with one object that is too large to be inline."""
+        self.client().create_bucket(Bucket="sample")
+        self.client().put_object(Bucket="sample", Key="first", Body=SAMPLE)
+
+    def assert_intact(self) -> None:
+        """Assert that this node reads the object of `store_sample`, and accepts a write. It may first fail over."""
+        client = self.client()
+
+        def works() -> bool:
+            with suppress(ClientError):
+                client.put_object(Bucket="sample", Key="later", Body=SAMPLE)
+                return bool(client.get_object(Bucket="sample", Key="first")["Body"].read() == SAMPLE)
+            return False
+
+        assert eventually(works), self.log()[-8000:]
 
     def is_ready(self) -> bool:
         return self.probe("/readyz") == 200

@@ -60,6 +60,14 @@ def check(invocation: Invocation) -> int:
 def _machine_problems(config: Config) -> Iterator[str]:
     if reason := permission_errors.write_problem(config):
         yield reason
+    if config.manages_rqlite:
+        from bleepstore.cluster.rqlited import find_program
+        from bleepstore.cluster.state import Refusal
+
+        try:
+            find_program(config)
+        except Refusal as refusal:
+            yield str(refusal)
     for error, reason in bind_errors.bind_failures(config):
         if error.errno == errno.EADDRINUSE:
             _warn(f"unless this server is running already, {reason}")

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
+import secrets
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.cluster import state
+from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port
 from bleepstore.storage.peers import credentials
 
@@ -26,9 +28,12 @@ def connected(config: Config) -> Config:
     if not config.manages_rqlite:
         return config
     try:
-        layout = state.load_layout(config.cluster.data_dir)
-        others = [each.address for each in (layout.nodes if layout else ()) if each.id != config.cluster.node_id]
-        raft = raft_settings(config, [config.cluster.advertise_addr, *others])
+        if config.is_cluster:
+            layout = state.load_layout(config.cluster.data_dir)
+            others = [each.address for each in (layout.nodes if layout else ()) if each.id != config.cluster.node_id]
+            raft = raft_settings(config, [config.cluster.advertise_addr, *others])
+        else:
+            raft = raft_settings(local := on_loopback(config), seat_addresses(local))
     except OSError as error:
         raise ConfigError(f"cluster.data_dir: {error}") from error
     return replace(config, metadata=replace(config.metadata, raft=raft))
@@ -36,14 +41,36 @@ def connected(config: Config) -> Config:
 
 def raft_settings(config: Config, addresses: list[str]) -> Raft:
     """Return the settings that reach rqlite on the nodes with these addresses. Raises: OSError."""
+    # If the server has never run, there is nothing to connect to, and `config check` must not create any files.
+    has_run = config.cluster.secret and os.path.isdir(config.cluster.data_dir)
     return replace(
         config.metadata.raft,
         urls=tuple(map(http_url, addresses)),
         username=USER,
         password=credentials.password(config.cluster.secret),
-        ca_file=certificates(config).ca,
+        ca_file=certificates(config).ca if has_run else "",
         tls_server_name=credentials.SERVER_NAME,
     )
+
+
+def on_loopback(config: Config, *, creates_secret: bool = False) -> Config:
+    """Return the cluster settings of a single machine whose disks hold the voters. Raises: OSError.
+
+    The secret is the file `secret` in `cluster.data_dir`, or empty if there is none. It only guards the ports against
+    other users of the machine, so it may be lost while the server is stopped.
+    """
+    path = os.path.join(config.cluster.data_dir, "secret")
+    if creates_secret and not state.read(path):
+        state.write(path, secrets.token_hex(32).encode())
+    address = joined("127.0.0.1", host_and_port(config.cluster.bind_addr)[1])
+    secret = (state.read(path) or b"").decode(errors="replace")
+    cluster = replace(config.cluster, node_id="local", bind_addr=address, advertise_addr=address, secret=secret)
+    return replace(config, cluster=cluster)
+
+
+def seat_addresses(config: Config) -> list[str]:
+    """Return the addresses of a single machine's voters. Like a node, each uses the two ports after its address."""
+    return [with_port_offset(config.cluster.advertise_addr, 2 * number) for number in range(VOTERS)]
 
 
 def certificates(config: Config) -> credentials.CertificateFiles:

@@ -15,6 +15,7 @@ REPLY_MAX_S: Final = 5.0
 
 # To respond, rqlite contacts every member. It waits this long for those that are frozen.
 _MEMBERS: Final = "/nodes?ver=2&nonvoters&timeout=500ms"
+_FIELDS: Final = ("id", "addr", "voter", "leader", "reachable")
 
 
 class RaftMember(NamedTuple):
@@ -22,6 +23,7 @@ class RaftMember(NamedTuple):
     address: str
     is_voter: bool
     is_leader: bool  # true only if the leader also responds
+    is_reachable: bool
 
 
 class RqliteApi:
@@ -39,7 +41,7 @@ class RqliteApi:
         """Return the members of the Raft cluster, as this node knows them."""
         try:
             found = json.loads(self._request("GET", _MEMBERS))["nodes"] or ()
-            return [RaftMember(each["id"], each["addr"], each["voter"], each["leader"]) for each in found]
+            return [RaftMember(*(each[name] for name in _FIELDS)) for each in found]
         except (ValueError, KeyError, TypeError) as error:
             raise OSError("rqlite's list of nodes is malformed") from error
 

@@ -135,13 +135,13 @@ class Rqlited:
         self._responded_s = time.monotonic()
         return members
 
-    def stop(self) -> None:
-        """End the process. A leader first hands its leadership to another voter."""
+    def stop(self, *, is_graceful: bool = True) -> None:
+        """End the process. If `is_graceful`, a leader first hands its leadership to another voter."""
         process, self._process = self._process, None
         self._api.close()
         if process is None:
             return
-        for number in (signal.SIGTERM, signal.SIGKILL):
+        for number in (signal.SIGTERM, signal.SIGKILL) if is_graceful else (signal.SIGKILL,):
             process.send_signal(number)
             with suppress(subprocess.TimeoutExpired):
                 process.wait(STOP_MAX_S)

@@ -12,9 +12,11 @@ from typing import TYPE_CHECKING, Final, NoReturn
 
 from bleepstore.cluster import forker
 from bleepstore.cluster.forker import Supervision
+from bleepstore.cluster.machine import Machine
 from bleepstore.cluster.node import ClusterNode
 from bleepstore.cluster.state import Refusal
-from bleepstore.cluster.supervisor import EXIT_USAGE, Services, Supervisor
+from bleepstore.cluster.supervisor import EXIT_USAGE, Supervisor
+from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging
@@ -47,11 +49,10 @@ def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> N
             _wait_for_ports(config)
             placeholder = Placeholder(config)
             placeholder.open()
-            node = ClusterNode(config)
-            services: Services = node
+            services = ClusterNode(config) if config.is_cluster else Machine(config)
             supervisor = Supervisor(services, channel, placeholder, config.server.shutdown_timeout_s)
-            node.server.route("node.pause", supervisor.pause, (Refusal, ValueError))
-            node.server.start()
+            services.server.route("node.pause", supervisor.pause, (Refusal, ValueError))
+            services.server.start()
         except (Refusal, DataLocked, ConfigError, S3Error, OSError) as error:
             sys.stderr.write(f"bleepstore: cannot start: {with_user_advice(str(error))}\n")
             raise SystemExit(1) from None
@@ -79,7 +80,8 @@ def _wait_for_ports(config: Config) -> None:
 
 def _port_problem(config: Config) -> str | None:
     host, first = host_and_port(config.cluster.bind_addr)
-    count = 3 if config.manages_rqlite else 1
+    host, voters = (host, int(config.manages_rqlite)) if config.is_cluster else ("127.0.0.1", VOTERS)
+    count = 1 + 2 * voters
     setting = "cluster.bind_addr" + (f", which takes {count} consecutive ports" if count > 1 else "")
     for port in range(first, first + count):
         if (error := bind_errors.try_bind((host, port))) is not None:

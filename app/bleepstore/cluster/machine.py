@@ -1,0 +1,217 @@
+"""Keeps three rqlite voters on three disks of one machine, so that the metadata survives the loss of any one disk."""
+
+from __future__ import annotations
+
+import os
+import secrets
+from collections.abc import Mapping
+from contextlib import closing
+from dataclasses import replace
+from logging import getLogger
+from typing import TYPE_CHECKING, Final
+
+from bleepstore.cluster import connection, hello, rqlited
+from bleepstore.cluster.roster import Roster, Seat, VoterDisk
+from bleepstore.cluster.rqlite_api import RaftMember
+from bleepstore.cluster.state import Refusal, Waiting
+from bleepstore.config.cluster_checks import VOTERS
+from bleepstore.config.kinds import host_and_port
+from bleepstore.storage.erasure.background import run_all
+from bleepstore.storage.erasure.pool import Pool
+from bleepstore.storage.peers.server import Identity, PeerServer
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+MAJORITY: Final = VOTERS // 2 + 1
+DISK_MAX_S: Final = 15.0  # a disk that takes longer to sync a small file counts as lost
+
+_log = getLogger("bleepstore.cluster")
+
+
+class Machine:
+    """The supervisor's work for `bleepstore server /disk{1...4}`. One thread calls `step` and `stop`."""
+
+    def __init__(self, config: Config) -> None:
+        """Open the pool, or create it on empty disks. Raises: Refusal, PoolRefused, OSError."""
+        self.status, self.reason = hello.WAITING, ""  # the supervisor sets these
+        self._program = rqlited.find_program(config)
+        self._pool = Pool.from_config(config)
+        self._pool.open()
+        self._disks: dict[str, VoterDisk] = {}
+        self._active: list[VoterDisk] = []  # the disks of the pool that are up and not draining
+        self._silent: list[VoterDisk] = []
+        self._roster: Roster | None = None
+        self._config = config
+        self._look()
+        if self._roster is None and os.path.exists(path := config.metadata.sqlite.path):
+            raise Refusal(
+                f"{path} holds metadata, but with these settings the metadata belongs on the disks. To keep using the "
+                "file, set metadata.engine to sqlite. To start without it, move it away"
+            )
+        self._pool.create()
+        self._config = config = connection.on_loopback(config, creates_secret=True)
+        self._addresses = connection.seat_addresses(config)
+        self._port = host_and_port(config.cluster.bind_addr)[1]
+        if self._roster is not None and self._roster.port != self._port:
+            raise Refusal(
+                f"the voters on these disks know each other by the ports from {self._roster.port}, which cannot be "
+                f"changed. Set cluster.bind_addr to :{self._roster.port}"
+            )
+        self._processes: dict[str, rqlited.Rqlited] = {}  # by Raft id
+        self._has_counted_start = False
+        self._lost: list[str] = []
+        self.server = PeerServer(config, lambda: Identity(config.cluster.node_id))
+
+    def step(self) -> None:
+        """Look at the disks, and run or replace the voters. Return if the S3 server may start. Raises: Waiting."""
+        self._look()
+        roster = self._roster
+        if roster is None or (not roster.is_formed and len(self._homes(roster)) < VOTERS):
+            roster = self._first_roster()
+        homes = self._homes(roster)
+        self._stop_others(roster, homes)
+        if len(homes) < MAJORITY:
+            raise Waiting(
+                f"the metadata needs {MAJORITY} of its {VOTERS} voters, but the disks have {len(homes)}. Mount the others"
+            )
+        if not self._has_counted_start:
+            roster = self._count_start(roster, homes)
+        members = self._run(roster, homes)
+        if not any(each.is_leader for each in members):
+            raise Waiting("waiting for rqlite to elect a leader")
+        roster = self._record_members(roster)
+        if not roster.is_formed:
+            raise Waiting("waiting for the voters on the disks to join")
+        self._replace_one(roster, homes, members)
+
+    def stop(self) -> None:
+        for process in self._processes.values():
+            process.stop()
+        self.server.stop()
+
+    def _look(self) -> None:
+        """Read every disk, and bring the roster to the pool's disks that lack it."""
+        layout = self._pool.known_layout()
+        mounted = {each.id: each.path for each in self._pool.local_disks()}
+        for path in (*self._pool.paths, *mounted.values()):
+            self._disks.setdefault(path, VoterDisk(path))
+        members = (
+            [each for each in layout.disks if each.id in mounted and each not in layout.draining] if layout else []
+        )
+        active = [self._disks[mounted[each.id]] for each in members if self._pool.is_up(each)]
+        disks = list(self._disks.values())
+        for disk in disks:
+            disk.wanted_roster = self._roster if disk in active or disk.wanted_stamp else None
+        finished = run_all([each.job for each in disks], DISK_MAX_S)
+        self._silent = [disk for disk, has_finished in zip(disks, finished, strict=True) if not has_finished]
+        self._active = [each for each in active if each not in self._silent]
+        for disk in disks:
+            if disk.refusal is not None:
+                raise disk.refusal
+            if disk.roster and layout and disk.roster.pool == layout.pool:
+                self._roster = max(self._roster or disk.roster, disk.roster, key=lambda each: each.version)
+
+    def _homes(self, roster: Roster) -> dict[int, VoterDisk]:
+        """Return the disk of each seat whose voter is usable."""
+        # If several disks are slow at once, the machine is overloaded, and stopping their voters would not help.
+        disks = [each for each in self._disks.values() if [each] != self._silent]
+        homes = {number: disk for number, seat in enumerate(roster.seats) for disk in disks if disk.holds(seat)}
+        for disk in self._disks.values():
+            seats = [roster.seats[number] for number, home in homes.items() if home is disk]
+            disk.wanted_stamp = (seats[0].id, seats[0].counter) if seats else None
+        return homes
+
+    def _publish(self, roster: Roster) -> Roster:
+        self._roster = roster
+        self._look()
+        return roster
+
+    def _first_roster(self) -> Roster:
+        """Choose three new voters. Until they have formed a cluster, no metadata exists that could be lost."""
+        layout = self._pool.layout
+        has_logs = self._roster is None and any(each.logs for each in self._disks.values())
+        if has_logs or len(self._active) < max(VOTERS, len(layout.disks) - len(layout.draining)):
+            raise Waiting("no disk has the list of the metadata's voters, raft/voters.json. Mount all disks")
+        version = self._roster.version + 1 if self._roster else 1
+        seats = tuple(self._new_seat(disk) for disk in self._active[:VOTERS])
+        return self._publish(Roster(layout.pool, version, self._port, seats))
+
+    def _new_seat(self, disk: VoterDisk) -> Seat:
+        seat = Seat(f"voter-{secrets.token_hex(4)}")
+        disk.wanted_stamp = (seat.id, 0)
+        return seat
+
+    def _count_start(self, roster: Roster, homes: Mapping[int, VoterDisk]) -> Roster:
+        """Advance the stamps and then the roster, so that a disk restored to an earlier run is recognised."""
+        for number, disk in homes.items():
+            disk.wanted_stamp = (roster.seats[number].id, roster.seats[number].counter + 1)
+        self._look()
+        seats = list(roster.seats)
+        for number, disk in homes.items():
+            seats[number] = replace(
+                seats[number], counter=max(seats[number].counter, disk.stamps.get(seats[number].id, 0))
+            )
+        self._has_counted_start = True
+        return self._publish(roster.changed(seats=tuple(seats)))
+
+    def _stop_others(self, roster: Roster, homes: Mapping[int, VoterDisk]) -> None:
+        """Kill the voters whose disks are lost. A leader that cannot write would keep its place and stall all writes."""
+        for raft_id in self._processes.keys() - {roster.seats[number].id for number in homes}:
+            self._processes.pop(raft_id).stop(is_graceful=False)
+        lost = [seat.id for number, seat in enumerate(roster.seats) if number not in homes]
+        if lost and lost != self._lost:
+            _log.error("metadata.voter_lost", extra={"voters": ",".join(lost), "remaining": len(homes)})
+        self._lost = lost
+
+    def _run(self, roster: Roster, homes: Mapping[int, VoterDisk]) -> list[RaftMember]:
+        """Start the voters that can start. Return the members as a voter sees them that knows the leader, if any."""
+        members: list[RaftMember] = []
+        guide, failure = "", None
+        for number in sorted(homes, key=lambda each: not roster.seats[each].has_joined):
+            seat, address = roster.seats[number], self._addresses[number]
+            if seat.id not in self._processes:
+                directory = os.path.join(homes[number].directory, seat.id)
+                self._processes[seat.id] = rqlited.Rqlited(self._config, self._program, directory, address, address)
+            process = self._processes[seat.id]
+            try:
+                if process.is_running():
+                    seen = process.members()
+                    if any(each.is_leader for each in seen):
+                        members, guide = seen, address
+                elif seat.has_joined or (number == 0 and not any(each.has_joined for each in roster.seats)):
+                    process.start(seat.id)
+                elif guide and sum(each.roster == roster for each in homes.values()) == len(homes):
+                    # The disks have the roster, so this seat's previous voter can never be started again.
+                    with closing(process.api_at(guide)) as api:
+                        for former in {each.id for each in members} - {each.id for each in roster.seats}:
+                            api.remove(former)
+                    process.start(seat.id, rqlited.join_flags([guide]))
+            except (Waiting, OSError) as error:
+                failure = Waiting(str(error))
+        if failure is not None and not guide:
+            raise failure
+        return members
+
+    def _record_members(self, roster: Roster) -> Roster:
+        for number, seat in enumerate(roster.seats):
+            process = self._processes.get(seat.id)
+            # The voter's own view counts, because only then does its directory hold the cluster's configuration.
+            if not seat.has_joined and process and any(each.id == seat.id for each in process.members()):
+                roster = self._publish(roster.with_seat(number, replace(seat, has_joined=True)))
+                _log.info("metadata.voter_joined", extra={"raft_id": seat.id, "directory": process.directory})
+        if not roster.is_formed and all(each.has_joined for each in roster.seats):
+            roster = self._publish(roster.changed(is_formed=True))
+        return roster
+
+    def _replace_one(self, roster: Roster, homes: Mapping[int, VoterDisk], members: list[RaftMember]) -> None:
+        """Give a spare disk the seat of a voter that is lost, or else of one whose disk is leaving the pool."""
+        spare = next((each for each in self._active if each not in homes.values() and each.roster == roster), None)
+        vacant = [number for number in range(VOTERS) if number not in homes]
+        leaving = [number for number, disk in homes.items() if disk not in self._active]
+        number = next(iter(vacant or leaving), None)
+        if spare is None or number is None:
+            return
+        responding = {each.id for each in members if each.is_reachable}
+        if all(seat.has_joined and seat.id in responding for other, seat in enumerate(roster.seats) if other != number):
+            self._publish(roster.with_seat(number, self._new_seat(spare)))

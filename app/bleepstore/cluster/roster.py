@@ -1,0 +1,131 @@
+"""The files with which the disks of one machine keep track of their three rqlite voters.
+
+DISK/raft/voters.json   the roster: {"format": 1, and the fields of Roster by name}; the highest version applies
+DISK/raft/<id>/         the rqlite directory of one voter, on the three disks that have one
+DISK/raft/<id>/stamp    a counter that grows with each start; it is written before the roster records it
+"""
+
+from __future__ import annotations
+
+import errno
+import json
+import os
+import time
+from dataclasses import asdict, dataclass, replace
+from typing import Any, Final
+
+from bleepstore.cluster import rqlited, state
+from bleepstore.cluster.state import Refusal
+from bleepstore.storage.erasure.background import Job
+from bleepstore.storage.erasure.disk_directory import IDENTITY
+from bleepstore.storage.local import files
+from bleepstore.util import file_modes
+
+FORMAT: Final = 1
+PROBE_EVERY_S: Final = 5.0  # how often a voter's disk must prove that it can sync
+
+
+@dataclass(frozen=True, slots=True)
+class Seat:
+    """One of the three voters. Its place in the roster determines its ports."""
+
+    id: str  # the Raft id, which is never reused
+    counter: int = 0  # the lowest value that the voter's stamp may have
+    has_joined: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Roster:
+    pool: str
+    version: int
+    port: int  # the first of the ports on loopback
+    seats: tuple[Seat, ...]
+    is_formed: bool = False  # whether three voters have ever been members together
+
+    def changed(self, **changes: Any) -> Roster:
+        return replace(self, version=self.version + 1, **changes)
+
+    def with_seat(self, number: int, seat: Seat) -> Roster:
+        return self.changed(seats=(*self.seats[:number], seat, *self.seats[number + 1 :]))
+
+
+class VoterDisk:
+    """The directory `raft` of one disk. Only `job` does I/O, in its own thread, so a hung disk blocks no caller.
+
+    The caller sets the `wanted_` attributes, runs the job, and reads the others.
+    """
+
+    def __init__(self, path: str) -> None:
+        self.directory = os.path.join(path, state.RAFT_DIRECTORY)
+        self.job = Job(self._synchronise)
+        self.wanted_roster: Roster | None = None  # None: the disk is not a mounted disk of the pool
+        self.wanted_stamp: tuple[str, int] | None = None  # creates the voter's directory if the counter is 0
+        self.roster: Roster | None = None
+        self.stamps: dict[str, int] = {}  # by Raft id
+        self.logs: set[str] = set()  # the ids of the voters that have a Raft log
+        self.refusal: Refusal | None = None
+        self._probe_due_s = 0.0
+
+    def holds(self, seat: Seat) -> bool:
+        """Return whether the disk has this voter's directory, and the directory has not been rolled back."""
+        return self.stamps.get(seat.id, -1) >= seat.counter and (seat.id in self.logs or not seat.has_joined)
+
+    def _synchronise(self) -> None:
+        try:
+            self._read()
+            try:
+                self._write()
+            except OSError as error:
+                if error.errno not in (errno.ENOSPC, errno.EDQUOT):  # a voter on a full disk still holds the metadata
+                    raise
+        except OSError:
+            self.stamps = {}
+
+    def _read(self) -> None:
+        self.roster = self._read_roster()
+        stamps = {}
+        for name in files.names(self.directory):
+            if os.path.isdir(path := os.path.join(self.directory, name)):
+                stamp = state.read(os.path.join(path, "stamp")) or b""
+                stamps[name] = int(stamp) if stamp.isdigit() else -1
+        self.logs = {name for name in stamps if rqlited.has_log(os.path.join(self.directory, name))}
+        self.stamps = stamps
+
+    def _read_roster(self) -> Roster | None:
+        path = os.path.join(self.directory, "voters.json")
+        try:
+            found = json.loads(state.read(path) or b"")
+            if found.pop("format") > FORMAT:
+                self.refusal = Refusal(f"{path} was written by a newer version of BleepStore: run that version")
+                return None
+            return Roster(**found | {"seats": tuple(Seat(**each) for each in found["seats"])})
+        except (ValueError, TypeError, KeyError, AttributeError):
+            return None  # the other disks have copies
+
+    def _write(self) -> None:
+        roster, stamp = self.wanted_roster, self.wanted_stamp
+        if not os.path.isdir(self.directory):
+            # The mount point of a disk that has just been unmounted must stay empty.
+            if roster is None or not os.path.exists(os.path.join(os.path.dirname(self.directory), IDENTITY)):
+                return
+            file_modes.make_directory(self.directory)
+            files.sync_directory(os.path.dirname(self.directory))
+        if stamp is not None:
+            self._write_stamp(*stamp)
+        is_newer = roster is not None and (self.roster is None or self.roster.version <= roster.version)
+        if roster is not None and is_newer and roster != self.roster and self.refusal is None:
+            content = json.dumps({"format": FORMAT, **asdict(roster)}, indent=1)
+            state.write(os.path.join(self.directory, "voters.json"), content.encode())
+            self.roster = roster
+
+    def _write_stamp(self, raft_id: str, counter: int) -> None:
+        directory = os.path.join(self.directory, raft_id)
+        found = self.stamps.get(raft_id, -1)
+        if counter == 0 and not os.path.isdir(directory):
+            file_modes.make_directory(directory)
+            files.sync_directory(self.directory)
+        elif found < counter - 1 or (found >= counter and time.monotonic() < self._probe_due_s):
+            return  # the directory was lost or rolled back, or there is nothing to do
+        state.write(os.path.join(directory, "stamp"), b"%d" % max(found, counter))
+        self.stamps = self.stamps | {raft_id: max(found, counter)}
+        self._probe_due_s = time.monotonic() + PROBE_EVERY_S

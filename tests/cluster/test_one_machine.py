@@ -1,0 +1,131 @@
+"""`bleepstore server /disk{1...4}` keeps a voter on each of three disks, and survives the loss of any one disk."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import pytest
+
+from tests.support.cluster import RunningNode, free_range
+from tests.support.waiting import wait_until
+
+
+@dataclass
+class Machine(RunningNode):
+    """A server without peers, whose disks are beside its data directory."""
+
+    address: str = field(default_factory=lambda: f"127.0.0.1:{free_range(7)}")
+    count: int = 4
+
+    @property
+    def disks(self) -> list[Path]:
+        return [self.data_dir.parent / f"disk{number + 1}" for number in range(self.count)]
+
+    def command(self) -> list[str]:
+        address = f"{self.host}:{self.port}"
+        return [sys.executable, "-m", self.module, "server", self._pattern(), "--address", address, "--workers", "1"]
+
+    def environment(self) -> dict[str, str]:
+        unused = ("BLEEPSTORE_CLUSTER_PEERS", "BLEEPSTORE_CLUSTER_SECRET", "BLEEPSTORE_CLUSTER_NODE_ID")
+        own = {"BLEEPSTORE_DATA_DIR": str(self.data_dir), "BLEEPSTORE_STORAGE_ERASURE_DISKS": self._pattern()}
+        return {name: value for name, value in super().environment().items() if name not in unused} | own
+
+    def voters(self) -> list[Path]:
+        """Return the disks of the voters that have joined, according to the newest roster."""
+        rosters = [json.loads(path.read_bytes()) for disk in self.disks for path in disk.glob("raft/voters.json")]
+        seats = [each for each in max(rosters, key=lambda each: each["version"])["seats"] if each["has_joined"]]
+        return [disk for disk in self.disks if any((disk / "raft" / each["id"]).exists() for each in seats)]
+
+    def wait_for_voters(self, *numbers: int) -> None:
+        wait_until(lambda: self.voters() == [self.disks[number - 1] for number in numbers], f"voters on {numbers}")
+
+    def _pattern(self) -> str:
+        return f"{self.data_dir.parent}/disk{{1...{self.count}}}"
+
+
+@pytest.fixture
+def machine(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Machine]:
+    server = Machine(tmp_path / "data", count=getattr(request, "param", 4))
+    try:
+        server.start().store_sample()
+        yield server
+    finally:
+        server.kill9()
+
+
+@pytest.mark.parametrize("lost", [1, 2, 4])
+@pytest.mark.parametrize("is_running", [True, False])
+def test_any_disk_may_be_lost(machine: Machine, tmp_path: Path, lost: int, is_running: bool) -> None:
+    """The first disk has the leader, the second a follower, and the fourth no voter."""
+    assert machine.voters() == machine.disks[:3]
+    if not is_running:
+        machine.wipe()  # everything that matters is on the disks
+    disk = machine.disks[lost - 1]
+    disk.rename(tmp_path / "unmounted")
+    disk.mkdir()
+    if not is_running:
+        machine.start()
+    machine.wait_for_voters(*sorted({1, 2, 3, 4} - {lost}))
+    machine.assert_intact()
+    machine.restart().assert_intact()
+    assert list(disk.iterdir()) == []
+
+    machine.kill9()
+    disk.rmdir()
+    (tmp_path / "unmounted").rename(disk)  # a former voter returns, and must stay out
+    machine.start().assert_intact()
+    assert len(machine.rqlited_pids()) == 3
+    assert disk not in machine.voters()
+
+
+@pytest.mark.parametrize("machine", [3], indirect=True)
+def test_a_replaced_disk_gets_a_new_voter(machine: Machine) -> None:
+    first, second, _ = machine.disks
+    machine.kill9()
+    shutil.rmtree(first)
+    first.mkdir()
+    machine.start().assert_intact()
+    assert "metadata.voter_lost" in machine.log()
+    done = machine.run("disk", "replace", str(first))
+    assert done.returncode == 0, done.stderr
+    machine.wait_for_voters(1, 2, 3)
+    machine.kill9()
+    shutil.rmtree(second)
+    machine.start().assert_intact()
+
+
+def test_with_two_voters_missing_the_server_waits_and_creates_nothing(machine: Machine, tmp_path: Path) -> None:
+    machine.kill9()
+    for disk in machine.disks[:2]:
+        disk.rename(tmp_path / f"unmounted-{disk.name}")
+    machine.start(wait=False)
+    wait_until(lambda: "the metadata needs 2 of its 3 voters, but the disks have 1" in machine.log(), "the reason")
+    assert (machine.probe("/healthz"), machine.probe("/readyz")) == (200, 503)
+    (tmp_path / "unmounted-disk2").rename(machine.disks[1])
+    machine.wait_until_ready()
+    machine.assert_intact()
+
+
+def test_a_voter_on_a_disk_restored_from_a_snapshot_is_replaced(machine: Machine, tmp_path: Path) -> None:
+    first = machine.disks[0]
+    machine.kill9()
+    shutil.copytree(first, tmp_path / "snapshot")
+    (old,) = (path.name for path in first.glob("raft/voter-*"))
+    machine.start().kill9()
+    shutil.rmtree(first)
+    (tmp_path / "snapshot").rename(first)
+    before = len(machine.log())
+    machine.start().assert_intact()
+    wait_until(lambda: "metadata.voter_joined" in machine.log()[before:], "a new voter")
+    assert f"raft_id={old} directory" not in machine.log()[before:]
+
+
+def test_other_ports_are_refused(machine: Machine) -> None:
+    machine.kill9()
+    port, machine.address = machine.address.partition(":")[2], f"127.0.0.1:{free_range(7)}"
+    assert f"Set cluster.bind_addr to :{port}" in machine.refusal()
