@@ -20,7 +20,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from bleepstore import runtime
 from bleepstore.domain.errors import S3Error
-from bleepstore.metadata.base import after_commit
+from bleepstore.metadata.base import OutcomeUnknown, after_commit
 from bleepstore.metadata.batching import Batcher, copy_of
 from bleepstore.metadata.sql import triggers
 from bleepstore.metadata.sql.execution import PublishRequest, Request
@@ -31,7 +31,7 @@ from bleepstore.metadata.sql.triggers import View
 # A group ends once it has this many bytes. The leader replicates a commit as one message, and nothing else commits
 # until every byte has been written to a majority of the nodes.
 GROUP_MAX_BYTES: Final = 256 * 1_024
-HOUSEKEEPING_EVERY: Final = 64  # writes
+HOUSEKEEPING_EVERY: Final = 64  # rows of `operations`
 BUCKETS_MAX: Final = 1_024  # buckets remembered as having versioning or a quota
 
 _OF_GROUP: Final = "(SELECT number FROM operations WHERE op_id = :op_id)"
@@ -70,7 +70,7 @@ class GroupWriter:
         self._server = server
         self._batcher: Batcher[_Write, Outcome] = Batcher("metadata-writer", self._perform, lingers=True)
         self._not_simple: set[object] = set()  # names of buckets
-        self._untidied = 0  # writes since the last housekeeping
+        self._untidied = 0  # rows added since the last housekeeping
 
     @staticmethod
     def view_of(request: Request) -> View | None:
@@ -122,16 +122,14 @@ class GroupWriter:
             by_view.setdefault(write.view, []).append(position)
         now_ms, group_id = runtime.now_ms(), secrets.token_hex(16)
         named: Params = {"op_id": group_id, "group_id": group_id, "committed_ms": now_ms, "count": len(group)}
-        statements = [Statement(MARK, named)]
+        statements = [*self._housekeeping(len(group) + 1, now_ms), Statement(MARK, named)]
         for view, positions in by_view.items():
             statements.append(_insert(view, [group[position].request for position in positions], named))
-        self._untidied += len(group) + 1
-        if self._untidied >= HOUSEKEEPING_EVERY:
-            statements += housekeeping(now_ms, 2 * self._untidied)
-            self._untidied = 0
         rows = self._transact([*statements, Statement(_TELL, named)], named)
-        if not rows:
+        if rows is None:
             return None
+        if len(rows) != len(group):
+            raise OutcomeUnknown
         outcomes: dict[int, Outcome] = {}
         in_order = (position for positions in by_view.values() for position in positions)
         for position, (_, found, answer) in zip(in_order, sorted(rows), strict=True):
@@ -139,19 +137,27 @@ class GroupWriter:
         self._server.note_commit(max(rows)[0])
         return [outcomes[position] for position in range(len(group))]
 
-    def _transact(self, statements: Sequence[Statement], named: Params) -> Sequence[Any]:
-        """Return the rows of the group's writes in `operations`, or no rows if no attempt can commit the group."""
+    def _housekeeping(self, added: int, now_ms: int) -> list[Statement]:
+        """Count the rows that a group adds to `operations`. Return statements that trim the table if that is due."""
+        self._untidied += added
+        if self._untidied < HOUSEKEEPING_EVERY:
+            return []
+        limit, self._untidied = 2 * self._untidied, 0
+        return housekeeping(now_ms, limit)
+
+    def _transact(self, statements: Sequence[Statement], named: Params) -> Sequence[Any] | None:
+        """Return the rows of the group's writes in `operations`, or None if no attempt can commit the group."""
         try:
             return self._server.transact(statements)
         except Done:
             # If the group is unknown, then the id of one of its writes was a repeat.
             with after_commit():
-                return self._server.query(_DONE, named)
+                return self._server.query(_DONE, named) or None
         except Invalid as error:
             if "no such table" in error.message:  # such as after a backup of an earlier release was restored
                 with suppress(S3Error):
                     self.create_views()
-            return ()
+            return None
 
 
 def attempt(commit: Callable[..., Outcome], *args: object) -> Outcome | S3Error:

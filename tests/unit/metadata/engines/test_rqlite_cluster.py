@@ -23,6 +23,7 @@ from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import set_default
 from tests.support.databases import Rqlite, RqliteCluster, wait_for_leader
+from tests.support.fault_proxy import FaultProxy
 from tests.support.ports import free_port
 from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, let_pass, wait_until
 
@@ -52,9 +53,10 @@ def from_a_follower(cluster: RqliteCluster) -> list[str]:
     return sorted(cluster.urls, key=lambda url: url == leader)
 
 
-@pytest.mark.parametrize("consistency", ["session", "leader", "linearizable", "strong"])
+@pytest.mark.parametrize("consistency", ["eventual", "bounded", "session", "leader", "linearizable", "strong"])
 def test_a_read_sees_the_preceding_write(cluster: RqliteCluster, consistency: str) -> None:
-    store = RqliteStore(RqliteClient(from_a_follower(cluster)), consistency)
+    """C-08. The first three levels fail if they accept the response of a follower that lacks the write."""
+    store = RqliteStore(RqliteClient(from_a_follower(cluster)), consistency, cache_max_bytes=1 << 20)
     scene = Scene(store)
     scene._numbers = count(secrets.randbits(64))  # the cluster still has the op ids of other scenes
     bucket = scene.bucket(name=f"bucket-{consistency}")
@@ -130,6 +132,30 @@ def test_requests_go_to_the_new_leader_without_waiting_for_a_frozen_one_to_time_
     """C-07. Fails if a waiting request does not ask who leads, or keeps waiting for a follower that is elected."""
     set_default(monkeypatch, RqliteClient._send, "wait_max_s", 2 * PATIENCE_S)
     work_past_a_frozen_leader(cluster)
+
+
+def test_a_deposed_leader_serves_no_stale_look_up(cluster: RqliteCluster) -> None:
+    """C-08. The request reaches the old leader while it is frozen. Fails with the level `eventual`."""
+    leader = cluster.leader()
+    with (
+        closing(RqliteStore(RqliteClient([url for url in cluster.urls if url != leader.url]))) as writer,
+        FaultProxy(leader.url) as proxy,
+        closing(RqliteStore(RqliteClient([proxy.url]))) as reader,
+        ThreadPoolExecutor(1) as pool,
+    ):
+        scene = Scene(writer)
+        scene._numbers = count(secrets.randbits(64))
+        bucket = scene.bucket()
+        scene.put(bucket, "k")
+        assert Scene(reader).current(bucket, "k") is not None
+        with leader.frozen():
+            scene.delete(bucket, "k")
+            seen = proxy.count()
+            read = pool.submit(Scene(reader).current, bucket, "k")
+            wait_until(lambda: proxy.count() > seen, "the read")
+        assert read.result() is None
+    for url in cluster.urls:
+        wait_for_leader(url)
 
 
 def test_reads_work_after_a_membership_change_without_an_intervening_write(tmp_path: Path) -> None:

@@ -1,0 +1,170 @@
+"""Batched look-ups on a real rqlite node, and the cache of the levels `bounded` and `eventual`."""
+
+# ruff: noqa: F811 - tests take the imported fixtures as parameters
+
+from __future__ import annotations
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pytest
+
+from bleepstore.domain.errors import NoSuchBucket, PreconditionFailed
+from bleepstore.domain.types import Condition, Versioning
+from bleepstore.metadata.engines.rqlite import RqliteStore
+from bleepstore.metadata.engines.rqlite_cache import LIFETIME_S, RecentReads
+from bleepstore.metadata.sql.look_ups import Wanted
+from tests.conftest import StartServer
+from tests.contract.metadata.scene import Scene, inline
+from tests.support.databases import Rqlite
+from tests.support.fault_proxy import Exchange, Fault, receive_all
+from tests.support.waiting import PATIENCE_S, eventually, wait_until
+from tests.unit.metadata.engines.rqlite_scenes import QUERY, Rig, node, rig  # noqa: F401 - fixtures
+
+pytestmark = pytest.mark.ci
+
+
+def body_of(store: RqliteStore, bucket: str) -> bytes | None:
+    version = store.look_up(bucket, "k", inline=True).version
+    return None if version is None else version.content.inline
+
+
+def test_one_query_serves_look_ups_of_every_kind(rig: Rig) -> None:
+    scene, store = rig.scene, rig.store
+    plain, versioned = scene.bucket(), scene.bucket(Versioning.ENABLED)
+    store.put_document(plain, "policy", '{"a": "é"}', scene.op())
+    scene.put(plain, "k", inline(b"\0\xff"))
+    scene.put(plain, "empty", inline(b""))
+    old, new = (scene.put(versioned, "k", inline(body)).version_id for body in (b"old", b"new"))
+    wanted = [
+        Wanted(plain, "k", None, True), Wanted(plain, "k"), Wanted(plain, "empty", None, True),
+        Wanted(versioned, "k", old, True), Wanted(versioned, "k", new, True), Wanted(plain, "k", None, True),
+        Wanted(versioned, "k", "null"), Wanted(plain, "other"), Wanted(plain), Wanted("missing", "k"),
+    ]  # fmt: skip
+    queries = rig.proxy.count(contains=QUERY)
+    *found, missing = store._reader.batcher.call_all(wanted)
+    assert rig.proxy.count(contains=QUERY) == queries + 1
+    assert [each.version.content.inline for each in found[:6]] == [b"\0\xff", None, b"", b"old", b"new", b"\0\xff"]
+    assert [each.version for each in found[6:]] == [None] * 3
+    assert [each.bucket.name for each in found] == [each.bucket for each in wanted[:-1]]
+    assert found[0].bucket.documents == {"policy": '{"a": "é"}'}
+    assert isinstance(missing, NoSuchBucket)
+
+
+def test_a_look_up_does_not_share_the_result_of_a_query_that_was_sent_before_it(rig: Rig) -> None:
+    """C-08. The first response is held back until the key has changed and the second look-up waits."""
+    scene, has_read, proceed = Scene(rig.another()), threading.Event(), threading.Event()
+    bucket = scene.bucket()
+    scene.put(bucket, "k", inline(b"old"))
+
+    def hold(exchange: Exchange) -> None:
+        with exchange.forward(exchange.body()) as upstream:
+            response = b"".join(receive_all(upstream))
+        has_read.set()
+        proceed.wait(PATIENCE_S)
+        exchange.client.sendall(response)
+
+    rig.proxy.add(Fault(hold, contains=(QUERY,)))
+    with ThreadPoolExecutor(2) as pool:
+        first = pool.submit(body_of, rig.store, bucket)
+        assert has_read.wait(PATIENCE_S)
+        scene.put(bucket, "k", inline(b"new"))
+        second = pool.submit(body_of, rig.store, bucket)
+        wait_until(lambda: second.done() or rig.store._reader.batcher._depth(), "the second look-up")
+        proceed.set()
+        assert (first.result(), second.result()) == (b"old", b"new")
+
+
+@pytest.mark.parametrize("consistency", ["session", "leader", "linearizable", "strong"])
+def test_the_stricter_levels_cache_nothing(rig: Rig, consistency: str) -> None:
+    """C-08"""
+    reader, bucket = rig.another(consistency, cache_max_bytes=1 << 20), rig.scene.bucket()
+    for body in (b"old", b"new"):
+        rig.scene.put(bucket, "k", inline(body))
+        assert body_of(reader, bucket) == body
+        assert reader.known(bucket, "k", inline=True) is None
+
+
+def cached(rig: Rig, now_s: list[float]) -> RqliteStore:
+    store = rig.another("bounded")
+    store._recent = RecentReads(1 << 20, lambda: now_s[0])
+    return store
+
+
+def test_a_write_by_another_machine_is_seen_within_a_second(rig: Rig) -> None:
+    """C-08. Fails if the cache does not expire."""
+    now_s, bucket = [0.0], rig.scene.bucket()
+    reader = cached(rig, now_s)
+    rig.scene.put(bucket, "k", inline(b"old"))
+    found, _ = reader.look_up(bucket, "k", inline=True), reader.bucket(bucket)
+    rig.scene.put(bucket, "k", inline(b"new"))
+    rig.scene.enable(bucket)
+    now_s[0] += 0.9 * LIFETIME_S
+    assert reader.known(bucket, "k", inline=True) is found
+    assert (body_of(reader, bucket), reader.bucket(bucket).versioning) == (b"old", Versioning.UNVERSIONED)
+    now_s[0] = LIFETIME_S
+    assert reader.known(bucket, "k", inline=True) is None
+    assert (body_of(reader, bucket), reader.bucket(bucket).versioning) == (b"new", Versioning.ENABLED)
+
+
+def test_a_slow_read_is_not_cached_for_a_second_from_its_end(rig: Rig) -> None:
+    now_s, bucket = [0.0], rig.scene.bucket()
+    rig.scene.put(bucket, "k")
+    recent = RecentReads(1 << 20, lambda: now_s[0])
+
+    def read_slowly(wanted: Wanted) -> Any:
+        now_s[0] += LIFETIME_S
+        return rig.store.look_up(bucket, "k")
+
+    recent.look_up(bucket, "k", False, read_slowly)
+    assert recent.known(bucket, "k", False) is None
+
+
+def test_every_write_through_this_machine_invalidates_the_cache_at_once(rig: Rig) -> None:
+    """C-08. Fails without `_after_write`."""
+    bucket, store = rig.scene.bucket(), cached(rig, [0.0])
+    scene = Scene(store)
+    scene._numbers = rig.scene._numbers
+    for body in (b"one", b"two"):
+        scene.put(bucket, "k", inline(body))
+        assert body_of(store, bucket) == body
+    rig.scene.put(bucket, "k", inline(b"elsewhere"))
+    with pytest.raises(PreconditionFailed):  # the caller is about to read the key again
+        scene.put(bucket, "k", condition=Condition(if_match=("two",)))
+    assert body_of(store, bucket) == b"elsewhere"
+    scene.enable(bucket)
+    assert store.look_up(bucket, "k").bucket.versioning is Versioning.ENABLED
+    store.remove_all([(scene.removal(bucket, "k", "null"), None, scene.op())])
+    assert store.look_up(bucket, "k").version is None
+
+
+@pytest.mark.full
+def test_workers_repeat_responses_from_the_cache_and_see_each_other_s_writes(
+    rig: Rig,
+    node: Rqlite,
+    start_server: StartServer,
+) -> None:
+    """Each client has a connection of its own, so the two workers share the requests."""
+    environ = {
+        **node.environ,
+        "BLEEPSTORE_METADATA_RAFT_URLS": rig.proxy.url,
+        "BLEEPSTORE_CLUSTER_READ_CONSISTENCY": "bounded",
+    }
+    server = start_server(environ=environ, workers=2)
+    clients = [server.client() for _ in range(6)]
+    clients[0].create_bucket(Bucket="bucket")
+
+    def get(client: Any) -> bytes:
+        return client.get_object(Bucket="bucket", Key="k")["Body"].read()
+
+    for number, writer in enumerate(clients):
+        writer.put_object(Bucket="bucket", Key="k", Body=b"%d" % number)
+        assert {get(client) for client in clients * 2} == {b"%d" % number}
+
+    def needs_no_query() -> bool:
+        queries = rig.proxy.count(contains="level=none")
+        get(clients[0])
+        return rig.proxy.count(contains="level=none") == queries
+
+    assert eventually(needs_no_query)
