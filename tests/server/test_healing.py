@@ -12,6 +12,8 @@ from random import Random
 import pytest
 
 from tests.conftest import StartServer
+from tests.support import components
+from tests.support.cluster import Cluster
 from tests.support.pools import Disks, flip_bit
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually
@@ -104,6 +106,27 @@ def test_a_disk_is_added_and_another_is_drained_without_a_restart(start_server: 
         disks.wipe(number)
     assert_serves(server, objects)
     assert_serves(server.restart(), objects)
+
+
+@pytest.mark.full
+def test_the_commands_work_on_a_node_of_a_cluster(tmp_path: Path) -> None:
+    components.require("rqlited")
+    with Cluster(tmp_path).running() as cluster:
+        first, second, _ = cluster.nodes
+        objects = fill(first, 3)
+        files = sorted(second.data_dir.rglob("fragments/*/*/*/*"))
+        flip_bit(files[0], 0)
+        files[1].unlink()
+        done = second.run("scrub", "--json")
+        assert (done.returncode, json.loads(done.stdout)["fragments_damaged"]) == (0, 1), done.stdout + done.stderr
+        assert files[1].exists()
+        (tmp_path / "new").mkdir()
+        for arguments in (("add", tmp_path / "new"), ("remove", files[0].parents[4])):
+            done = second.run("disk", *map(str, arguments))
+            assert done.returncode == 0, done.stderr
+        wait_until_healthy(first, 3)
+        assert "2 more nodes" in first.run("disk", "status").stdout
+        assert len(list((tmp_path / "new").glob("fragments/*/*/*/*"))) == len(objects)
 
 
 @pytest.mark.ci

@@ -8,14 +8,15 @@ most one, unless the disk or the metadata was rolled back.
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Final
 
 from bleepstore.core.clock.moment import Moment
+from bleepstore.domain.types import BlobRef
 from bleepstore.healing import layout_changes, records, survey_state
 from bleepstore.healing.fenced_disks import FencedDisks
-from bleepstore.healing.repairs import Repairs
+from bleepstore.healing.repairs import BATCH_BLOBS_MAX, Repairs
 from bleepstore.healing.status import pool_status
 from bleepstore.healing.survey import is_full
 from bleepstore.healing.survey_state import SurveyState
@@ -74,7 +75,9 @@ class DiskWatch:
         status = pool_status(self._repairs.pool, self._repairs.metadata)
         if status.waiting or any(each.state is None and each.member.id not in state.absent for each in status.disks):
             return
-        gone = [each for each in leaving if each.id in state.absent or self._holds_only_orphans(disks, each)]
+        gone = [
+            each for each in leaving if each.id in state.absent or self._is_unneeded(disks, each, status.lost or ())
+        ]
         if gone:
             changed = layout_changes.change(
                 self._repairs.metadata,
@@ -84,8 +87,8 @@ class DiskWatch:
             for member in {*gone} - {*changed.disks}:
                 _log.info("survey.disk_removed", extra={"node": member.node, "path": member.path})
 
-    def _holds_only_orphans(self, disks: FencedDisks, member: Member) -> bool:
-        """Check a drained disk once more. The survey leaves nothing on it but parts of blobs that cannot be read."""
+    def _is_unneeded(self, disks: FencedDisks, member: Member, lost: Collection[BlobRef]) -> bool:
+        """Return whether a drained disk has only orphans. The survey has moved those that can be read."""
         for number in range(SETS):
             after: str | None = ""
             while after is not None:
@@ -94,7 +97,9 @@ class DiskWatch:
                     return False
                 refs = {each.ref for each in page}
                 if needed := refs - (self._repairs.orphans(refs) or set()):
-                    disks.add_pending(min(needed))  # a healer with an older layout may have crashed after writing it
+                    # A healer with an older layout may have crashed after it wrote a fragment here.
+                    for ref in sorted(needed.difference(lost))[:BATCH_BLOBS_MAX]:
+                        disks.add_pending(ref)
                     return False
                 after = page[-1].ref if is_full(page) else None
         return True

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable
 from dataclasses import asdict
@@ -19,6 +20,7 @@ from bleepstore.healing.pending import PendingBlobs
 from bleepstore.healing.repairs import HealReport, Repairs
 from bleepstore.healing.scrub import Scrub
 from bleepstore.healing.survey import Survey
+from bleepstore.observe.metrics.worker_files import live_workers
 from bleepstore.storage.erasure.calls import DiskCalls
 from bleepstore.storage.erasure.pool import Pool
 
@@ -32,7 +34,12 @@ SCRUB_LOOK_EVERY_S: Final = 60.0
 
 def start(config: Config, store: Store, holder: str, counters: Metrics | None) -> None:
     """Start the background tasks in this worker. `holder` identifies the worker in their leases."""
-    for task in tasks(config, store, Pool.from_config(config), holder, counters):
+    pool = Pool.from_config(config)
+    # With metrics, each worker has an index that outlives it. A successor then takes over without waiting for expiry.
+    for each in live_workers():
+        if each.pid == os.getpid():
+            holder = f"{pool.node}/worker-{each.worker_index}"
+    for task in tasks(config, store, pool, holder, counters):
         runtime.spawn(task.run_forever)
 
 

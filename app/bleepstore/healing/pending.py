@@ -13,7 +13,7 @@ from bleepstore.healing import lost
 from bleepstore.healing.blob import Outcome
 from bleepstore.healing.fenced_disks import FencedDisks
 from bleepstore.healing.repairs import BATCH_BLOBS_MAX, Repairs
-from bleepstore.storage.erasure.disk import PAGE_MAX
+from bleepstore.storage.erasure.disk import PAGE_MAX, Disk
 from bleepstore.storage.erasure.layout import SETS, set_of
 
 RETRY_MS: Final = 30_000
@@ -106,8 +106,12 @@ class PendingBlobs:
 
     def _forget(self, disks: FencedDisks, refs: Collection[BlobRef], known: Collection[BlobRef]) -> None:
         """Remove blobs that are healthy or deleted from all lists."""
-        for ref in refs:
-            disks.ask(disks.ready, lambda disk, ref=ref: disk.remove_pending(ref))
+
+        def remove(disk: Disk) -> None:
+            for ref in refs:
+                disk.remove_pending(ref)
+
+        disks.ask(disks.ready, remove)
         if not {*refs}.isdisjoint(known):
             lost.update(self._repairs.metadata, disks.layout.pool, (), refs)
 

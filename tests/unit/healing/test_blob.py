@@ -57,6 +57,17 @@ def test_damage_that_a_rebuild_meets_in_its_sources_is_repaired_too(new_rig) -> 
     assert rig.is_in_place(ref)
 
 
+def test_damage_in_the_copy_that_is_read_first_is_repaired_too(new_rig) -> None:
+    rig = new_rig(1, 2)
+    ref = rig.put(2 * BLOCK_BYTES)
+    missing, *others = rig.holders(ref)
+    rig.lose(missing, ref)
+    for block, member in enumerate(others):
+        rig.corrupt(member, ref, block * BLOCK_BYTES)
+    heal(Process(rig).repairs.disks(), ref, [(each, COPY) for each in others])
+    assert rig.is_in_place(ref)
+
+
 def test_nothing_of_a_lost_blob_is_changed(new_rig) -> None:
     rig = new_rig(2, 1, 4)
     rig.arrange(0, 1, 2)
@@ -160,9 +171,9 @@ def one_file_of_the_local_backend(new_rig):
 
 SCENARIOS = [
     copies_to_be_encoded,
-    all_fragments_to_be_moved,
-    pytest.param(positions_to_be_rotated, marks=pytest.mark.ci),
-    pytest.param(one_file_of_the_local_backend, marks=pytest.mark.ci),
+    pytest.param(all_fragments_to_be_moved, marks=pytest.mark.ci),
+    pytest.param(positions_to_be_rotated, marks=pytest.mark.full),
+    pytest.param(one_file_of_the_local_backend, marks=pytest.mark.full),
 ]
 
 
@@ -226,6 +237,7 @@ def test_a_healer_with_a_stale_layout_replaces_no_fragment_by_another_position(n
     assert {*rig.intact(ref)} >= {*before}
 
 
+@pytest.mark.ci
 def test_a_layout_that_is_reverted_between_any_two_steps_leaves_the_blob_readable_and_pending(new_rig) -> None:
     def before(step, rig, ref):
         return once_at(step, lambda: (rig.arrange(0, 1), Process(rig).heal(ref)))

@@ -135,6 +135,20 @@ def test_a_draining_disk_stays_while_it_has_part_of_a_lost_blob(new_rig) -> None
 
 
 @pytest.mark.ci
+def test_a_fragment_that_reaches_a_draining_disk_after_the_survey_is_moved_first(new_rig) -> None:
+    rig = new_rig(1, 1, 3)
+    rig.arrange(0, 1)
+    ref, healer = rig.put(), Process(rig)
+    healer.finish(healer.survey)
+    rig.put_position(rig.member(2), ref, 0)
+    rig.lose(0, ref)
+    healer.finish(healer.watch)
+    assert rig.conditions()[2] == "draining"
+    healer.finish()
+    assert (rig.conditions(), rig.is_in_place(ref)) == (["up", "up"], True)
+
+
+@pytest.mark.ci
 def test_a_draining_disk_stays_while_its_successor_is_missing(new_rig) -> None:
     rig = new_rig(1, 1, 3)
     rig.arrange(0, 1)
@@ -142,8 +156,10 @@ def test_a_draining_disk_stays_while_its_successor_is_missing(new_rig) -> None:
     healer = Process(rig)
     healer.finish(healer.survey)
     rig.arrange(0, 2)
-    rig.unplug(1)
     rig.unplug(2)
+    healer.finish()
+    assert rig.conditions() == ["up", "draining", "missing"]
+    rig.unplug(1)
     healer.finish()
     assert rig.conditions() == ["up", "draining", "missing"]
 
