@@ -12,7 +12,6 @@ from random import Random
 import pytest
 
 from tests.conftest import StartServer
-from tests.support import components
 from tests.support.cluster import Cluster
 from tests.support.pools import Disks, flip_bit
 from tests.support.servers import RunningServer
@@ -110,7 +109,6 @@ def test_a_disk_is_added_and_another_is_drained_without_a_restart(start_server: 
 
 @pytest.mark.full
 def test_the_commands_work_on_a_node_of_a_cluster(tmp_path: Path) -> None:
-    components.require("rqlited")
     with Cluster(tmp_path).running() as cluster:
         first, second, _ = cluster.nodes
         objects = fill(first, 3)

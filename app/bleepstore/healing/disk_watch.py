@@ -92,7 +92,7 @@ class DiskWatch:
         for number in range(SETS):
             after: str | None = ""
             while after is not None:
-                page = disks.ask([member], lambda disk, at=(number, after): disk.fragments(*at)).get(member)
+                page = disks.listing(member, number, after)
                 if page is None:
                     return False
                 refs = {each.ref for each in page}

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final, TypeVar
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.calls import Batch, DiskCalls
-from bleepstore.storage.erasure.disk import LAYOUT, Disk, DiskUnavailable
+from bleepstore.storage.erasure.disk import LAYOUT, Disk, DiskUnavailable, Listed
 from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout, set_of
 
 R = TypeVar("R")
@@ -66,6 +66,10 @@ class FencedDisks:
             elif not isinstance(result, DiskUnavailable | SlowDown):
                 raise result
         return answers
+
+    def listing(self, member: Member, set_number: int, after: str) -> Sequence[Listed] | None:
+        """Return the result of `Disk.fragments`, or None if the disk does not answer."""
+        return self.ask([member], lambda disk: disk.fragments(set_number, after)).get(member)
 
     def add_pending(self, ref: BlobRef) -> None:
         """Put a blob on the pending lists of two disks. Raises: ServiceUnavailable if no disk accepts it."""

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import islice
 from typing import Final
 
@@ -71,7 +72,7 @@ class PendingBlobs:
         after = self._after or ""
         usable: list[int] | None = None
         while True:
-            pages = disks.ask(local, lambda disk, after=after: disk.pending(after)).values()
+            pages = disks.ask(local, partial(_page, after)).values()
             end = min((page[-1] for page in pages if len(page) >= PAGE_MAX), default="g")
             refs = sorted({ref for page in (*pages, known) for ref in page if after < ref <= end})
             if not refs:
@@ -114,6 +115,10 @@ class PendingBlobs:
         disks.ask(disks.ready, remove)
         if not {*refs}.isdisjoint(known):
             lost.update(self._repairs.metadata, disks.layout.pool, (), refs)
+
+
+def _page(after: str, disk: Disk) -> Sequence[BlobRef]:
+    return disk.pending(after)
 
 
 def _usable_sets(disks: FencedDisks) -> list[int]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from functools import partial
 from typing import Final
 
 from bleepstore.core.clock.moment import Moment
@@ -107,7 +106,7 @@ class Verifier:
                 return batch
             else:
                 number = int(following[:2] or "0", 16)
-                listed = disks.ask([member], partial(_list, number, following)).get(member)
+                listed = disks.listing(member, number, following)
                 if listed is None:
                     batch.has_failed = True
                     return batch
@@ -120,10 +119,6 @@ class Verifier:
 def save(disks: FencedDisks, member: Member, state: ScrubState) -> bool:
     """Store a scrub's progress on its disk, and return whether that succeeded."""
     return bool(disks.ask([member], lambda disk: scrub_state.write(disk, disks.layout.pool, state)))
-
-
-def _list(set_number: int, after: str, disk: Disk) -> list[Listed]:
-    return list(disk.fragments(set_number, after if len(after) > 2 else ""))
 
 
 def _read(disks: FencedDisks, member: Member, page: deque[Listed], batch: Batch) -> None:
