@@ -10,6 +10,7 @@ import pytest
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.healing.blob import Outcome, heal
 from bleepstore.healing.fenced_disks import StaleLayout
+from bleepstore.storage.erasure import codec
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY
 from tests.support.pools import flip_bit, put_fragment
 from tests.unit.healing.rig import Process, killed_at, once_at, stripes
@@ -224,17 +225,21 @@ def test_a_healer_with_a_stale_layout_deletes_nothing(new_rig) -> None:
     assert len(rig.intact(ref)) == 4
 
 
-def test_a_healer_with_a_stale_layout_replaces_no_fragment_by_another_position(new_rig) -> None:
-    rig = new_rig(2, 1)
+def test_a_healer_with_a_stale_layout_replaces_no_fragment_by_another_position(new_rig, monkeypatch) -> None:
+    def rebuild_slowly(*arguments):
+        monkeypatch.setattr(codec, "rebuild", rebuild)
+        rig.arrange(1, 2, 0)
+        Process(rig).heal(ref)
+        return rebuild(*arguments)
+
+    rig, rebuild = new_rig(2, 1), codec.rebuild
     rig.arrange(0, 1, 2)
     ref = rig.put()
-    disks = Process(rig).repairs.disks()
-    rig.arrange(1, 2, 0)
-    Process(rig).heal(ref)
-    before = rig.intact(ref)
+    rig.lose(0, ref)
+    monkeypatch.setattr(codec, "rebuild", rebuild_slowly)
     with pytest.raises(StaleLayout):
-        heal(disks, ref)
-    assert {*rig.intact(ref)} >= {*before}
+        Process(rig).heal(ref)
+    assert rig.is_in_place(ref)
 
 
 @pytest.mark.ci

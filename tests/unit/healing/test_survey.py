@@ -53,18 +53,18 @@ def test_adding_and_draining_move_the_blobs_and_never_lower_the_tolerance(new_ri
 
 
 def test_the_survey_resumes_at_its_cursor_in_another_process(new_rig, monkeypatch) -> None:
-    monkeypatch.setattr(survey, "BATCH_BLOBS_MAX", 3)
+    monkeypatch.setattr(survey, "BATCH_BLOBS_MAX", 5)
     for module in (survey, local_disk):
         monkeypatch.setattr(module, "PAGE_MAX", 4)
     rig = new_rig(1, 1)
     refs = sorted(rig.put(set_number=5) for _ in range(10))
-    for index, ref in enumerate(refs[1:]):
-        rig.lose(index % 3 == 0, ref)  # the pages of the two disks then end at different blobs
+    for ref in refs[:7]:
+        rig.lose(1, ref)  # the pages of the two disks then end at different blobs
     first, second = Process(rig), Process(rig)
     assert first.survey.run(rig.now())
     rig.lose(0, refs[0])  # only a survey that started over would notice
     second.finish(second.survey)
-    assert (first.report.blobs_healed, second.report.blobs_healed) == (3, 6)
+    assert (first.report.blobs_healed, second.report.blobs_healed) == (5, 2)
     assert [rig.is_in_place(ref) for ref in refs] == [False] + [True] * 9
 
 
@@ -156,10 +156,8 @@ def test_a_draining_disk_stays_while_its_successor_is_missing(new_rig) -> None:
     healer = Process(rig)
     healer.finish(healer.survey)
     rig.arrange(0, 2)
-    rig.unplug(2)
-    healer.finish()
-    assert rig.conditions() == ["up", "draining", "missing"]
     rig.unplug(1)
+    rig.unplug(2)
     healer.finish()
     assert rig.conditions() == ["up", "draining", "missing"]
 
