@@ -100,7 +100,7 @@ def random_history(scene: Scene, seed: int) -> list[object]:
 
     def new() -> NewVersion:
         content = dice.choice([None, None, inline(dice.randbytes(dice.randrange(3))), Content(condemned)])
-        version = scene.new(dice.choice(buckets), dice.choice(["a", "x'ab'", "\0é"]), content)
+        version = scene.new(dice.choice(buckets), dice.choice(["a", "x'ab'", "\0é", scene.op()]), content)
         lock = Lock(legal_hold=True) if dice.random() < 0.03 else None
         return version._replace(owner_id=dice.choice([ROOT_ID] * 4 + [OWNER]), lock=lock)
 
