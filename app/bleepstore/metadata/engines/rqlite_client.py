@@ -36,6 +36,7 @@ IDLE_MAX: Final = 32  # idle connections kept per node
 
 # To respond to /nodes, a node first contacts all other nodes. The default timeout for that is 30 seconds.
 _NODES: Final = "/nodes?ver=2&timeout=300ms"
+_READY: Final = "/readyz?timeout=500ms"  # a follower first contacts the leader
 
 # A linearizable read waits until the last entry in the Raft log has been applied to the database. An entry for a node
 # joining or leaving is never applied, so the read times out. A strong read gives the same guarantee and appends an
@@ -148,7 +149,7 @@ class RqliteClient:
         """Return whether any node is ready, which means that it knows the cluster's leader."""
         for node in self._in_order():
             try:
-                if self._send(node, "GET", "/readyz", None, CHECK_MAX_S).status == 200:
+                if self._send(node, "GET", _READY, None, CHECK_MAX_S).status == 200:
                     self._down_since_s = math.inf
                     return True
             except OSError:

@@ -110,6 +110,8 @@ def random_history(scene: Scene, seed: int) -> list[object]:
         except S3Error as error:
             results.append(type(error))
 
+    for lock in (Lock(legal_hold=True), None):
+        attempt(store.publish, scene.new(buckets[0], "held")._replace(owner_id=ROOT_ID, lock=lock), None, scene.op())
     for step in range(80):
         scene.later(dice.choice([-500, 1_000]))
         if step == 30:
