@@ -89,6 +89,10 @@ bench: $(VENV)/.dev ## Benchmark the server with a few object sizes and operatio
 compare: $(VENV)/.dev ## Benchmark the server against other stores: MINIO_BIN, GARAGE_BIN, or any URL
 	@exec $(BIN)/python -m loadtests.compare $(ARGS)
 
+.PHONY: compare-cluster
+compare-cluster: $(VENV)/.dev ## Benchmark three nodes against three Garage nodes: GARAGE_BIN
+	@exec $(BIN)/python -m loadtests.cluster $(ARGS)
+
 .PHONY: growth
 growth: $(VENV)/.dev ## Measure how cost grows with keys, buckets, users and clients
 	@exec $(BIN)/python -m loadtests.growth $(ARGS)

@@ -26,9 +26,11 @@ from bleepstore.version import __version__
 from loadtests.interrupts import held
 from loadtests.measure import Target
 from loadtests.prepare import Signer
+from tests.support.cluster import Cluster
 from tests.support.ports import free_port
 from tests.support.process_tree import tree
 from tests.support.servers import RunningServer
+from tests.support.waiting import wait_until
 
 OURS = "bleepstore"
 REGION = "us-east-1"
@@ -87,6 +89,16 @@ def bleepstore(directory: Path, flags: Sequence[str] = (), workers: str = "auto"
 
 
 @contextmanager
+def bleepstore_nodes(directory: Path, flags: Sequence[str] = (), workers: int = 1) -> Iterator[list[Server]]:
+    """Run a cluster of three BleepStore nodes with their defaults and the given flags."""
+    with Cluster(directory, args=flags, workers=workers).running() as cluster:
+        description = " ".join([f"BleepStore {__version__}", *flags])
+        yield [
+            _local(OURS, description, each.port, each.pid, each.access_key, each.secret_key) for each in cluster.nodes
+        ]
+
+
+@contextmanager
 def minio(directory: Path, program: str, drives: int = 1) -> Iterator[Server]:
     """Run MinIO without its console. Several drives are directories on one disk, and have two parity blocks."""
     port, secret_key = free_port(), secrets.token_hex(16)
@@ -119,37 +131,59 @@ def versitygw(directory: Path, program: str) -> Iterator[Server]:
 @contextmanager
 def garage(directory: Path, program: str) -> Iterator[Server]:
     """Run Garage as one node with one copy of the data, LMDB for the metadata, and everything synced."""
-    api, rpc = free_port(), free_port()
-    config = directory / "garage.toml"
-    config.write_text(
-        f"""metadata_dir = "{directory}/meta"
+    with garage_nodes([directory], program) as (server,):
+        yield server
+
+
+@contextmanager
+def garage_nodes(directories: Sequence[Path], program: str) -> Iterator[list[Server]]:
+    """Run a Garage cluster with a node in each directory. Every node has a copy of the data, and syncs everything."""
+    secret, ports = secrets.token_hex(32), [free_port() for _ in directories]
+
+    def garage_says(*arguments: str, directory: Path = directories[0]) -> str:
+        return _said(program, "-c", str(directory / "garage.toml"), *arguments)
+
+    with contextlib.ExitStack() as stack:
+        pids = []
+        for directory, port in zip(directories, ports, strict=True):
+            config = directory / "garage.toml"
+            config.write_text(_garage_config(directory, port, secret, copies=len(directories)))
+            command = [program, "-c", str(config), "server"]
+            pids.append(stack.enter_context(_process(command, directory, {"RUST_LOG": "garage=warn"}, port)))
+        nodes = [garage_says("node", "id", "-q", directory=directory).strip() for directory in directories]
+        for node in nodes[1:]:
+            garage_says("node", "connect", node)
+        for number, node in enumerate(nodes):
+            garage_says("layout", "assign", "-z", f"dc{number + 1}", "-c", "50G", node.partition("@")[0])
+        garage_says("layout", "apply", "--version", "1")
+        for directory in directories[1:]:
+            wait_until(
+                lambda at=directory: "layout version: 1" in garage_says("layout", "show", directory=at),
+                "every Garage node to have the layout",
+            )
+        made = garage_says("key", "create", "bench")
+        keys = _field(made, "Key ID"), _field(made, "Secret key")
+        garage_says("key", "allow", "--create-bucket", "bench")
+        description = f"{_said(program, '--version')}, lmdb, metadata_fsync, data_fsync"
+        yield [_local("garage", description, port, pid, *keys) for port, pid in zip(ports, pids, strict=True)]
+
+
+def _garage_config(directory: Path, port: int, secret: str, copies: int) -> str:
+    rpc = free_port()
+    return f"""metadata_dir = "{directory}/meta"
 data_dir = "{directory}/data"
 db_engine = "lmdb"
 metadata_fsync = true
 data_fsync = true
-replication_factor = 1
+replication_factor = {copies}
 rpc_bind_addr = "127.0.0.1:{rpc}"
 rpc_public_addr = "127.0.0.1:{rpc}"
-rpc_secret = "{secrets.token_hex(32)}"
+rpc_secret = "{secret}"
 
 [s3_api]
 s3_region = "{REGION}"
-api_bind_addr = "127.0.0.1:{api}"
+api_bind_addr = "127.0.0.1:{port}"
 """
-    )
-
-    def garage_says(*arguments: str) -> str:
-        return _said(program, "-c", str(config), *arguments)
-
-    with _process([program, "-c", str(config), "server"], directory, {"RUST_LOG": "garage=warn"}, api) as pid:
-        node = garage_says("node", "id", "-q").partition("@")[0]
-        garage_says("layout", "assign", "-z", "dc1", "-c", "50G", node)
-        garage_says("layout", "apply", "--version", "1")
-        made = garage_says("key", "create", "bench")
-        access_key, secret_key = _field(made, "Key ID"), _field(made, "Secret key")
-        garage_says("key", "allow", "--create-bucket", "bench")
-        description = f"{_said(program, '--version')}, lmdb, metadata_fsync, data_fsync"
-        yield _local("garage", description, api, pid, access_key, secret_key)
 
 
 PEERS: Mapping[str, Callable[[Path, str], contextlib.AbstractContextManager[Server]]] = {
