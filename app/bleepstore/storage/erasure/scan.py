@@ -55,7 +55,7 @@ def _merged(
         page = first_pages.pop(member)
         while not isinstance(page, Exception):
             yield from ((entry, member) for entry in page)
-            if len(page) < PAGE_MAX // 2:  # a full page is shorter if some of its files have just been deleted
+            if len(page) < PAGE_MAX:
                 return
             page = _pages(calls, [member], set_number, page[-1].ref)[member]
         silent.add(member)

@@ -83,6 +83,7 @@ class ErasureWriter(RoomWriter):
         self._buffer: memoryview | None = None
         self._buffered_bytes = 0
         self._remainder = b""  # less than a stripe, kept here while the writer has no buffer
+        self._held = b""  # a full buffer that `size_hint` says is the whole blob, kept so that `commit` can send it
         self._fan_out: FanOut | None = None
         self._failures: dict[Member, Exception] = {}
         self._is_closed = False
@@ -100,7 +101,11 @@ class ErasureWriter(RoomWriter):
 
     def wrote(self, count: int) -> None:
         self._buffered_bytes += count
-        if self._buffered_bytes == self._capacity_bytes:
+        if self._buffer is None or self._buffered_bytes < self._capacity_bytes:
+            return
+        if self._size_hint == self._capacity_bytes and self._fan_out is None and not self._held:
+            self._held, self._buffered_bytes = bytes(self._buffer[: self._capacity_bytes]), 0
+        else:
             self._flush()
 
     def pause(self) -> None:
@@ -115,6 +120,7 @@ class ErasureWriter(RoomWriter):
             raise ValueError("this writer is closed")
         rest = self._remainder if self._buffer is None else self._buffer[: self._buffered_bytes]
         if self._fan_out is None:
+            rest = self._held + rest if self._held else rest
             self._size_hint = len(rest)
             ref = self._begin(partial(self._commit, rest))
         else:
@@ -136,7 +142,11 @@ class ErasureWriter(RoomWriter):
         buffer, rest = self._buffer, self._buffered_bytes % self._stripe_bytes
         whole = self._buffered_bytes - rest
         if buffer is not None and whole:
-            (self._fan_out or self._begin(self._open)).write(buffer[:whole])
+            fan_out = self._fan_out or self._begin(self._open)
+            if self._held:
+                fan_out.write(self._held)
+                self._held = b""
+            fan_out.write(buffer[:whole])
             buffer[:rest] = buffer[whole : whole + rest]
             self._buffered_bytes = rest
 

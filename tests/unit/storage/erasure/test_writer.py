@@ -9,7 +9,7 @@ import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import Health
-from bleepstore.storage.buffers import SCARCE_ABOVE
+from bleepstore.storage.buffers import BUFFER_BYTES, SCARCE_ABOVE
 from bleepstore.storage.erasure import calls, placement
 from bleepstore.storage.erasure.calls import Batch, DiskCalls
 from bleepstore.storage.erasure.code import Code
@@ -96,6 +96,12 @@ def test_a_request_does_not_fail_for_lack_of_disks_that_are_back(arrays: Arrays)
     for number in (0, 1):
         array.pool.failed(array.member(number), DiskUnavailable("It was away a while ago."))
     assert len(array.codes(put(array.storage, SHORT))) == 3
+
+
+@pytest.mark.parametrize("size_bytes", [BUFFER_BYTES, BUFFER_BYTES + 1, len(LONG)])
+def test_a_blob_may_be_longer_than_a_hint_that_fills_the_buffer(arrays: Arrays, size_bytes: int) -> None:
+    storage = arrays(2, 1).storage
+    assert read_all(storage.read(put(storage, LONG[:size_bytes], BUFFER_BYTES))) == LONG[:size_bytes]
 
 
 def test_new_blobs_avoid_the_sets_of_a_missing_disk(arrays: Arrays) -> None:
