@@ -20,7 +20,7 @@ import pytest
 
 from bleepstore.domain.names import canonical_id
 from tests.conftest import StartServer
-from tests.s3 import raw
+from tests.s3 import on_cluster, raw
 from tests.s3.endpoint import FIRST_REGION, URL, Endpoint, Unusable
 from tests.s3.naming import fresh_name
 from tests.support.servers import RunningServer, boto_client
@@ -98,9 +98,25 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[Any]) -> No
     def is_local(item: Any) -> bool:
         return "endpoint" not in item.fixturenames or not LOCAL_FIXTURES.isdisjoint(item.fixturenames)
 
-    if ENDPOINT in config.stash:
-        config.hook.pytest_deselected(items=[item for item in items if is_local(item)])
-        items[:] = [item for item in items if not is_local(item)]
+    def is_omitted(item: Any) -> bool:
+        if ENDPOINT in config.stash:
+            return is_local(item)
+        uses_cluster = not {"endpoint", "shared_server"}.isdisjoint(item.fixturenames)
+        return on_cluster.VARIABLE in os.environ and ("start_server" in item.fixturenames or not uses_cluster)
+
+    config.hook.pytest_deselected(items=[item for item in items if is_omitted(item)])
+    items[:] = [item for item in items if not is_omitted(item)]
+
+
+@pytest.fixture(scope="session")
+def shared_server(shared_server: StartServer, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StartServer]:
+    """The fixture of tests/conftest.py, unless the run uses clusters."""
+    condition = os.environ.get(on_cluster.VARIABLE)
+    if condition is None:
+        yield shared_server
+        return
+    with on_cluster.SharedClusters(condition, lambda: tmp_path_factory.mktemp("cluster")) as clusters:
+        yield clusters.share
 
 
 @pytest.fixture(scope="session")

@@ -1,0 +1,42 @@
+"""Makes each shared server of the S3 tests a node of its own cluster: `BLEEPSTORE_TEST_CLUSTER=whole pytest tests/s3`.
+
+With the value `degraded`, the cluster's first leader is killed before the tests begin. Tests that start a private
+server are omitted, because they would not use a cluster.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack
+from pathlib import Path
+
+from tests.support.cluster import Cluster, RunningNode
+from tests.support.waiting import wait_until
+
+VARIABLE = "BLEEPSTORE_TEST_CLUSTER"
+WHOLE, DEGRADED = "whole", "degraded"
+
+
+class SharedClusters(ExitStack):
+    """Provides `share`, which replaces the fixture `shared_server`. The nodes are killed when the context ends."""
+
+    def __init__(self, condition: str, new_folder: Callable[[], Path]) -> None:
+        assert condition in (WHOLE, DEGRADED), f"{VARIABLE} must be {WHOLE} or {DEGRADED}"
+        super().__init__()
+        self._condition = condition
+        self._new_folder = new_folder
+        self._nodes: dict[str, RunningNode] = {}
+
+    def share(self, *args: str, environ: Mapping[str, str] | None = None, workers: int = 1) -> RunningNode:
+        configuration = json.dumps([args, environ, workers], sort_keys=True)
+        if configuration not in self._nodes:
+            cluster = Cluster(self._new_folder(), environ=environ, args=args, workers=workers)
+            leader = self.enter_context(cluster.running()).leader()
+            follower = next(node for node in cluster.nodes if node is not leader)
+            if self._condition == DEGRADED:
+                leader.kill9()
+                cluster.leader()
+                wait_until(follower.is_ready, "the follower to find the new leader")
+            self._nodes[configuration] = follower
+        return self._nodes[configuration]
