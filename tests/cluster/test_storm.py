@@ -1,0 +1,46 @@
+"""A cluster under load loses no acknowledged write and applies none twice, whatever happens to one of its nodes.
+
+tests/mutants/test_cluster_mutants.py shows that each check can fail.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.cluster import faults
+from tests.cluster.storm import Storm, prepared
+from tests.support.cluster import Cluster
+from tests.support.namespaces import NetworkedCluster
+
+pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
+
+WRITES_EACH = 8
+CODES = {"copies": {}, "2+1": {"BLEEPSTORE_STORAGE_ERASURE_DATA": "2", "BLEEPSTORE_STORAGE_ERASURE_PARITY": "1"}}
+
+
+def endure(cluster: Cluster, plan: tuple[faults.Fault, ...], *, has_copies: bool = True) -> None:
+    with prepared(cluster).running():
+        storm = Storm(cluster)
+        storm.run(plan, WRITES_EACH)
+        assert storm.complaints == []
+        storm.lose_each_node(has_copies=has_copies)
+        assert storm.complaints == []
+
+
+def test_killed_and_frozen_nodes(tmp_path: Path) -> None:
+    """C-06, C-07"""
+    endure(Cluster(tmp_path), faults.PROCESS_FAULTS)
+
+
+def test_partitions(tmp_path: Path) -> None:
+    """The code is 2+1, so the nodes store copies while they are partitioned, and encode them afterwards."""
+    endure(NetworkedCluster(tmp_path, environ=CODES["2+1"]), faults.NETWORK_FAULTS, has_copies=False)
+
+
+@pytest.mark.parametrize("code", CODES)
+def test_wiped_disks_and_flipped_bits(tmp_path: Path, code: str) -> None:
+    """C-11. The first disk is wiped while some blobs still lack the fragment of a node that was killed."""
+    plan = (faults.follower_killed, *faults.DISK_FAULTS)
+    endure(Cluster(tmp_path, environ=CODES[code]), plan, has_copies=code == "copies")
