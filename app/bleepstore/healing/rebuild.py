@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from typing import Final
 
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure import codec
@@ -17,6 +18,10 @@ from bleepstore.storage.erasure.disk import READ_BLOCKS_MAX
 from bleepstore.storage.erasure.fan_out import FanOut
 from bleepstore.storage.erasure.layout import Member
 from bleepstore.storage.erasure.locate import Located, read_blocks
+
+# Blocks that are read at once, from all sources together. With more, the allocator returns the buffers to the kernel
+# after each window, and the page faults cost more than the arithmetic.
+WINDOW_BLOCKS: Final = 32
 
 
 def rebuild(
@@ -37,11 +42,12 @@ def rebuild(
     if len(chosen) < code.data:
         return None
     blob_bytes = chosen[0].fragment.blob_bytes
-    starts = range(0, code.blocks(blob_bytes) or 1, READ_BLOCKS_MAX)
+    count = min(READ_BLOCKS_MAX, max(WINDOW_BLOCKS // code.data, 1))
+    starts = range(0, code.blocks(blob_bytes) or 1, count)
     fan_out = FanOut(calls, ref, code, wanted, blob_bytes)
     try:
         for first in starts:
-            blocks = _read(calls, ref, chosen, first)
+            blocks = _read(calls, ref, chosen, first, count)
             if blocks is None:
                 return None
             pieces = {at: blocks[at] if at in blocks else codec.rebuild(code, blocks, at) for at in wanted.values()}
@@ -65,9 +71,11 @@ def _choose(node: str, code: Code, sources: Sequence[Located], wanted: Mapping[M
     return list(by_position.values())[: code.data]
 
 
-def _read(calls: DiskCalls, ref: BlobRef, sources: Sequence[Located], first: int) -> dict[int, bytes] | None:
+def _read(
+    calls: DiskCalls, ref: BlobRef, sources: Sequence[Located], first: int, count: int
+) -> dict[int, bytes] | None:
     """Return the next blocks by position, or None if a source has failed or changed."""
-    arguments = ref, sources[0].fragment.code, first, READ_BLOCKS_MAX
+    arguments = ref, sources[0].fragment.code, first, count
     cached = {each.member: calls.pool.disk(each.member).read_at_once(*arguments) for each in sources}
     others = [member for member, found in cached.items() if found is None]
     answers = cached | successes(calls.each(others, partial(read_blocks, *arguments)))
