@@ -20,7 +20,7 @@ from tests.unit.healing.rig import Process, killed_at, once_at, stripes
 def test_missing_and_damaged_fragments_are_rebuilt(new_rig, data, parity) -> None:
     rig = new_rig(data, parity)
     healer = Process(rig)
-    for size_bytes in (0, 1, stripes(rig.pool.layout.code, 17.3 if data == 1 else 4.3)):
+    for size_bytes in (0, 1, stripes(rig.pool.layout.code, 17.3 if data == 1 else 8.3)):
         ref = rig.put(size_bytes)
         rig.lose(rig.holders(ref)[0], ref)
         rig.corrupt(rig.holders(ref)[-1], ref, offset=0 if size_bytes else -1)
