@@ -94,12 +94,15 @@ def test_a_killed_conversion_loses_nothing_and_never_lets_both_stores_start(
 ) -> None:
     first, objects = cluster.nodes[0], {}
     if is_in_place:
-        first.environ = {**first.environ, "BLEEPSTORE_STORAGE_ERASURE_DISKS": str(embedded.data_dir / "objects")}
+        erasure = {"DISKS": f"{tmp_path}/disk,{embedded.data_dir}/objects", "DATA": "4", "PARITY": "2"}
+        first.environ = {**first.environ, **{f"BLEEPSTORE_STORAGE_ERASURE_{name}": erasure[name] for name in erasure}}
     for number, function in enumerate(("single_voter", "RqliteAdmin.boot", "Pool.publish", "Conversion._retire")):
         kill_at(function, first, "cluster", "init")
         assert "cluster init" in first.refusal()
         objects |= fill(embedded.start(), f"between-{number}", 3)
         embedded.kill9()
+    # The server also refuses a node's directory beside its own. Hide that, so that only the marker can stop it.
+    embedded.environ = {**embedded.environ, "BLEEPSTORE_CLUSTER_DATA_DIR": str(tmp_path / "elsewhere")}
     for function in ("Conversion._take_over_files", "Conversion._finish"):
         kill_at(function, first, "cluster", "init")
         assert "cluster init" in first.refusal()
@@ -121,7 +124,7 @@ def test_a_conversion_that_cannot_succeed_leaves_the_embedded_store_usable(
     assert "there is no embedded store" in fails(second, "cluster", "init")
     assert "was not found" in fails(first, "cluster", "init", "--cluster.rqlited", str(tmp_path / "missing"))
     (tmp_path / "other/blobs").mkdir(parents=True)
-    fails(first, "cluster", "init", "--storage.local.root_dir", str(tmp_path / "other"))
+    assert "has none of the blobs" in fails(first, "cluster", "init", f"--storage.local.root_dir={tmp_path}/other")
     with tempfile.TemporaryDirectory(dir="/dev/shm") as elsewhere:
         assert "cannot be renamed" in fails(first, "cluster", "init", "--storage.erasure.disks", elsewhere)
     assert_has_the_released_data(embedded.start(), tmp_path)

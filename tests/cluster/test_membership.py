@@ -13,6 +13,7 @@ from bleepstore.cluster import hello
 from bleepstore.cluster.connection import raft_id
 from tests.cluster.operating import Objects, assert_serves, copies_on, fails, fill, healthy, kill_at, status, succeeds
 from tests.support.cluster import Cluster, RunningNode, free_address
+from tests.support.databases import Postgres
 from tests.support.waiting import wait_until
 
 
@@ -138,3 +139,18 @@ def test_one_survivor_rebuilds_the_cluster_after_the_quorum_is_lost_for_good(fil
         succeeds(survivor, "cluster", "replace", node.name)
     filled.assert_whole()
     succeeds(survivor, "fsck")
+
+
+def test_nodes_join_and_leave_a_cluster_whose_metadata_is_in_postgresql(tmp_path: Path) -> None:
+    with Postgres.running(tmp_path) as database, Cluster(tmp_path, 2, environ=database.environ).running() as cluster:
+        first, second = cluster.nodes
+        objects = fill(first, "kept")
+        assert healthy(first)["spare_voters"] is None
+        assert "needs the rqlite" in fails(first, "cluster", "snapshot", status=2)
+        third = cluster.add_node()
+        third.start(wait=False).wait_for(hello.WAITING, "cluster join")
+        succeeds(first, "cluster", "join", third.address)
+        for node in (first, second):
+            succeeds(third, "cluster", "leave", node.name, "--reduce-redundancy")
+            node.wipe()
+        assert_serves(third, objects)

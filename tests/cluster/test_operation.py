@@ -10,7 +10,7 @@ import pytest
 
 from tests.admin.api import Admin, Keys, operations
 from tests.clients.mc import Mc
-from tests.cluster.operating import assert_serves, fails, fill, healthy, status, succeeds
+from tests.cluster.operating import assert_serves, copies_on, fails, fill, healthy, status, succeeds
 from tests.server.test_listeners import ask
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.components import require_mc
@@ -151,3 +151,16 @@ def test_a_mistaken_command_is_refused_and_changes_nothing(
     layout = (first.directory / "layout.json").read_bytes()
     assert message in fails(first, "cluster", *arguments)
     assert (first.disk / "documents/layout").read_bytes() == layout
+
+
+def test_a_rolling_restart_fails_no_request(cluster: Cluster) -> None:
+    objects = {}
+    for number, node in enumerate(cluster.nodes):
+        succeeds(node, "cluster", "status", "--wait", "180")
+        assert node.terminate() == 0
+        other = cluster.nodes[number - 1]
+        objects |= fill(other, f"rolling-{number}", 3)
+        assert_serves(other, objects)
+        node.start(wait=False)
+    healthy(cluster.nodes[0])
+    assert len({frozenset(copies_on(node)) for node in cluster.nodes}) == 1

@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any, Final
 
 from bleepstore import registry
+from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.cli import tables
 from bleepstore.cli.disk import summary
 from bleepstore.cli.failures import print_error
@@ -26,11 +27,13 @@ from bleepstore.cluster.status import ClusterStatus, cluster_status, take_snapsh
 from bleepstore.config import Config
 from bleepstore.config.addresses import bind
 from bleepstore.config.kinds import ConfigError
+from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.server.recovery import run_recovery
 from bleepstore.server.supervised import LOCK_NAME as SUPERVISOR_LOCK
+from bleepstore.storage.base import MAIN
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers.errors import RemoteError
 
@@ -72,12 +75,22 @@ def _init(config: Config, _: Namespace) -> int:
     conversion, embedded = Conversion(config, _Reporter(every_s=0)), embedded_config(config)
     if conversion.is_needed():
         with DataLock(embedded.data_dir or ".").exclusive(wait_ms=0), _stopped_node(config):
-            conversion.run(partial(run_recovery, embedded))
+            conversion.run(partial(_recover_embedded, embedded))
     print(
         f"The store is the node {config.cluster.node_id} of a cluster. Start it with `bleepstore serve`. Then start each "
         "other node, and add it with `bleepstore cluster join ADDRESS`."
     )
     return OK
+
+
+def _recover_embedded(config: Config) -> None:
+    """Run the start-up recovery. Unlike a server, a conversion cannot wait for missing blobs. Raises: S3Error."""
+    run_recovery(config)
+    store = build_store(config)
+    assert isinstance(store.delete_gate, OwnershipMonitor)
+    with closing(store.metadata) as metadata:
+        metadata.open()
+        store.delete_gate.recognise(MAIN)
 
 
 def _join(config: Config, options: Namespace) -> int:

@@ -16,7 +16,7 @@ import json
 import os
 import secrets
 import shutil
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
@@ -65,7 +65,6 @@ class Conversion:
         self._database = config.metadata.sqlite.path
         self._root = os.path.abspath(config.storage.local.root_dir)
         self._disks = [os.path.abspath(each) for each in config.storage.erasure.disks]
-        self._is_in_place = os.path.realpath(self._root) in map(os.path.realpath, self._disks)
         self._journal = os.path.join(self._directory, state.CONVERTING)
 
     def is_needed(self) -> bool:
@@ -156,8 +155,7 @@ class Conversion:
             before = pool.known_layout()
             if before is not None and before.pool != pool_id:
                 raise Refusal(f"storage.erasure.disks belong to the pool {before.pool}. Use empty directories")
-            root = os.path.realpath(self._root)
-            disks = [pool.prepare(path, adopts_blobs=os.path.realpath(path) == root) for path in self._disks]
+            disks = [pool.prepare(path, adopts_blobs=self._is_one_of([path])) for path in self._disks]
             self._check_rename()
             # The code may need more nodes than this one. Until they have joined, the layout stores copies.
             wanted = {"data": chosen(erasure.data, None), "parity": chosen(erasure.parity, None)}
@@ -172,7 +170,7 @@ class Conversion:
 
     def _check_rename(self) -> None:
         """Check that the blobs can be renamed into the first disk. Two mounts of one device fail this, too."""
-        if self._is_in_place:
+        if self._is_one_of(self._disks):
             return
         source = os.path.join(self._root, disk_directory.BLOBS, state.CONVERTING)
         target = os.path.join(self._disks[0], disk_directory.TMP, state.CONVERTING)
@@ -187,6 +185,10 @@ class Conversion:
         finally:
             files.unlink(source)
             files.unlink(target)
+
+    def _is_one_of(self, disks: Sequence[str]) -> bool:
+        """Return whether the embedded store's directory is itself one of these disks."""
+        return os.path.realpath(self._root) in map(os.path.realpath, disks)
 
     def _retired_for(self) -> str:
         """Return the id of the cluster for which the embedded store has been retired, or ""."""
@@ -204,8 +206,11 @@ class Conversion:
         files.replace(path, json.dumps(retired, indent=1).encode(), temporary)
 
     def _take_over_files(self) -> None:
-        if not self._is_in_place:
-            _rename(os.path.join(self._root, disk_directory.BLOBS), os.path.join(self._disks[0], disk_directory.BLOBS))
+        layout = state.load_layout(self._directory)  # the settings may have changed since an interrupted attempt
+        if layout is None:
+            raise Refusal(f"{os.path.join(self._directory, state.LAYOUT_FILE)} is missing or damaged. Put it back")
+        if not self._is_one_of(disks := [each.path for each in layout.disks]):
+            _rename(os.path.join(self._root, disk_directory.BLOBS), os.path.join(disks[0], disk_directory.BLOBS))
         old, new = (os.path.join(each, SPOOL) for each in (os.path.dirname(self._database), self._directory))
         if os.path.isdir(old) and os.path.realpath(old) != os.path.realpath(new):
             shutil.copytree(old, new, dirs_exist_ok=True)  # access log records that have not been delivered

@@ -1,0 +1,132 @@
+"""The decisions behind `bleepstore cluster`: changes of the layout, the quorum, and whether a node can be stopped."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from bleepstore.cluster import membership
+from bleepstore.cluster.connection import raft_id
+from bleepstore.cluster.hello import Hello
+from bleepstore.cluster.nodes import NodeReport, Nodes
+from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.status import ClusterStatus
+from bleepstore.healing.status import DiskStatus, PoolStatus
+from bleepstore.healing.survey_state import Cursor, SurveyState
+from bleepstore.metadata.rqlite_admin import RaftStats
+from bleepstore.storage.erasure import placement
+from bleepstore.storage.erasure.code import Code
+from bleepstore.storage.erasure.disk import PoolRefused
+from bleepstore.storage.erasure.layout import Layout, Member, Node
+
+
+def node(name: str, incarnation: str = "1") -> Node:
+    return Node(name, f"{name}:9300", incarnation * 32)
+
+
+def disk(name: str, number: int = 0) -> Member:
+    return Member(f"{ord(name):016x}{number:016x}", name, f"/disk{number}")
+
+
+def layout_of(names: str, code: Code = placement.THREE_COPIES) -> Layout:
+    nodes = [node(name, f"{number}") for number, name in enumerate(names)]
+    return placement.first_layout("f" * 32, code, [disk(name) for name in names], nodes)
+
+
+def nodes_of(layout: Layout, down: str = "", **last_view: Any) -> Nodes:
+    """The first node leads. `last_view` changes what the last node's rqlite reports."""
+    ids = tuple(map(raft_id, layout.nodes))
+
+    def report(each: Node) -> NodeReport:
+        view = RaftStats(raft_id(each), "follower", ids[0], 2, 5_000, 5_000, 5_000, 0, ids, ())
+        view = replace(view, role="leader") if view.id == ids[0] else view
+        view = replace(view, **last_view) if view.id == ids[-1] else view
+        return NodeReport(each, "serving", "", Hello(each.id, each.incarnation, each.address, release="1.0"), 0, view)
+
+    return Nodes(tuple(NodeReport(each) if each.id in down else report(each) for each in layout.nodes), True)
+
+
+def healed(layout: Layout, **changes: Any) -> PoolStatus:
+    disks = tuple(DiskStatus(each, "up") for each in layout.disks)
+    survey = SurveyState((layout,), True, Cursor(sets_left=0))
+    return replace(PoolStatus(layout, disks, 0, False, (), survey, 2, 2), **changes)
+
+
+THREE = layout_of("abc")
+
+
+@pytest.mark.parametrize(
+    ("nodes", "pool", "obstacle"),
+    [
+        (nodes_of(THREE, applied_index=10), healed(THREE), "The metadata of c is 4990 entries behind."),
+        (nodes_of(THREE, leader=""), healed(THREE), "The rqlite of c is not in contact with the leader."),
+        (nodes_of(THREE, term=3, leader=""), healed(THREE), "The metadata has no quorum, so requests fail."),
+        (nodes_of(THREE, down="bc"), healed(THREE), "The metadata has no quorum, so requests fail."),
+        (nodes_of(layout_of("ab")), healed(THREE), "The quorum needs all of the running voters (2 of 2)."),
+        (nodes_of(THREE), healed(THREE, waiting=7), "Blobs that wait for healing: 7."),
+        (nodes_of(THREE), healed(THREE, survey=None), "The metadata does not answer."),
+        (nodes_of(THREE), healed(THREE, survey=SurveyState((THREE,))), "has yet to check 256 of the 256 sets"),
+        (nodes_of(THREE), healed(THREE, tolerated=0), "Some blobs would not survive the loss of a node."),
+        (nodes_of(THREE), healed(THREE, disks=(DiskStatus(disk("b"), "full"),)), "The disk /disk0 of b is full."),
+    ],
+)
+def test_each_obstacle_forbids_stopping_a_node(nodes: Nodes, pool: PoolStatus, obstacle: str) -> None:
+    assert obstacle in " ".join(ClusterStatus(nodes, pool).obstacles)
+
+
+def test_different_releases_and_a_wrong_clock_are_shown_but_do_not_stop_an_upgrade() -> None:
+    first, second, third = nodes_of(THREE).reports
+    assert third.greeting is not None
+    third = replace(third, greeting=replace(third.greeting, release="1.1"), clock_offset_ms=-90_000)
+    status = ClusterStatus(Nodes((first, second, third), True), healed(THREE))
+    assert status.obstacles == []
+    assert status.warnings == [
+        "The nodes run different releases: 1.0, 1.1.",
+        "The clock of c differs from this machine's by 90 seconds.",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("names", "down", "is_allowed"),
+    [("ab", "", True), ("abc", "c", True), ("abc", "b", False), ("abcd", "b", True), ("abcde", "bc", False)],
+)
+def test_the_last_node_may_leave_only_if_the_others_keep_a_quorum(names: str, down: str, is_allowed: bool) -> None:
+    layout = layout_of(names)
+    if is_allowed:
+        membership.require_quorum_without(nodes_of(layout, down), layout.nodes[-1])
+    else:
+        with pytest.raises(Refusal, match="would lose its quorum"):
+            membership.require_quorum_without(nodes_of(layout, down), layout.nodes[-1])
+
+
+def test_concurrent_leaves_cannot_drain_every_node() -> None:
+    layout = membership.draining(layout_of("ab"), "a", reduces_redundancy=True)
+    with pytest.raises(Refusal, match="last copy"):
+        membership.draining(layout, "b", reduces_redundancy=True)
+
+
+def test_a_node_that_the_code_needs_cannot_leave() -> None:
+    with pytest.raises(PoolRefused, match="not enough"):
+        membership.draining(layout_of("abc", Code(2, 1)), "c", reduces_redundancy=True)
+
+
+def test_a_node_is_removed_only_after_its_disks() -> None:
+    with pytest.raises(Refusal):
+        membership.removed(membership.draining(layout_of("abcd"), "d", reduces_redundancy=False), "d")
+
+
+def test_a_join_does_not_end_the_drain_of_another_node() -> None:
+    layout = membership.draining(layout_of("abcd"), "d", reduces_redundancy=False)
+    assert membership.joined(layout, node("e", "e"), [disk("e")]).draining == (disk("d"),)
+
+
+@pytest.mark.parametrize("count", [1, 2])
+def test_a_replacement_keeps_the_old_disk_until_it_is_drained(count: int) -> None:
+    new, disks = node("b", "e"), [disk("b", number + 1) for number in range(count)]
+    layout = membership.replaced(THREE, THREE.nodes[1], new, disks)
+    assert (layout.nodes[1], layout.draining, layout.disks[3:]) == (new, (disk("b"),), tuple(disks))
+    assert membership.replaced(layout, THREE.nodes[1], new, disks) == layout
+    with pytest.raises(Refusal, match="another command"):
+        membership.replaced(layout, THREE.nodes[1], node("b", "d"), disks)
