@@ -131,7 +131,7 @@ def _remove_additions(connection: apsw.Connection) -> None:
 
 def _copy_rows(connection: apsw.Connection) -> None:
     """Copy the attached database row by row. A copy of its pages, even by VACUUM, would keep the checksum format."""
-    objects = connection.execute(_OBJECTS.format("source")).fetchall()
+    objects = [tuple(map(str, row)) for row in connection.execute(_OBJECTS.format("source"))]
     for kind, name, sql in objects:
         if kind == "table":
             connection.execute(sql)
