@@ -138,6 +138,10 @@ lock: ## Upgrade the dependencies and regenerate the lock files
 sbom: $(VENV)/.run ## Write sbom.json, the bill of materials (CycloneDX) of the image's Python packages
 	@$(BIN)/python -m tests.support.sbom requirements-image.lock > sbom.json
 
+.PHONY: sbom-cluster
+sbom-cluster: $(VENV)/.run ## Write sbom.json for the image's target cluster, with rqlited's Go modules (needs Go)
+	@$(BIN)/python -m tests.support.sbom requirements-image.lock rqlite > sbom.json
+
 .PHONY: clean
 clean: ## Remove the environment, caches and build output, but keep ./data
 	@rm -rf $(VENV) .venv-test .pytest_cache .mypy_cache .ruff_cache .hypothesis build dist tests/clients/node_modules

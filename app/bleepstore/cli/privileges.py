@@ -73,16 +73,25 @@ def load_and_drop(
         _become(account)  # on NFS, root may be denied a file that the user can read
         return load()
     store = os.path.abspath(config.data_dir or directory)  # the configuration may keep the data elsewhere
+    volumes = _erasure_volumes(config, sources) if uses_data else []
+    owned = next((path for path in volumes if _owner(path).uid), None)
     if store != directory and os.path.exists(os.path.join(store, LOCK_NAME)):
         account = _choose_account(wanted, store)
         if account.uid == 0:
             os.environ["HOME"] = home
             return _stay_root(load(), wanted, store, uses_data=uses_data)
-    elif not _is_below(store, directory):
-        _set_real(account := wanted)
-    elif uses_data and not os.access(nearest_existing(directory), os.W_OK | os.X_OK):
-        check_minio_data(directory)
-        _prepare_directory(directory, account)
+    else:
+        if owned is not None:
+            account = _choose_account(wanted, owned)
+        elif not _is_below(store, directory):
+            _set_real(account := wanted)
+        if uses_data and _is_below(store, directory) and not os.access(nearest_existing(directory), os.W_OK | os.X_OK):
+            check_minio_data(directory)
+            _prepare_directory(directory, account)
+    for path in volumes:
+        with suppress(OSError):  # the server reports a failed disk, and runs without it
+            if not os.access(path, os.W_OK | os.X_OK) and set(os.listdir(path)) <= {"lost+found"}:
+                _prepare_directory(path, account)
     config = _with_readable_certificate(config)
     _become(account)
     if uses_data:
@@ -119,6 +128,19 @@ def _choose_account(wanted: Account, directory: str) -> Account:
             return account
     _set_real(wanted)
     return wanted
+
+
+def _erasure_volumes(config: Config, sources: dict[str, str]) -> list[str]:
+    """Return the disks and the `cluster.data_dir` that flags or variables name, if these directories exist.
+
+    A path in the configuration file does not count, because the unprivileged user may be able to edit that file. A
+    missing directory is a volume that is not mounted, so nothing may create it in the container's own file system.
+    """
+    if config.storage.backend != "erasure":
+        return []
+    settings = {"cluster.data_dir": [config.cluster.data_dir], "storage.erasure.disks": [*config.storage.erasure.disks]}
+    given = (paths for name, paths in settings.items() if sources.get(name, "").startswith(("--", "BLEEPSTORE_")))
+    return [os.path.abspath(path) for paths in given for path in paths if os.path.isdir(path)]
 
 
 def _stay_root(loaded: Loaded, wanted: Account, store: str, *, uses_data: bool) -> Loaded:

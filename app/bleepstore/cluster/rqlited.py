@@ -36,7 +36,10 @@ REPEAT_AFTER_S: Final = 60.0  # for log lines that differ only in their numbers
 LINE_MAX_BYTES: Final = 4_096
 LINES_REMEMBERED_MAX: Final = 100
 
-_ADVICE: Final = f"Install rqlite {TESTED}, and put rqlited on PATH or name it in cluster.rqlited"
+_ADVICE: Final = (
+    f"Install rqlite {TESTED}, and put rqlited on PATH or name it in cluster.rqlited. In a container, use the image that "
+    "`docker build --target cluster` makes"
+)
 _VERSION: Final = re.compile(r"rqlited v?(\d+)(?:\.(\d+))?\S*")  # a build from source reports only its major version
 _TIME: Final = re.compile(r"\d{4}[-/]\d\d[-/]\d\d[T ][\d:.]+(?:Z|[-+]\d{4})? +")
 _PROBLEM: Final = re.compile(r"\[ERROR\]|fail|error|panic|fatal|corrupt", re.IGNORECASE)
