@@ -1,6 +1,10 @@
 # BleepStore with all its storage backends. Build it with `docker build -t bleepstore .`
 #
 #   docker run -p 9000:9000 -v bleepstore:/data -e BLEEPSTORE_AUTH_ACCESS_KEY=admin -e BLEEPSTORE_AUTH_SECRET_KEY=… bleepstore
+#
+# The target `cluster` adds rqlited, which a cluster's node and a store on several disks need:
+#
+#   docker build --target cluster -t bleepstore:cluster .
 
 ARG PYTHON_IMAGE=python:3.12-slim
 
@@ -29,9 +33,10 @@ RUN apt-get update -q && apt-get install -q -y --no-install-recommends binutils 
  && find . -name '*.pyi' -delete \
  && find . -name '*.so*' -exec strip --strip-unneeded {} + \
  && /opt/bleepstore/bin/python -m compileall -q --invalidation-mode unchecked-hash . \
- && /opt/bleepstore/bin/python -c "import apsw, argon2, cryptography.hazmat.primitives.ciphers.aead, joserfc.jwt, lxml.etree, bleepstore.server.worker, bleepstore.storage.aws.backend, bleepstore.storage.gcp.backend, bleepstore.storage.azure.backend, boto3, requests, bleepstore.metadata.engines.postgres, bleepstore.metadata.engines.cosmos; boto3.client('kms', region_name='eu-west-1')"
+ && /opt/bleepstore/bin/python -c "import apsw, argon2, cryptography.hazmat.primitives.ciphers.aead, joserfc.jwt, lxml.etree, bleepstore.server.worker, bleepstore.storage.aws.backend, bleepstore.storage.gcp.backend, bleepstore.storage.azure.backend, boto3, requests, bleepstore.metadata.engines.postgres, bleepstore.metadata.engines.cosmos; boto3.client('kms', region_name='eu-west-1')" \
+ && /opt/bleepstore/bin/python -c "from bleepstore.storage.erasure import code, codec; codec.encode(code.Code(2, 2), b'data')"
 
-FROM ${PYTHON_IMAGE}
+FROM ${PYTHON_IMAGE} AS server
 ARG VERSION=dev
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="BleepStore" \
@@ -59,3 +64,31 @@ STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["bleepstore", "healthcheck"]
 ENTRYPOINT ["bleepstore"]
 CMD ["serve"]
+
+# rqlited links to the C library, so it is built on the base image in which it will run.
+FROM ${PYTHON_IMAGE} AS rqlite
+ARG GO_VERSION=1.26.8
+WORKDIR /src
+RUN apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates gcc libc6-dev golang-go
+# Debian's Go is too old for rqlite. It fetches a newer release as a module, and verifies its checksum.
+RUN release="golang.org/toolchain@v0.0.1-go${GO_VERSION}.linux-$(go env GOARCH)" \
+ && go mod download "$release" && mv "$(go env GOMODCACHE)/$release" /opt/go \
+ && chmod -R +x /opt/go/bin /opt/go/pkg/tool
+ENV PATH=/opt/go/bin:$PATH GOTOOLCHAIN=local CGO_ENABLED=1 CGO_CFLAGS=-O2
+COPY rqlite/go.mod rqlite/go.sum ./
+RUN module=github.com/rqlite/rqlite/v8 \
+ && go build -trimpath -gcflags=all=-dwarf=false -o /out/bin/rqlited \
+      -ldflags="-s -w -X $module/cmd.Version=$(go list -m -f '{{.Version}}' $module)" $module/cmd/rqlited
+COPY rqlite/notices.sh ./
+RUN sh notices.sh /out/share/doc/rqlited
+
+FROM server AS cluster
+LABEL org.opencontainers.image.licenses="MIT AND Apache-2.0 AND BSD-3-Clause AND MPL-2.0"
+COPY --from=rqlite /out /usr/local
+EXPOSE 9300 9301 9302
+# A node is not ready while it waits for the other nodes or for an operator, and a restart would not help. Some
+# orchestrators restart unhealthy containers, or keep them out of DNS, so this check only asks whether the node runs.
+HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["bleepstore", "healthcheck", "--live"]
+
+# The last stage is the default target.
+FROM server

@@ -4,7 +4,7 @@ version: "3.8" # required by older versions of Compose
 services:
   s3:
     image: ${BLEEPSTORE_IMAGE:-bleepstore:latest}
-    build: .
+    build: {context: ., target: server}
     ports: ["9000:9000"]
     environment:
       BLEEPSTORE_AUTH_ACCESS_KEY: ${BLEEPSTORE_ACCESS_KEY:-bleepstore}

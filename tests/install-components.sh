@@ -130,7 +130,7 @@ npm_packages() {
 # rqlite replaces two modules, so it can only be built inside a module that does the same.
 rqlite() {
   debian gcc build-essential
-  go_program rqlite -C tests/rqlite install github.com/rqlite/rqlite/v8/cmd/rqlited
+  go_program rqlite -C rqlite install github.com/rqlite/rqlite/v8/cmd/rqlited
 }
 
 # go_program NAME ARGUMENT…: builds an unpackaged Go program into .tools/NAME/bin. Go 1.21 and later download the Go
@@ -138,7 +138,7 @@ rqlite() {
 go_program() {
   program=$1
   shift
-  source="$* $(cksum "tests/$program/go.mod" 2>/dev/null || true)"
+  source="$* $(cksum "$program/go.mod" 2>/dev/null || true)"
   if is_current "$program" "$source"; then return; fi
   go=go
   if [ -z "$(go env GOTOOLCHAIN 2>/dev/null)" ]; then

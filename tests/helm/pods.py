@@ -7,7 +7,7 @@ import json
 import re
 import sys
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.helm.charts import ROOT, Manifest, Rendered
@@ -18,7 +18,7 @@ SNAPSHOT = "..2026_01_01"  # the kubelet's directory for one snapshot of a volum
 
 def image_environment() -> dict[str, str]:
     """Return the variables from the image's ENV lines, except PATH and those that apply only to root."""
-    text = (ROOT / "Dockerfile").read_text().replace("\\\n", " ").rpartition("\nFROM ")[2]
+    text = (ROOT / "Dockerfile").read_text().replace("\\\n", " ").partition(" AS server\n")[2].partition("\nFROM ")[0]
     pairs = [pair for line in re.findall(r"^ENV (.*)$", text, re.MULTILINE) for pair in line.split()]
     return {
         name: value
@@ -38,6 +38,7 @@ class Sandbox:
     """The local directories of one pod. `secrets` has the Secrets that the chart does not create: name -> key -> text.
 
     With `in_place`, no paths are rewritten, because the directories will be mounted at the container's own paths.
+    `name` is the pod's name. `addresses` maps addresses in Kubernetes to the local ones that stand in for them.
     """
 
     chart: Rendered
@@ -45,6 +46,8 @@ class Sandbox:
     place: Path
     secrets: Mapping[str, Mapping[str, str]]
     in_place: bool = False
+    name: str = "pod"
+    addresses: Mapping[str, str] = field(default_factory=dict)
 
     def fill(self) -> Sandbox:
         """Create the volumes."""
@@ -69,11 +72,15 @@ class Sandbox:
         return [*programs.get(words[0], [words[0]]), *(self.moved(container, word) for word in words[1:])]
 
     def environment(self, container: Manifest, image: Mapping[str, str]) -> dict[str, str]:
-        given = {each["name"]: self._value(each) for each in container.get("env", [])}
+        given: dict[str, str] = {}
+        for each in container.get("env", []):
+            given[each["name"]] = self._value(each, given)
         return {name: self.moved(container, value) for name, value in {**NO_IDENTITY, **image, **given}.items()}
 
     def moved(self, container: Manifest, text: str) -> str:
-        """Replace the container's mount paths in a string with the local directories."""
+        """Replace the container's mount paths in a string with the local directories, and likewise `addresses`."""
+        for address, local in self.addresses.items():
+            text = text.replace(address, local)
         mounts = self.mounts(container)
         if self.in_place or not mounts:
             return text
@@ -84,9 +91,11 @@ class Sandbox:
         """Return the local directories, keyed by their path in the container."""
         return {each["mountPath"]: str(self.place / each["name"]) for each in container.get("volumeMounts", [])}
 
-    def _value(self, variable: Manifest) -> str:
-        if "value" in variable:
-            return str(variable["value"])
+    def _value(self, variable: Manifest, earlier: Mapping[str, str]) -> str:
+        if "value" in variable:  # Kubernetes expands $(NAME) only if NAME is defined earlier
+            return re.sub(r"\$\((\w+)\)", lambda found: earlier.get(found[1], found[0]), str(variable["value"]))
+        if "fieldRef" in variable["valueFrom"]:
+            return {"metadata.name": self.name}[variable["valueFrom"]["fieldRef"]["fieldPath"]]
         key = variable["valueFrom"]["secretKeyRef"]
         return self._secret(key["name"])[key["key"]].decode()
 

@@ -62,9 +62,20 @@ Run = Callable[..., Container]
 
 @pytest.fixture(scope="session")
 def image() -> str:
-    """Build the image, and return its tag."""
-    docker("build", "--network=host", "-t", TAG, "--build-arg", "VERSION=1.2.3", str(ROOT), timeout_s=BUILD_TIMEOUT_S)
-    return TAG
+    """Build the default image, and return its tag. Naming the target keeps old builders from compiling rqlited."""
+    return build("server", TAG)
+
+
+@pytest.fixture(scope="session")
+def cluster_image() -> str:
+    """Build the image that has rqlited, and return its tag."""
+    return build("cluster", f"{TAG}-cluster")
+
+
+def build(target: str, tag: str) -> str:
+    options = ("--network=host", "--target", target, "-t", tag, "--build-arg", "VERSION=1.2.3")
+    docker("build", *options, str(ROOT), timeout_s=BUILD_TIMEOUT_S)
+    return tag
 
 
 @pytest.fixture
@@ -75,14 +86,14 @@ def run(image: str) -> Iterator[Run]:
     """
     started: list[str] = []
 
-    def start(*options: str, command: tuple[str, ...] = (), **environ: str) -> Container:
+    def start(*options: str, command: tuple[str, ...] = (), tag: str = image, **environ: str) -> Container:
         port = free_port()
         variables = {
             "BLEEPSTORE_SERVER_PORT": str(port), "BLEEPSTORE_AUTH_ACCESS_KEY": ACCESS_KEY,
             "BLEEPSTORE_AUTH_SECRET_KEY": SECRET_KEY, **environ,
         }  # fmt: skip
         flags = [flag for name, value in variables.items() if value for flag in ("-e", f"{name}={value}")]
-        made = docker("run", "-d", "--network=host", *flags, *options, image, *command)
+        made = docker("run", "-d", "--network=host", *flags, *options, tag, *command)
         started.append(made)
         return Container(made, port, variables)
 

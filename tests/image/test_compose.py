@@ -62,7 +62,7 @@ def test_example_stores_objects_with_a_read_only_root_file_system(composed: Cont
 def test_example_requires_a_secret_key() -> None:
     environ = {name: value for name, value in os.environ.items() if not name.startswith("BLEEPSTORE_")}
     done = subprocess.run(
-        [require("docker-compose"), "-f", str(ROOT / "docker-compose.yaml"), "config"],
+        [require("docker-compose"), "--env-file", os.devnull, "-f", str(ROOT / "docker-compose.yaml"), "config"],
         env=environ, capture_output=True, text=True, check=False,
     )  # fmt: skip
     assert done.returncode != 0

@@ -12,7 +12,7 @@ from tests.limits.conftest import Figure
 
 pytestmark = [pytest.mark.image, pytest.mark.timeout(1_500)]  # the first test builds the image
 
-image, run = containers.image, containers.run  # fixtures
+image, cluster_image, run = containers.image, containers.cluster_image, containers.run  # fixtures
 
 
 def test_layers_added_to_the_base_image_are_small(image: str, figure: Figure) -> None:
@@ -21,6 +21,11 @@ def test_layers_added_to_the_base_image_are_small(image: str, figure: Figure) ->
     own_bytes = sum(int(line.split()[0]) for line in sizes.splitlines()[:-1])
     assert own_bytes > 1_000_000, sizes
     figure("size of the image without its base image", own_bytes / 1_000_000, "MB", at_most=118)
+
+
+def test_rqlited_adds_little(image: str, cluster_image: str, figure: Figure) -> None:
+    without, with_it = (int(docker("inspect", "--format", "{{.Size}}", each)) for each in (image, cluster_image))
+    figure("size that the target `cluster` adds to the image", (with_it - without) / 1_000_000, "MB", at_most=36)
 
 
 def test_a_container_starts_and_stops_quickly(run: Run, figure: Figure) -> None:

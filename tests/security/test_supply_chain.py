@@ -45,10 +45,11 @@ def test_installations_check_the_hashes() -> None:
 
 def test_image_is_configured_to_run_as_a_non_root_user() -> None:
     """S-30: tests/image/test_privileges.py checks the running processes."""
-    final = (ROOT / "Dockerfile").read_text().rpartition("\nFROM ")[2]
-    users = re.findall(r"^ENV BLEEPSTORE_RUN_AS=(\S+)", final, re.MULTILINE)
-    assert users
-    assert users[-1].partition(":")[0] not in ("0", "root")
+    text = (ROOT / "Dockerfile").read_text()
+    server = text.partition(" AS server\n")[2].partition("\nFROM ")[0]
+    assert "\nENV BLEEPSTORE_RUN_AS=" in server
+    assert text.endswith("\nFROM server\n"), "the default target"
+    assert not {"0", "root"} & set(re.findall(r"BLEEPSTORE_RUN_AS=(\w+)", text))
 
 
 def test_a_bill_of_materials_lists_every_package_of_the_image() -> None:

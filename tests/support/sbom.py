@@ -1,14 +1,16 @@
 """Generates a software bill of materials (CycloneDX 1.6, JSON) from a lock file.
 
-    python -m tests.support.sbom requirements-image.lock
+    python -m tests.support.sbom requirements-image.lock [rqlite]
 
-It lists the packages that apply to this Python. Their dependencies come from the comments that `make lock` writes.
+It lists the packages that apply to this Python. Their dependencies come from the comments that `make lock` writes. The
+second argument is the Go module from which rqlited is built. It adds that program and the modules in it.
 """
 
 from __future__ import annotations
 
 import json
 import re
+import subprocess
 import sys
 from pathlib import Path
 from typing import Any
@@ -18,6 +20,7 @@ from tests.support.locks import Pin, pins
 
 ROOT = f"pkg:pypi/bleepstore@{__version__}"
 PROJECT = "bleepstore (pyproject.toml)"  # the project's name in the lock file's comments
+RQLITE = "github.com/rqlite/rqlite/v8"
 
 
 def bill_of_materials(lock: str) -> dict[str, Any]:
@@ -36,6 +39,19 @@ def bill_of_materials(lock: str) -> dict[str, Any]:
     }
 
 
+def add_rqlited(document: dict[str, Any], module: Path) -> None:
+    """Add the Go modules that rqlited is built from. A module that go.mod replaces is listed as its replacement."""
+    template = "{{with .Module}}{{with or .Replace .}}{{.Path}} {{.Version}}{{end}}{{end}}"
+    command = ["go", "list", "-deps", "-f", template, f"{RQLITE}/cmd/rqlited"]
+    listed = subprocess.run(command, cwd=module, stdout=subprocess.PIPE, text=True, check=True).stdout
+    versions = dict(line.split() for line in sorted(listed.splitlines()))
+    urls = {name: f"pkg:golang/{name}@{version}" for name, version in versions.items()}
+    document["components"] += [_component("library", name, versions[name], url) for name, url in urls.items()]
+    program = urls.pop(RQLITE)
+    next(each for each in document["dependencies"] if each["ref"] == ROOT)["dependsOn"].append(program)
+    document["dependencies"].append({"ref": program, "dependsOn": list(urls.values())})
+
+
 def _component(kind: str, name: str, version: str, url: str) -> dict[str, str]:
     return {"type": kind, "bom-ref": url, "name": name, "version": version, "purl": url}
 
@@ -51,4 +67,7 @@ def _users(lock: str, name: str) -> set[str]:
 
 
 if __name__ == "__main__":
-    print(json.dumps(bill_of_materials(Path(sys.argv[1]).read_text()), indent=2))
+    bill = bill_of_materials(Path(sys.argv[1]).read_text())
+    if sys.argv[2:]:
+        add_rqlited(bill, Path(sys.argv[2]))
+    print(json.dumps(bill, indent=2))

@@ -1,4 +1,5 @@
-module rqlite-for-tests
+// Pins the rqlited that the tests run and that the container image ships.
+module rqlite-for-bleepstore
 
 go 1.26.0
 

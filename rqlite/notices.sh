@@ -1,0 +1,22 @@
+#!/bin/sh
+# notices.sh DIRECTORY: copies the licences and notices of Go and of every module in rqlited to DIRECTORY/MODULE@VERSION.
+# Run it in this directory. It fails if a module has no licence.
+set -eu
+out=$1
+
+copy() {
+  mkdir -p "$out/$1"
+  ls "$2"/LICEN[CS]E* >/dev/null
+  find "$2" -maxdepth 1 -type f \( -name 'LICEN[CS]E*' -o -name 'NOTICE*' -o -name PATENTS \) \
+    -exec install -m 0644 -t "$out/$1" {} +
+}
+
+copy "go@$(go env GOVERSION)" "$(go env GOROOT)"
+format='{{with .Module}}{{with or .Replace .}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}'
+modules=$(go list -deps -f "$format" github.com/rqlite/rqlite/v8/cmd/rqlited)
+echo "$modules" | sort -u | while read -r name source; do copy "$name" "$source"; done
+
+cat >"$out/README" <<'END'
+rqlited is built from the unmodified Go modules that the directories here are named after. The command
+`go mod download MODULE@VERSION` fetches the source code of each. SQLite, which it includes, is in the public domain.
+END
