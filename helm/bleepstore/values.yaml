@@ -1,7 +1,7 @@
 # Every value with its default. README.md shows them as a table. Names that are not listed here are rejected.
 
-mode: embedded # embedded: one pod that stores objects on its volume. gateway: objects are in a storage service, and several pods can share a database (metadata.engine)
-replicas: 1 # number of pods. More than one requires gateway mode and a shared metadata engine: postgres, raft, redis or dynamodb
+mode: embedded # embedded: one pod that stores objects on its volume. gateway: objects are in a storage service, and several pods can share a database (metadata.engine). cluster: three or more pods that store objects on their volumes, and survive the loss of any one
+replicas: 1 # number of pods. A cluster needs at least 3. Otherwise, more than one requires gateway mode and a shared metadata engine: postgres, raft, redis or dynamodb
 nameOverride: "" # replaces the chart's name in names and labels
 fullnameOverride: "" # replaces RELEASE-bleepstore in the names of all objects
 commonLabels: {} # added to every object
@@ -10,7 +10,7 @@ commonAnnotations: {} # added to every object
 image:
   registry: "" # registry host; global.imageRegistry overrides it
   repository: bleepstore
-  tag: "" # defaults to the chart's appVersion
+  tag: "" # defaults to the chart's appVersion, followed by -cluster if the pods run rqlite
   digest: "" # sha256:…, used instead of the tag
   pullPolicy: IfNotPresent
   pullSecrets: [] # names of Secrets; global.imagePullSecrets are added
@@ -50,7 +50,7 @@ identitiesJob:
   podAnnotations: {}
 
 metadata:
-  engine: sqlite # sqlite, local and rocksdb (if the image includes it) use the pod's volume. postgres, raft, redis, dynamodb, firestore and cosmos are services, configured in config.metadata. memory loses everything on restart. With plugin.enabled, use the name of the plug-in's engine
+  engine: sqlite # sqlite, local and rocksdb (if the image includes it) use the pod's volume. postgres, raft, redis, dynamodb, firestore and cosmos are services, configured in config.metadata. memory loses everything on restart. With plugin.enabled, use the name of the plug-in's engine. In cluster mode, the default stands for raft, which the pods run themselves
   # An engine provided by a package in your own image (entry point bleepstore.metadata). Configure it through extraEnv.
   plugin:
     enabled: false
@@ -58,7 +58,7 @@ metadata:
 
 # Where objects larger than storage.inline_max_bytes are stored. Smaller objects are stored in the metadata.
 storage:
-  backend: local # local, sqlite or memory in embedded mode; aws, gcp or azure in gateway mode
+  backend: local # local, sqlite or memory in embedded mode; aws, gcp or azure in gateway mode. In cluster mode, the default stands for erasure
   aws:
     bucket: ""
     prefix: ""
@@ -84,8 +84,17 @@ storage:
     existingSecret: "" # a Secret with a connection string
     connectionStringKey: connection-string
 
-# The volume for /data, which holds the metadata and, in embedded mode, the objects. It must be a disk, because SQLite
-# is unsafe on a network file system.
+# Applies only in cluster mode. config.storage.erasure chooses the code, which is three copies by default.
+cluster:
+  existingSecret: "" # a Secret with at least 32 characters by which the nodes authenticate each other; if empty, one is generated and kept
+  existingSecretKey: secret # the entry in that Secret
+  antiAffinity: required # whether pods must be in different topologyKey domains: required, preferred or none
+  topologyKey: kubernetes.io/hostname # topology.kubernetes.io/zone puts each pod into another zone
+  disruptionBudget: true # create podDisruptionBudget even if that is not enabled
+  networkPolicy: true # admit only the nodes to ports 9300 to 9302, even if networkPolicy is not enabled
+
+# Each pod's volume for /data, which holds the metadata and, except in gateway mode, the objects. It must be a disk,
+# because SQLite is unsafe on a network file system.
 persistence:
   enabled: true # if false, the data is lost when the pod is deleted
   existingClaim: ""
@@ -174,7 +183,7 @@ networkPolicy:
   from: [] # who may reach the S3 port (NetworkPolicyPeer); if empty, everybody. The release's own pods are always allowed
   metricsFrom: [] # who may reach the separate metrics port
   adminFrom: [] # who may reach the administration API besides the release's own pods
-  egress: [] # additional egress rules. Embedded mode has no others; gateway mode allows all egress unless rules are given
+  egress: [] # additional egress rules. Embedded mode has no others, and a cluster allows its own pods and DNS. A gateway, or a cluster with an outside database, allows all egress unless rules are given
 
 serviceAccount:
   create: true

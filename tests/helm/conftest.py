@@ -28,6 +28,8 @@ SECRETS = {
     "root-keys": {"rootUser": "openshift-root", "rootPassword": "openshift-secret-text"},
     "aws-keys": {"access-key-id": "aws-key", "secret-access-key": "aws-secret"},
     "masters": {"master-keys": f"2026:{'A' * 43}=\n"},
+    "nodes": {"shared": "the-secret-that-the-nodes-share-0123456789"},
+    "postgres": {"url": "postgresql://bleepstore:password-of-postgres@postgres.example.com/bleepstore"},
     "scraper": {"token": "the-scrapers-token"},
 }
 

@@ -43,6 +43,8 @@ def test_install_lines_render(readme: Path, major: int) -> None:
 EXAMPLES = {
     "Access from outside the cluster, with TLS": {"Ingress", "Certificate"},
     "Objects in a storage service": set(),
+    "A cluster": {"NetworkPolicy", "PodDisruptionBudget"},
+    "Metadata in PostgreSQL": {"NetworkPolicy", "PodDisruptionBudget"},
     "Users": {"Job"},
     "Pods without secret keys": set(),
     "Monitoring": {"ServiceMonitor", "PrometheusRule"},

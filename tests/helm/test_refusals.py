@@ -14,6 +14,7 @@ pytestmark = pytest.mark.ci
 
 PLUGIN = {"metadata.engine": "example", "metadata.plugin.enabled": True, "metadata.plugin.shared": True}
 AWS = {"mode": "gateway", "storage.backend": "aws", "storage.aws.bucket": "b"}
+CLUSTER = {"mode": "cluster", "replicas": 3}
 SECRET = "a-long-random-text"
 POLICY = {"name": "photos", "statements": [{"actions": ["s3:GetObject"], "resources": ["*"]}]}
 
@@ -32,10 +33,17 @@ REASONED: list[tuple[dict[str, Any], str]] = [
     (AWS | {"autoscaling.enabled": True}, "autoscaling.enabled: autoscaling is not possible"),
     ({"replicas": 2, "metadata.engine": "redis"}, "embedded mode stores object data on one pod's volume"),
     ({"replicas": 2, "metadata.engine": "memory"}, "the metadata engine memory cannot be shared between pods"),
-    (
-        {"mode": "cluster"},
-        "mode: cluster is not supported yet",
-    ),
+    ({"mode": "cluster"}, "replicas: 1 is too few, because a cluster needs three pods"),
+    (CLUSTER | {"autoscaling.enabled": True}, "must be added with `bleepstore cluster join`"),
+    (CLUSTER | {"metadata.engine": "rocksdb"}, "cannot share the engine rocksdb"),
+    (CLUSTER | {"storage.backend": "sqlite"}, "cannot use sqlite"),
+    (CLUSTER | {"persistence.enabled": False}, "a cluster's pods need volumes"),
+    (CLUSTER | {"persistence.existingClaim": "objects"}, "needs a claim of its own"),
+    (CLUSTER | {"persistence.retention.whenScaled": "Delete"}, "lowering replicas would destroy the data"),
+    (CLUSTER | {"podDisruptionBudget.maxUnavailable": "50%"}, "only one pod of a cluster may be stopped"),
+    (CLUSTER | {"podDisruptionBudget.minAvailable": 1}, "only one pod of a cluster may be stopped"),
+    (CLUSTER | {"metrics.port": 9301}, "metrics.port: the nodes of a cluster use the ports 9300 to 9302"),
+    ({"storage.backend": "erasure"}, "To use it, set mode: cluster"),
     ({"metadata.engine": "mysql"}, "rocksdb, local, memory. If a plug-in"),
     ({"metadata.engine": "etcd", **AWS}, "unknown engine etcd"),
     ({"metadata.plugin.enabled": True}, "sqlite is a built-in engine"),
@@ -194,6 +202,7 @@ def test_the_chart_lists_the_same_engines_and_backends_as_the_server() -> None:
         name: re.findall(r'"(\w+)"', items) for name, items in re.findall(r'"bleepstore\.(\w+)" .*\(list(.*?)\)', text)
     }
     assert lists["metadataEngines"] == list(registry.METADATA_STORES)
-    assert sorted(lists["localStorages"] + lists["remoteStorages"]) == sorted(registry.OBJECT_STORAGES)
+    storages = lists["localStorages"] + lists["remoteStorages"] + lists["clusterStorages"]
+    assert sorted(storages) == sorted(registry.OBJECT_STORAGES)
     assert set(lists["sharedEngines"]) <= set(registry.METADATA_STORES)
     assert not {"sqlite", "memory"} & set(lists["sharedEngines"])

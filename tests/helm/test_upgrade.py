@@ -1,4 +1,4 @@
-"""Tests what a release keeps across an upgrade, using a minimal fake Kubernetes API that has one Secret."""
+"""Tests what a release keeps across an upgrade, using a minimal fake Kubernetes API that has its Secrets."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.ci
 KEPT = base64.b64encode(b"made-at-the-first-install").decode()
 SECRET = {
     "apiVersion": "v1", "kind": "Secret", "metadata": {"name": f"{RELEASE}-bleepstore-auth", "namespace": NAMESPACE},
-    "type": "Opaque", "data": {"access-key": base64.b64encode(b"bleepstore").decode(), "secret-key": KEPT},
+    "type": "Opaque", "data": {"access-key": base64.b64encode(b"bleepstore").decode(), "secret-key": KEPT, "secret": KEPT},
 }  # fmt: skip
 
 
@@ -53,8 +53,8 @@ def cluster() -> Iterator[Any]:
     running: list[ThreadingHTTPServer] = []
 
     def start(*, has_secret: bool) -> str:
-        secrets = f"/api/v1/namespaces/{NAMESPACE}/secrets/"
-        answers = ANSWERS | ({secrets + str(SECRET["metadata"]["name"]): SECRET} if has_secret else {})  # type: ignore[index]
+        secrets = f"/api/v1/namespaces/{NAMESPACE}/secrets/{RELEASE}-bleepstore"
+        answers = ANSWERS | ({f"{secrets}-auth": SECRET, f"{secrets}-cluster": SECRET} if has_secret else {})
 
         class Handler(BaseHTTPRequestHandler):
             def do_GET(self) -> None:
@@ -82,12 +82,12 @@ def cluster() -> Iterator[Any]:
         each.server_close()
 
 
-def secret_key(major: int, url: str, *further: str) -> str:
+def secret_key(major: int, url: str, *further: str, entry: str = "secret-key") -> str:
     text = helm(
         major, "template", RELEASE, str(CHART), "--namespace", NAMESPACE, "--dry-run=server", "--kube-apiserver", url,
         "--kube-version", KUBERNETES, "--disable-openapi-validation", "--is-upgrade", "--show-only", "templates/secrets.yaml", *further,
     ).stdout  # fmt: skip
-    key: str = yaml.safe_load(text)["data"]["secret-key"]
+    key: str = next(each["data"][entry] for each in yaml.safe_load_all(text) if entry in each["data"])
     return key
 
 
@@ -104,6 +104,15 @@ def test_first_install_generates_a_random_secret_key(major: int, cluster: Any) -
     assert all(len(base64.b64decode(key)) == 40 for key in made)
 
 
+@pytest.mark.parametrize("major", MAJORS)
+def test_the_secret_of_a_cluster_is_random_and_is_kept(major: int, cluster: Any) -> None:
+    # The fake API has no other groups than those of the default objects.
+    mode = "--set=mode=cluster,replicas=3,cluster.disruptionBudget=false,cluster.networkPolicy=false"
+    assert secret_key(major, cluster(has_secret=True), mode, entry="secret") == KEPT
+    url = cluster(has_secret=False)
+    assert len({secret_key(major, url, mode, entry="secret") for _ in range(2)}) == 2
+
+
 def test_explicit_secret_key_replaces_the_generated_key(cluster: Any) -> None:
     key = secret_key(4, cluster(has_secret=True), "--set=auth.secretKey=a-new-one")
     assert base64.b64decode(key) == b"a-new-one"
@@ -113,5 +122,7 @@ def test_explicit_secret_key_replaces_the_generated_key(cluster: Any) -> None:
 def test_upgrade_can_reuse_old_values_that_lack_newer_sections(major: int) -> None:
     """`helm upgrade --reuse-values` uses the old chart's defaults, which lack the newer values."""
     secret = "--set=auth.secretKey=a-long-random-text"
-    without = rendered(major, None, secret, "--set=website=null,encryption=null,admin=null,identitiesJob=null")
+    without = rendered(
+        major, None, secret, "--set=cluster=null,website=null,encryption=null,admin=null,identitiesJob=null"
+    )
     assert without.text == rendered(major, None, secret).text

@@ -12,6 +12,7 @@ pytestmark = [pytest.mark.ci, pytest.mark.parametrize("values", VALUE_SETS)]
 
 # The kind and name of the existing objects that the sets of values refer to.
 GIVEN = {
+    "cluster-postgres": {("Secret", "nodes"), ("Secret", "postgres")},
     "embedded-exposed": {("Secret", "bobs")},
     "embedded-users": {("Secret", "bobs"), ("Secret", "identity")},
     "embedded-openshift": {("Secret", "root-keys"), ("PersistentVolumeClaim", "objects")},
@@ -173,7 +174,7 @@ def test_autoscaler_disruption_budget_and_replicas_match_the_workload(chart: Ren
     if chart.workload["kind"] == "StatefulSet":
         headless = chart.one("Service", chart.workload["spec"]["serviceName"])
         assert headless["spec"]["clusterIP"] == "None"
-        assert chart.workload["spec"]["replicas"] == 1
+        assert chart.workload["spec"]["replicas"] == len(chart.config.get("cluster", {}).get("peers", ["alone"]))
 
 
 def test_every_pod_is_restricted(chart: Rendered) -> None:

@@ -1,7 +1,7 @@
 {{/* Rejects values that cannot work, with the reason, before anything is installed. */}}
 {{- define "bleepstore.check" -}}
 {{- include "bleepstore.checkMode" . -}}
-{{- include "bleepstore.checkReplicas" . -}}
+{{- include (ternary "bleepstore.checkCluster" "bleepstore.checkReplicas" (eq .Values.mode "cluster")) . -}}
 {{- include "bleepstore.checkStorage" . -}}
 {{- include "bleepstore.checkAccess" . -}}
 {{- include "bleepstore.checkIdentities" . -}}
@@ -12,9 +12,6 @@
 {{- define "bleepstore.checkMode" -}}
 {{- $engines := include "bleepstore.metadataEngines" . | fromJsonArray -}}
 {{- $engine := .Values.metadata.engine -}}
-{{- if eq .Values.mode "cluster" -}}
-{{- fail "mode: cluster is not supported yet, because the chart cannot deploy a database. Use mode: gateway with metadata.engine: postgres or raft" -}}
-{{- end -}}
 {{- if and .Values.metadata.plugin.enabled (has $engine $engines) -}}
 {{- fail (printf "metadata.plugin.enabled: %s is a built-in engine. Set metadata.engine to the name of the plug-in's engine" $engine) -}}
 {{- end -}}
@@ -24,7 +21,7 @@
 {{- if and .Values.metadata.plugin.shared (not .Values.metadata.plugin.enabled) -}}
 {{- fail (printf "metadata.plugin.shared applies only to plug-in engines, but %s is a built-in engine" $engine) -}}
 {{- end -}}
-{{- if and .Values.metadata.plugin.shared (ne .Values.mode "gateway") -}}
+{{- if and .Values.metadata.plugin.shared (eq .Values.mode "embedded") -}}
 {{- fail "metadata.plugin.shared: pods that share metadata must also share object data, but embedded mode stores it on one pod's volume. Set mode: gateway" -}}
 {{- end -}}
 {{- end -}}
@@ -38,7 +35,7 @@
 {{- $why = "SQLite's write-ahead log works only between processes on one machine. Two pods would either have separate databases or corrupt a shared database on a network file system" -}}
 {{- end -}}
 {{- if gt (int .Values.replicas) 1 -}}
-{{- fail (printf "replicas: %d is not possible, because %s. Set replicas: 1 (a single pod runs several worker processes). Multiple pods require mode: gateway and a shared metadata engine: postgres, raft, redis, dynamodb, or a plug-in engine (metadata.plugin)" (int .Values.replicas) $why) -}}
+{{- fail (printf "replicas: %d is not possible, because %s. Set replicas: 1 (a single pod runs several worker processes). Multiple pods require mode: cluster, or mode: gateway and a shared metadata engine: postgres, raft, redis, dynamodb, or a plug-in engine (metadata.plugin)" (int .Values.replicas) $why) -}}
 {{- end -}}
 {{- if .Values.autoscaling.enabled -}}
 {{- fail (printf "autoscaling.enabled: autoscaling is not possible, because %s. Multiple pods require mode: gateway and a shared metadata engine: postgres, raft, redis, dynamodb, or a plug-in engine (metadata.plugin)" $why) -}}
@@ -58,6 +55,9 @@
 {{- $backend := .Values.storage.backend -}}
 {{- $local := include "bleepstore.localStorages" . | fromJsonArray -}}
 {{- $remote := include "bleepstore.remoteStorages" . | fromJsonArray -}}
+{{- if and (ne .Values.mode "cluster") (has $backend (include "bleepstore.clusterStorages" . | fromJsonArray)) -}}
+{{- fail (printf "storage.backend: %s needs several volumes. To use it, set mode: cluster" $backend) -}}
+{{- end -}}
 {{- if and (eq .Values.mode "embedded") (not (has $backend $local)) -}}
 {{- fail (printf "storage.backend: embedded mode supports only backends inside the pod (%s). To use %s, set mode: gateway" (join ", " $local) $backend) -}}
 {{- end -}}
@@ -213,7 +213,7 @@
 {{- end -}}
 {{- end -}}
 {{- $provider := dig "auth" "openid_config_url" "" .Values.config -}}
-{{- if and $provider .Values.networkPolicy.enabled (eq .Values.mode "embedded") (not .Values.networkPolicy.egress) -}}
+{{- if and $provider .Values.networkPolicy.enabled (not (include "bleepstore.usesServices" .)) (not .Values.networkPolicy.egress) -}}
 {{- fail (printf "config.auth.openid_config_url: networkPolicy prevents the server from reaching %s. Allow this address and DNS in networkPolicy.egress" $provider) -}}
 {{- end -}}
 {{- $budget := .Values.podDisruptionBudget -}}

@@ -28,7 +28,7 @@
 {{- $_ := set $auth "former_identity_key_file" "/etc/bleepstore/auth/former-identity-key" -}}
 {{- end -}}
 {{- end -}}
-{{- $storage := dict "backend" .Values.storage.backend -}}
+{{- $storage := dict "backend" (include "bleepstore.backend" .) -}}
 {{- if eq .Values.mode "gateway" -}}
 {{- $_ := set $storage .Values.storage.backend (include "bleepstore.remoteStorage" . | fromJson) -}}
 {{- end -}}
@@ -46,10 +46,13 @@
 {{- $own := dict
   "server" $server
   "auth" $auth
-  "metadata" (dict "engine" .Values.metadata.engine)
+  "metadata" (dict "engine" (include "bleepstore.engine" .))
   "storage" $storage
   "encryption" $encryption
   "observability" $observability -}}
+{{- if include "bleepstore.isCluster" . -}}
+{{- $_ := set $own "cluster" (include "bleepstore.clusterSettings" . | fromJson) -}}
+{{- end -}}
 {{- toYaml (mergeOverwrite (deepCopy .Values.config) $own) -}}
 {{- end -}}
 
@@ -112,6 +115,13 @@
 {{- /* "auto" lets `bleepstore admin` work inside the pod. */}}
 - name: BLEEPSTORE_SERVER_ADMIN_BIND
   value: {{ ternary (printf "%s:%s" (include "bleepstore.bindHost" .) (include "bleepstore.adminPort" .)) "auto" (ne (include "bleepstore.hasAdmin" .) "") | quote }}
+{{- if include "bleepstore.isCluster" . }}
+- name: BLEEPSTORE_CLUSTER_NODE_ID
+  valueFrom:
+    fieldRef: {fieldPath: metadata.name}
+- name: BLEEPSTORE_CLUSTER_ADVERTISE_ADDR
+  value: {{ include "bleepstore.nodeAddress" (list . "$(BLEEPSTORE_CLUSTER_NODE_ID)") | quote }}
+{{- end }}
 {{- if eq .Values.storage.backend "aws" }}
 {{- with .Values.storage.aws }}
 {{- if .existingSecret }}

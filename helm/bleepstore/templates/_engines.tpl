@@ -2,14 +2,20 @@
 {{- define "bleepstore.metadataEngines" -}}{{ toJson (list "sqlite" "postgres" "raft" "redis" "dynamodb" "firestore" "cosmos" "rocksdb" "local" "memory") }}{{- end -}}
 {{- define "bleepstore.localStorages" -}}{{ toJson (list "local" "sqlite" "memory") }}{{- end -}}
 {{- define "bleepstore.remoteStorages" -}}{{ toJson (list "aws" "gcp" "azure") }}{{- end -}}
+{{- define "bleepstore.clusterStorages" -}}{{ toJson (list "erasure") }}{{- end -}}
 {{/* The engines that several pods may use at once. */}}
 {{- define "bleepstore.sharedEngines" -}}{{ toJson (list "postgres" "raft" "redis" "dynamodb" "firestore" "cosmos") }}{{- end -}}
 
-{{/* "true" if several pods may serve at once. They share the metadata engine and, in gateway mode, the object data. */}}
+{{/* "true" if the pods are interchangeable gateways, which share the metadata engine and the object data. */}}
 {{- define "bleepstore.isShared" -}}
 {{- $plugin := .Values.metadata.plugin -}}
-{{- $ours := and (eq .Values.mode "gateway") (has .Values.metadata.engine (include "bleepstore.sharedEngines" . | fromJsonArray)) -}}
-{{- if or $ours (and $plugin.enabled $plugin.shared) -}}true{{- end -}}
+{{- $ours := has .Values.metadata.engine (include "bleepstore.sharedEngines" . | fromJsonArray) -}}
+{{- if and (eq .Values.mode "gateway") (or $ours (and $plugin.enabled $plugin.shared)) -}}true{{- end -}}
+{{- end -}}
+
+{{/* "true" if the pods need a storage service or a database, whose addresses the chart does not know. */}}
+{{- define "bleepstore.usesServices" -}}
+{{- if and (ne .Values.mode "embedded") (not (include "bleepstore.runsRqlite" .)) -}}true{{- end -}}
 {{- end -}}
 
 {{/* "true" if the pod stores data on its own volume. */}}

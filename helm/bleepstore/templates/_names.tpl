@@ -52,7 +52,12 @@ annotations:
 {{- if $image.digest }}@{{ $image.digest }}{{ else }}:{{ default $root.Chart.AppVersion $image.tag }}{{ end -}}
 {{- end -}}
 
-{{- define "bleepstore.image" -}}{{ include "bleepstore.imageOf" (list . .Values.image) }}{{- end -}}
+{{/* Only the image that is built from the Dockerfile's target `cluster` has rqlited. */}}
+{{- define "bleepstore.image" -}}
+{{- $image := deepCopy .Values.image -}}
+{{- if and (include "bleepstore.runsRqlite" .) (not $image.tag) }}{{ $_ := set $image "tag" (printf "%s-cluster" .Chart.AppVersion) }}{{ end -}}
+{{- include "bleepstore.imageOf" (list . $image) -}}
+{{- end -}}
 
 {{/* A parent chart may list pull secrets as names or as objects, as in a pod spec. This chart's values are names. */}}
 {{- define "bleepstore.pullSecrets" -}}

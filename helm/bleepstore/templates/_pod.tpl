@@ -6,7 +6,7 @@ metadata:
   labels:
     {{- include "bleepstore.labels" (list . "server" (merge (deepCopy .Values.podLabels) $identity)) | nindent 4 }}
   annotations:
-    checksum/config: {{ include "bleepstore.config" . | sha256sum }}
+    checksum/config: {{ include "bleepstore.restartingConfig" . | sha256sum }}
     {{- /* The checksum is truncated so that it cannot be used to find a secret by brute force. */}}
     checksum/secrets: {{ list .Values.auth (include "bleepstore.ownUsers" .) | toJson | sha256sum | trunc 8 | quote }}
     {{- with merge (deepCopy .Values.podAnnotations) (deepCopy .Values.commonAnnotations) }}
@@ -19,7 +19,8 @@ spec:
   serviceAccountName: {{ include "bleepstore.serviceAccount" . }}
   automountServiceAccountToken: {{ .Values.serviceAccount.automountToken }}
   enableServiceLinks: false
-  terminationGracePeriodSeconds: {{ add (int .Values.shutdown.drainSeconds) (int .Values.shutdown.timeoutSeconds) 5 }}
+  {{- /* rqlited stops after the S3 server, and gets ten seconds to hand over its leadership. */}}
+  terminationGracePeriodSeconds: {{ add (int .Values.shutdown.drainSeconds) (int .Values.shutdown.timeoutSeconds) (ternary 5 20 (empty (include "bleepstore.runsRqlite" .))) }}
   {{- with include "bleepstore.securityContext" .Values.podSecurityContext }}
   securityContext:
     {{- . | nindent 4 }}
@@ -56,7 +57,7 @@ nodeSelector:
 tolerations:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with .Values.affinity }}
+{{- with include "bleepstore.affinity" . | fromJson }}
 affinity:
   {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -102,6 +103,9 @@ runtimeClassName: {{ . | quote }}
     {{- end }}
     {{- if include "bleepstore.hasMetricsPort" . }}
     - {name: metrics, containerPort: {{ int .Values.metrics.port }}, protocol: TCP}
+    {{- end }}
+    {{- range $name, $port := include "bleepstore.nodePorts" . | fromJson }}
+    - {name: {{ $name }}, containerPort: {{ $port }}, protocol: TCP}
     {{- end }}
   startupProbe:
     {{- include "bleepstore.probe" (list . .Values.startupProbe "/healthz") | nindent 4 }}
@@ -165,6 +169,11 @@ runtimeClassName: {{ . | quote }}
           items:
             - {key: {{ include "bleepstore.accessKeyKey" . | quote }}, path: access-key}
             - {key: {{ include "bleepstore.secretKeyKey" . | quote }}, path: secret-key}
+      {{- if include "bleepstore.isCluster" . }}
+      - secret:
+          name: {{ include "bleepstore.clusterSecret" . | quote }}
+          items: [{key: {{ ternary .Values.cluster.existingSecretKey "secret" (ne .Values.cluster.existingSecret "") | quote }}, path: cluster-secret}]
+      {{- end }}
       {{- with .Values.metrics.existingSecret }}
       - secret:
           name: {{ . | quote }}

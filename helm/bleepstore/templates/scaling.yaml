@@ -36,7 +36,7 @@ spec:
   {{- end }}
 {{- end }}
 {{- with .Values.podDisruptionBudget }}
-{{- if .enabled }}
+{{- if or .enabled (and (include "bleepstore.isCluster" $) $.Values.cluster.disruptionBudget) }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

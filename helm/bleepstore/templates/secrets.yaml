@@ -57,3 +57,20 @@ type: Opaque
 data:
   token: {{ dig "data" "token" (randAlphaNum 40 | b64enc) (default (dict) (lookup "v1" "Secret" .Release.Namespace $name)) | quote }}
 {{- end }}
+{{- if and (include "bleepstore.isCluster" .) (not .Values.cluster.existingSecret) }}
+{{- $name := include "bleepstore.clusterSecret" . }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "bleepstore.labels" (list . "server") | nindent 4 }}
+  {{- include "bleepstore.annotations" (list . (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
+type: Opaque
+{{- /* A tool that renders without lookup generates another secret, which would cut off each pod that restarts. */}}
+immutable: true
+data:
+  secret: {{ dig "data" "secret" (randAlphaNum 64 | b64enc) (default (dict) (lookup "v1" "Secret" .Release.Namespace $name)) | quote }}
+{{- end }}

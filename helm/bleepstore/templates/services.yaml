@@ -66,6 +66,9 @@ spec:
     {{- if include "bleepstore.hasMetricsPort" . }}
     - {name: metrics, port: {{ int .Values.metrics.port }}, targetPort: metrics, protocol: TCP}
     {{- end }}
+    {{- range $name, $port := include "bleepstore.nodePorts" . | fromJson }}
+    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}, protocol: TCP}
+    {{- end }}
 {{- if include "bleepstore.hasAdmin" . }}
 ---
 # The administration API has a separate Service, so that exposing S3 does not expose it.

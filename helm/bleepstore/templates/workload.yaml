@@ -24,6 +24,10 @@ spec:
   {{- if not $isShared }}
   serviceName: {{ include "bleepstore.headless" . }}
   {{- end }}
+  {{- if include "bleepstore.isCluster" . }}
+  {{- /* No node is ready until other nodes run, so Kubernetes must not wait for one before it starts the next. */}}
+  podManagementPolicy: Parallel
+  {{- end }}
   {{- if and (include "bleepstore.hasClaim" .) (not .Values.persistence.existingClaim) }}
   {{- include "bleepstore.claim" . | nindent 2 }}
   {{- end }}
