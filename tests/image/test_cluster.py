@@ -16,7 +16,16 @@ import yaml
 
 from bleepstore.cluster.rqlited import TESTED
 from tests import ROOT
-from tests.image.conftest import BODY, SECRET_KEY, Container, Run, docker, put_and_get, wait_until_healthy
+from tests.image.conftest import (
+    BODY,
+    SECRET_KEY,
+    Container,
+    Run,
+    docker,
+    put_and_get,
+    wait_until_healthy,
+    writable_by_all,
+)
 from tests.image.test_compose import Compose
 from tests.image.test_privileges import USER, owners, refusal, users
 from tests.support import sbom
@@ -113,14 +122,34 @@ def test_disks_that_a_file_names_are_not_changed(run: Run, disks: list[Path], tm
     assert owners(disks[0]) == before
 
 
+@pytest.mark.parametrize("owner", [0, 1234])
+@pytest.mark.parametrize(("link", "target"), [("cluster", "/other/cluster"), ("above", "/other")])
+def test_a_link_in_the_data_directory_gives_no_rights(
+    run: Run, tmp_path: Path, link: str, target: str, owner: int
+) -> None:
+    require_root()
+    data, other = writable_by_all(tmp_path / "data"), tmp_path / "other"
+    (other / "cluster").mkdir(0o755, parents=True)
+    os.chown(other / "cluster", owner, owner)
+    (data / link).symlink_to(target)
+    before = owners(other)
+    environ = node_settings("/data/cluster" if link == "cluster" else "/data/above/cluster")
+    assert "Permission denied" in refusal(run(f"--volume={data}:/data", f"--volume={other}:/other", **environ))
+    assert owners(other) == before
+
+
+def node_settings(directory: str) -> dict[str, Any]:
+    """Return the variables of a node whose only peer never starts."""
+    own, absent = (f"127.0.0.1:{free_port()}" for _ in range(2))
+    settings = {"DATA_DIR": directory, "BIND_ADDR": own, "PEERS": f"{own},{absent}", "SECRET": secrets.token_hex(32)}
+    return {f"BLEEPSTORE_CLUSTER_{name}": value for name, value in settings.items()}
+
+
 def test_a_node_that_waits_is_healthy_and_can_use_a_volume_of_root(
     run: Run, cluster_image: str, tmp_path: Path
 ) -> None:
     require_root()
-    own, absent = (f"127.0.0.1:{free_port()}" for _ in range(2))
-    settings = {"DATA_DIR": "/node", "BIND_ADDR": own, "PEERS": f"{own},{absent}", "SECRET": secrets.token_hex(32)}
-    environ = {f"BLEEPSTORE_CLUSTER_{name}": value for name, value in settings.items()}
-    container = run("--read-only", f"--volume={tmp_path / 'node'}:/node", tag=cluster_image, **environ)
+    container = run("--read-only", f"--volume={tmp_path / 'node'}:/node", tag=cluster_image, **node_settings("/node"))
     wait_until_healthy(container)
     assert "waiting for all nodes" in container.logs()
     assert (tmp_path / "node/node.json").stat().st_uid == USER
