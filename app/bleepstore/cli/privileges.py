@@ -133,14 +133,15 @@ def _choose_account(wanted: Account, directory: str) -> Account:
 def _erasure_volumes(config: Config, sources: dict[str, str]) -> list[str]:
     """Return the disks and the `cluster.data_dir` that flags or variables name, if these directories exist.
 
-    A path in the configuration file does not count, because the unprivileged user may be able to edit that file. A
-    missing directory is a volume that is not mounted, so nothing may create it in the container's own file system.
+    A path in the configuration file or through a symbolic link does not count, because the unprivileged user may control
+    both. A missing directory is a volume that is not mounted, so root must not create it in the container.
     """
     if config.storage.backend != "erasure":
         return []
     settings = {"cluster.data_dir": [config.cluster.data_dir], "storage.erasure.disks": [*config.storage.erasure.disks]}
-    given = (paths for name, paths in settings.items() if sources.get(name, "").startswith(("--", "BLEEPSTORE_")))
-    return [os.path.abspath(path) for paths in given for path in paths if os.path.isdir(path)]
+    names = (name for name in settings if sources.get(name, "").startswith(("--", "BLEEPSTORE_")))
+    paths = (os.path.abspath(path) for name in names for path in settings[name])
+    return [path for path in paths if os.path.isdir(path) and os.path.realpath(path) == path]
 
 
 def _stay_root(loaded: Loaded, wanted: Account, store: str, *, uses_data: bool) -> Loaded:
@@ -243,6 +244,8 @@ def _prepare_directory(directory: str, account: Account) -> None:
         os.makedirs(directory, exist_ok=True)
         fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
         try:
+            if os.readlink(f"/proc/self/fd/{fd}") != directory:  # a parent has just been replaced by a link
+                return
             status = os.fstat(fd)
             if status.st_uid != 0 or status.st_mode & stat.S_IWOTH:
                 return
