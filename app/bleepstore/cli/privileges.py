@@ -88,10 +88,7 @@ def load_and_drop(
         if uses_data and _is_below(store, directory) and not os.access(nearest_existing(directory), os.W_OK | os.X_OK):
             check_minio_data(directory)
             _prepare_directory(directory, account)
-    for path in volumes:
-        with suppress(OSError):  # the server reports a failed disk, and runs without it
-            if not os.access(path, os.W_OK | os.X_OK) and set(os.listdir(path)) <= {"lost+found"}:
-                _prepare_directory(path, account)
+    _prepare_empty_volumes(volumes, account)
     config = _with_readable_certificate(config)
     _become(account)
     if uses_data:
@@ -142,6 +139,13 @@ def _erasure_volumes(config: Config, sources: dict[str, str]) -> list[str]:
     names = (name for name in settings if sources.get(name, "").startswith(("--", "BLEEPSTORE_")))
     paths = (os.path.abspath(path) for name in names for path in settings[name])
     return [path for path in paths if os.path.isdir(path) and os.path.realpath(path) == path]
+
+
+def _prepare_empty_volumes(volumes: Sequence[str], account: Account) -> None:
+    for path in volumes:
+        with suppress(OSError):  # the server reports a failed disk, and runs without it
+            if not os.access(path, os.W_OK | os.X_OK) and set(os.listdir(path)) <= {"lost+found"}:
+                _prepare_directory(path, account)
 
 
 def _stay_root(loaded: Loaded, wanted: Account, store: str, *, uses_data: bool) -> Loaded:
