@@ -17,7 +17,6 @@ from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from bleepstore.config.kinds import ConfigError
-from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.types import Bucket, Health, Lookup
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.engines.rqlite_cache import RecentReads
@@ -174,7 +173,7 @@ class RqliteStore(RemoteSqlStore):
     def known(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
         return None if self._recent is None else self._recent.known(bucket, key, inline)
 
-    def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | NoSuchBucket]:
+    def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | Exception]:
         last_write = 0 if self._recent is None else max(map(self._recent.last_write, wanted))
         return look_up_all(partial(self.read, last_write=last_write), wanted)
 

@@ -205,7 +205,7 @@ class RqliteClient:
             if reply.status not in (301, 307) or not reply.location:
                 return reply
             parts = urlsplit(reply.location)
-            node = self._leader = f"{parts.scheme}://{parts.netloc}"
+            node = self._leader = self._confirmed = f"{parts.scheme}://{parts.netloc}"
         raise NotSent("the nodes do not agree on a leader")
 
     def _watcher(self, node: str, until_s: float) -> Callable[[], None]:

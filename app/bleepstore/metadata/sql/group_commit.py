@@ -110,7 +110,7 @@ class GroupWriter:
         results: list[Outcome | Exception] = []
         for group in _groups(writes):
             try:
-                results += self._commit(group) or [attempt(self._server.commit_alone, each.request) for each in group]
+                results += self._commit(group) or self._commit_separately(group)
             except S3Error as error:
                 results += [copy_of(error) for _ in group]
         return results
@@ -136,6 +136,9 @@ class GroupWriter:
             outcomes[position] = Outcome(plan_rows(found)[0], (), answer and answer.removeprefix(triggers.REJECTED))
         self._server.note_commit(max(rows)[0])
         return [outcomes[position] for position in range(len(group))]
+
+    def _commit_separately(self, group: Sequence[_Write]) -> Sequence[Outcome | S3Error]:
+        return [attempt(self._server.commit_alone, write.request) for write in group]
 
     def _housekeeping(self, added: int, now_ms: int) -> list[Statement]:
         """Count the rows that a group adds to `operations`. Return statements that trim the table if that is due."""

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from functools import cache
 from typing import Any, NamedTuple
 
-from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.metadata.sql import rows
 from bleepstore.metadata.sql.mutation import Params
@@ -23,8 +23,8 @@ class Wanted(NamedTuple):
     inline: bool = False
 
 
-def look_up_all(read: Callable[[str, Params], list[Any]], wanted: Sequence[Wanted]) -> list[Lookup | NoSuchBucket]:
-    """Return the result of each look-up. `read` runs the statement."""
+def look_up_all(read: Callable[[str, Params], list[Any]], wanted: Sequence[Wanted]) -> list[Lookup | Exception]:
+    """Return the result or the error of each look-up. `read` runs the statement."""
     distinct = list(dict.fromkeys(wanted))
     # A bucket's documents can be large, so only one row for each bucket includes them.
     carriers = {each.bucket: each for each in distinct}
@@ -33,11 +33,14 @@ def look_up_all(read: Callable[[str, Params], list[Any]], wanted: Sequence[Wante
     )
     found = read(sql, {"wanted": json.dumps([(*each, carriers[each.bucket] is each) for each in distinct])})
     buckets = {distinct[row[0]].bucket: _bucket(row[1]) for row in found if row[1] is not None}
-    results: dict[Wanted, Lookup] = {}
+    results: dict[Wanted, Lookup | Exception] = {}
     for position, _, columns, inline in found:
         bucket, key, _, _ = each = distinct[position]
-        version = None if columns is None or key is None else rows.version(bucket, key, json.loads(columns), inline)
-        results[each] = Lookup(buckets[bucket], version)
+        try:
+            version = None if columns is None or key is None else rows.version(bucket, key, json.loads(columns), inline)
+            results[each] = Lookup(buckets[bucket], version)
+        except (S3Error, ValueError) as error:  # a row that cannot be decoded must not fail the other look-ups
+            results[each] = error
     return [results.get(each) or NoSuchBucket(BucketName=each.bucket) for each in wanted]
 
 

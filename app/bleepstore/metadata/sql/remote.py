@@ -24,7 +24,7 @@ from threading import Lock
 from typing import Any, Final, TypeVar
 
 from bleepstore import runtime
-from bleepstore.domain.errors import ConditionalRequestConflict, NoSuchBucket, S3Error
+from bleepstore.domain.errors import ConditionalRequestConflict, S3Error
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.metadata.base import after_commit
 from bleepstore.metadata.batching import Batcher
@@ -73,7 +73,7 @@ class RemoteReader:
     """
 
     def __init__(
-        self, query: Query, read: Query, look_up: Callable[[list[Wanted]], Sequence[Lookup | NoSuchBucket]]
+        self, query: Query, read: Query, look_up: Callable[[list[Wanted]], Sequence[Lookup | Exception]]
     ) -> None:
         self.rows = query
         self.scan_rows = self.listed_rows = read
@@ -126,7 +126,7 @@ class RemoteSqlStore(SqlStore):
         """
         return self.query(sql, named)
 
-    def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | NoSuchBucket]:
+    def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | Exception]:
         return look_up_all(self.read, wanted)
 
     @abstractmethod

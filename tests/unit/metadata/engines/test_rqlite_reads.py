@@ -52,6 +52,16 @@ def test_one_query_serves_look_ups_of_every_kind(rig: Rig) -> None:
     assert isinstance(missing, NoSuchBucket)
 
 
+def test_a_damaged_row_fails_only_its_own_look_up(rig: Rig) -> None:
+    bucket = rig.scene.bucket()
+    for key in ("damaged", "whole"):
+        rig.scene.put(bucket, key)
+    rig.client.execute([("UPDATE versions SET tags = '[' WHERE key = 'damaged'", {})])
+    damaged, whole = rig.store._reader.batcher.call_all([Wanted(bucket, "damaged"), Wanted(bucket, "whole")])
+    assert isinstance(damaged, ValueError)
+    assert whole.version.key == "whole"
+
+
 def test_a_look_up_does_not_share_the_result_of_a_query_that_was_sent_before_it(rig: Rig) -> None:
     """C-08. The first response is held back until the key has changed and the second look-up waits."""
     scene, has_read, proceed = Scene(rig.another()), threading.Event(), threading.Event()
