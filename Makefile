@@ -35,6 +35,11 @@ RUN_ADMIN = $(if $(findstring --config,$(ARGS))$(BLEEPSTORE_CONFIG),,BLEEPSTORE_
 run: $(BIN)/bleepstore ## Start the server on 127.0.0.1:9000 with its data in ./data
 	@exec env $(RUN_ADMIN) $(BIN)/bleepstore serve $(ARGS)
 
+.PHONY: cluster
+cluster: $(BIN)/bleepstore ## Start three nodes on 127.0.0.1:9000, 9010 and 9020 with their data in ./data/cluster
+	@command -v rqlited >/dev/null || [ -x .tools/rqlite/bin/rqlited ] || PYTHON="$(PYTHON)" sh tests/install-components.sh rqlite
+	@PATH="$$PWD/.tools/rqlite/bin:$$PATH" exec $(BIN)/python -m bleepstore.cli.local_cluster $(ARGS)
+
 .PHONY: test
 test: $(VENV)/.test ## Run the tests that need nothing but Python
 	@$(if $(GROUPS),echo "GROUPS belongs to make test-full." >&2; exit 1)

@@ -84,6 +84,7 @@ FULL = {
     "security": Group("security iam admin"),
     "released": Group("released"),
     "reliability": Group("reliability"),
+    "cluster": Group("cluster"),
     "mutants": Group("mutants"),
     "clients": Group("clients"),
     "helm": Group("helm"),
@@ -108,6 +109,7 @@ OTHERS = {
     "ci-postgres-aws": replace(on("aws+metadata-postgres"), paths=SMOKE, is_serial=True),
     "ci-rqlite": replace(on("metadata-raft"), paths=SMOKE, is_serial=True),
     "ci-durability": Group("reliability", CI_MARKS),
+    "ci-cluster": Group("cluster", CI_MARKS),
     "nightly": Group(
         f"{QUICK} clients reliability",
         "not image",

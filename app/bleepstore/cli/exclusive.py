@@ -16,10 +16,11 @@ if TYPE_CHECKING:
 def exclusive_use(config: Config) -> Iterator[None]:
     """Lock the data directory. Raises: DataLocked if a server uses it; ServiceUnavailable.
 
-    The nodes of a cluster must keep running, because they hold the metadata and the disks. They are paused instead.
+    The nodes of a cluster must keep running, because they hold the metadata and the disks. They are paused instead,
+    and so is a single machine whose disks hold the metadata.
     """
     with ExitStack() as stack:
-        if config.is_cluster:
+        if config.is_cluster or config.manages_rqlite:
             from bleepstore.cluster.pause import paused
 
             stack.enter_context(paused(config))

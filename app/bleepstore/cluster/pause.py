@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import hello
+from bleepstore.cluster import connection, hello
 from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.status import current_nodes
 from bleepstore.domain.errors import ServiceUnavailable
@@ -28,6 +28,7 @@ def paused(config: Config) -> Iterator[None]:
 
     Raises: ServiceUnavailable, also if a node is not running.
     """
+    config = config if config.is_cluster else connection.on_loopback(config)
     addresses = _addresses(config)
 
     def pause_quietly(seconds: float, address: str) -> None:
@@ -50,6 +51,10 @@ def paused(config: Config) -> Iterator[None]:
 
 
 def _addresses(config: Config) -> list[str]:
+    if not config.is_cluster:
+        if not config.cluster.secret:
+            raise ServiceUnavailable("This command needs the metadata on the disks, so the server must be running.")
+        return [config.cluster.advertise_addr]
     with closing(Pool.from_config(config)) as pool:
         try:
             reports = current_nodes(config, pool).reports
