@@ -18,6 +18,6 @@ def unformed(tmp_path: Path) -> Iterator[Cluster]:
 
 @pytest.fixture
 def formed(unformed: Cluster) -> Cluster:
-    """Provide three serving nodes that store one object, which `assert_intact` reads."""
+    """Provide three serving nodes that store one object, which `RunningNode.assert_intact` reads."""
     unformed.start().nodes[0].store_sample()
     return unformed

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.cluster import hello
+from tests.guard.long_timeouts import real_timeouts
 from tests.support.cluster import Cluster, RunningNode, free_range, have_ended
 from tests.support.components import require_database
 from tests.support.process_tree import tree
@@ -101,6 +102,25 @@ def test_sigterm_stops_gunicorn_first_and_hands_over_the_leadership(formed: Clus
     log = leader.log()
     assert log.index("Shutting down: Master") < log.index("stepping down as Leader") < log.index("rqlited.stopped")
     wait_until(lambda: have_ended(pids), "all processes to end")
+    formed.leader().assert_intact()
+
+
+def test_a_leader_whose_disk_hangs_is_killed(formed: Cluster) -> None:
+    """Opening a named pipe blocks, as a hung disk does. The supervisor reads `stamp` before it writes it."""
+    for node in formed.nodes:
+        node.environ = real_timeouts("cluster.voter")
+    formed.kill9()
+    leader = formed.start().leader()
+    (rqlited,), stamp = leader.rqlited_pids(), leader.directory / "raft/stamp"
+
+    def hangs() -> bool:
+        if not stamp.is_fifo():
+            os.mkfifo(pipe := stamp.with_name("pipe"))
+            pipe.rename(stamp)
+        return have_ended([rqlited])
+
+    wait_until(hangs, "rqlited to be killed")
+    assert "does not respond" in leader.log()
     formed.leader().assert_intact()
 
 

@@ -9,6 +9,7 @@ with Cluster(tmp_path).running() as cluster:
 from __future__ import annotations
 
 import http.client
+import json
 import os
 import shutil
 import signal
@@ -18,7 +19,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
 from botocore.exceptions import ClientError
 
@@ -155,11 +156,25 @@ class RunningNode(RunningServer):
 
     def raft_members(self) -> list[RaftMember]:
         """Return the members that this node's rqlited knows, or none if it does not respond."""
-        config = self.config()
-        password = credentials.password(config.cluster.secret)
-        with suppress(OSError), closing(RqliteApi(self.address, connection.certificates(config).ca, password)) as api:
+        with suppress(OSError), self._rqlite() as api:
             return api.members()
         return []
+
+    def applied_index(self) -> int:
+        """Return the index of the last Raft entry that this node's rqlited has handed to SQLite."""
+        with self._rqlite() as api:
+            return int(json.loads(api._request("GET", "/status"))["store"]["fsm_index"])
+
+    def query(self, sql: str) -> list[Any]:
+        """Return rows from this node's own database, or none if its rqlited does not respond."""
+        with suppress(OSError), self._rqlite() as api:
+            return api.query([[sql]])[0]
+        return []
+
+    def _rqlite(self) -> closing[RqliteApi]:
+        config = self.config()
+        password = credentials.password(config.cluster.secret)
+        return closing(RqliteApi(self.address, connection.certificates(config).ca, password))
 
     def pids(self) -> list[int]:
         """Return the ids of all the node's processes."""

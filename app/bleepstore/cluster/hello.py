@@ -58,6 +58,8 @@ class Hello:
     is_formed: bool = False
     has_raft: bool = False  # whether the node's rqlite has ever been a member
     has_leader: bool = False  # whether the node's rqlite knows a leader
+    operation: str = ""  # the id and the number of the newest commit in the node's database; see gaps.py
+    operation_number: int = 0
 
     @classmethod
     def parse(cls, found: Any) -> Hello:

@@ -176,6 +176,7 @@ class Machine:
             process = self._processes[seat.id]
             try:
                 if process.is_running():
+                    process.guard([each.latest_operation for each in self._processes.values() if each is not process])
                     seen = process.members()
                     if any(each.is_leader for each in seen):
                         members, guide = seen, address

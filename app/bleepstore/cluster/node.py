@@ -7,11 +7,13 @@ import secrets
 import threading
 import time
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import asdict
 from logging import getLogger
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.cluster import admission, hello, neighbours, rqlited, state
+from bleepstore.cluster.gaps import Operation
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.neighbours import Answers, Neighbours, greetings
 from bleepstore.cluster.state import Refusal, StateFile, Waiting
@@ -23,6 +25,7 @@ from bleepstore.storage.erasure.disk import PoolRefused
 from bleepstore.storage.erasure.layout import Layout, Member, Node, UnreadableLayout
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.local import files
+from bleepstore.storage.peers.errors import RemoteError
 from bleepstore.storage.peers.server import Identity, PeerServer
 from bleepstore.version import __version__
 
@@ -30,6 +33,7 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
 
 TICK_S: Final = 5.0  # a copy of the data directory is recognised as old once the node has run this much longer
+TICK_RETRY_S: Final = 60.0
 ACCEPT_RESTORED: Final = "accept-restored"  # an operator creates this file after restoring *all* nodes
 
 _log = getLogger("bleepstore.cluster")
@@ -121,7 +125,7 @@ class ClusterNode:
             if known is None or known.pool != each.pool or known.version < each.layout_version:
                 try:
                     fetched = hello.fetch_layout(self._config, address)
-                except (S3Error, Refusal, UnreadableLayout) as error:
+                except (S3Error, RemoteError, Refusal, UnreadableLayout) as error:
                     _log.debug("cluster.layout_not_fetched", extra={"address": address, "reason": str(error)})
                 else:
                     self._consider(fetched)
@@ -166,7 +170,7 @@ class ClusterNode:
         admission.check_agreement(nodes)
         try:
             prepared = [self._prepared(), *(hello.prepare(self._config, each.address) for each in nodes[1:])]
-        except S3Error as error:
+        except (S3Error, RemoteError) as error:
             raise Waiting(f"cannot prepare the disks: {error}") from error
         if tuple(node.incarnation for node, _ in prepared) != self._founders:
             raise Waiting("another node answers at a node's cluster.advertise_addr. Check that setting on all nodes")
@@ -184,7 +188,8 @@ class ClusterNode:
         self._check_counter(admission.highest_seen(self._file.state, answers))
         is_due = not self._is_admitted or time.monotonic() >= self._tick_due_s
         if self._voter is not None and is_due:
-            self._voter.check_directory()
+            with self._voter.watching_disk():
+                self._voter.check_directory()
         self._is_replaceable = False
         self._remember(layout, peers)
         if not self._is_admitted:
@@ -197,9 +202,9 @@ class ClusterNode:
         elif is_due:
             try:
                 self._tick()
-            except OSError as error:  # a node with a full disk can still serve reads, and vote while rqlite has room
+            except OSError as error:  # a node with a full disk can still serve from the other nodes
                 _log.warning("cluster.state_not_saved", extra={"reason": str(error)})
-                self._tick_due_s += 11 * TICK_S
+                self._tick_due_s = time.monotonic() + TICK_RETRY_S
 
     def _check_counter(self, highest: int) -> None:
         own = self._file.state
@@ -226,9 +231,10 @@ class ClusterNode:
 
     def _tick(self) -> None:
         self._tick_due_s = time.monotonic() + TICK_S
-        self._file.update(counter=self._file.state.counter + 1, seen=self._seen)
-        if self._voter is not None and self._file.state.raft_counter:
-            self._voter.stamp()
+        with nullcontext() if self._voter is None else self._voter.watching_disk():
+            self._file.update(counter=self._file.state.counter + 1, seen=self._seen)
+            if self._voter is not None and self._file.state.raft_counter:
+                self._voter.stamp()
 
     def _take_part(self, layout: Layout, peers: Sequence[Hello]) -> None:
         if self._voter is not None:
@@ -250,6 +256,7 @@ class ClusterNode:
 
     def _hello(self) -> Hello:
         own, layout = self._file.state, self._layout
+        operation = Operation() if self._voter is None else self._voter.latest_operation
         return Hello(
             own.node,
             own.incarnation,
@@ -269,6 +276,8 @@ class ClusterNode:
             is_formed=own.is_formed,
             has_raft=own.raft_counter > 0,
             has_leader=self._voter is not None and self._voter.has_leader,
+            operation=operation.id,
+            operation_number=operation.number,
         )
 
     def _layout_route(self, _: dict[str, Any]) -> dict[str, Any]:

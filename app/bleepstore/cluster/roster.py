@@ -87,7 +87,8 @@ class VoterDisk:
         for name in files.names(self.directory):
             if os.path.isdir(path := os.path.join(self.directory, name)):
                 stamp = state.read(os.path.join(path, "stamp")) or b""
-                stamps[name] = int(stamp) if stamp.isdigit() else -1
+                is_usable = stamp.isdigit() and not os.path.exists(os.path.join(path, rqlited.INCOMPLETE))
+                stamps[name] = int(stamp) if is_usable else -1
         self.logs = {name for name in stamps if rqlited.has_log(os.path.join(self.directory, name))}
         self.stamps = stamps
 
@@ -124,7 +125,7 @@ class VoterDisk:
         if counter == 0 and not os.path.isdir(directory):
             file_modes.make_directory(directory)
             files.sync_directory(self.directory)
-        elif found < counter - 1 or (found >= counter and time.monotonic() < self._probe_due_s):
+        elif found < max(counter - 1, 0) or (found >= counter and time.monotonic() < self._probe_due_s):
             return  # the directory was lost or rolled back, or there is nothing to do
         state.write(os.path.join(directory, "stamp"), b"%d" % max(found, counter))
         self.stamps = self.stamps | {raft_id: max(found, counter)}

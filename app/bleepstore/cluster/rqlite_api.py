@@ -1,12 +1,13 @@
-"""The two calls that a supervisor makes to rqlite. The engine's client would load all of `metadata` for them."""
+"""The few calls that a supervisor makes to rqlite. The engine's client would load all of `metadata` for them."""
 
 from __future__ import annotations
 
 import base64
 import json
 import ssl
+from collections.abc import Sequence
 from http.client import HTTPException, HTTPSConnection
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from bleepstore.cluster.connection import USER, http_address
 from bleepstore.config.kinds import host_and_port
@@ -35,7 +36,8 @@ class RqliteApi:
         context.check_hostname = False
         context.load_verify_locations(ca_file)
         self._connection = HTTPSConnection(*host_and_port(http_address(address)), timeout=REPLY_MAX_S, context=context)
-        self._headers = {"Authorization": f"Basic {base64.b64encode(f'{USER}:{password}'.encode()).decode()}"}
+        token = base64.b64encode(f"{USER}:{password}".encode()).decode()
+        self._headers = {"Authorization": f"Basic {token}", "Content-Type": "application/json"}
 
     def members(self) -> list[RaftMember]:
         """Return the members of the Raft cluster, as this node knows them."""
@@ -44,6 +46,14 @@ class RqliteApi:
             return [RaftMember(*(each[name] for name in _FIELDS)) for each in found]
         except (ValueError, KeyError, TypeError) as error:
             raise OSError("rqlite's list of nodes is malformed") from error
+
+    def query(self, statements: Sequence[Sequence[str]]) -> list[list[Any]]:
+        """Return the rows of each statement in this node's own database. A statement that fails has no rows."""
+        try:
+            results = json.loads(self._request("POST", "/db/query?level=none", json.dumps(statements)))["results"]
+            return [each.get("values") or [] for each, _ in zip(results, statements, strict=True)]
+        except (ValueError, KeyError, TypeError) as error:
+            raise OSError("rqlite's result is malformed") from error
 
     def remove(self, raft_id: str) -> None:
         """Remove a member through the leader. This also succeeds if there is no such member."""

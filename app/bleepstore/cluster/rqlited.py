@@ -18,6 +18,7 @@ from typing import IO, TYPE_CHECKING, Final
 
 from bleepstore.cluster import connection, state
 from bleepstore.cluster.back_off import BackOff
+from bleepstore.cluster.gaps import GapCheck, Operation
 from bleepstore.cluster.lifetime import bound_to_caller
 from bleepstore.cluster.rqlite_api import RaftMember, RqliteApi
 from bleepstore.cluster.state import Refusal, Waiting
@@ -33,6 +34,8 @@ VERSION_MAX_S: Final = 30.0
 STOP_MAX_S: Final = 10.0  # to hand over the leadership and take a snapshot
 SILENCE_MAX_S: Final = 60.0  # a process that does not respond for this long is restarted
 REPEAT_AFTER_S: Final = 60.0  # for log lines that differ only in their numbers
+FREE_MIN_BYTES: Final = 32 << 20  # with less, rqlited is stopped before it skips commits; it starts with twice this
+INCOMPLETE: Final = "incomplete"  # a file that marks a directory whose snapshot lacks commits
 LINE_MAX_BYTES: Final = 4_096
 LINES_REMEMBERED_MAX: Final = 100
 
@@ -48,6 +51,7 @@ _ROUTINE: Final = re.compile(
     r"failed to (heartbeat|appendEntries|contact|make request|pipeline|start pipeline|decode incoming|flush response)"
     r"|failed to (join|read header|accept conn|transfer leadership)|failed heartbeat|TLS handshake error"
     r"|has been offline|failed to get previous log|nothing new to snapshot|no WAL data available"
+    r"|checkpoint WAL"  # rqlite repeats a snapshot that a long read has prevented
 )
 
 _log = getLogger("bleepstore.cluster")
@@ -83,11 +87,17 @@ class Rqlited:
         self._program = program
         self._bind = bind
         self._api = self.api_at(address)
+        self._gaps = GapCheck(self._api)
+        self._has_lasting_gap = False
         self._process: subprocess.Popen[bytes] | None = None
         self._relay = _LogRelay(directory)
         self._back_off = BackOff()
         self._failure = ""
         self._responded_s = 0.0
+
+    @property
+    def latest_operation(self) -> Operation:
+        return self._gaps.latest
 
     def api_at(self, address: str) -> RqliteApi:
         password = credentials.password(self._config.cluster.secret)
@@ -104,10 +114,14 @@ class Rqlited:
         return self._process is not None
 
     def start(self, raft_id: str, flags: Sequence[str] = ()) -> None:
-        """Start the process. Raises: Waiting if it has failed too recently; OSError.
+        """Start the process. Raises: Waiting if it has failed too recently or its disk is full; OSError.
 
         Without `flags`, rqlited founds a new cluster if its directory is empty.
         """
+        if self._has_lasting_gap:
+            raise Waiting(f"the metadata in {self.directory} is incomplete")
+        if self._free_bytes() < 2 * FREE_MIN_BYTES:
+            raise Waiting(f"the disk of {self.directory} is full: rqlited needs {2 * FREE_MIN_BYTES >> 20} MiB free")
         if not self._back_off.is_due:
             raise Waiting(f"rqlited has failed, and will be restarted: {self._failure}")
         command = [self._program, "-node-id", raft_id, *self._common_flags(), *flags, self.directory]
@@ -131,12 +145,36 @@ class Rqlited:
             # While rqlited opens a large database, it responds with errors, which have no cause.
             if error.__cause__ is None:
                 self._responded_s = asked_s
-            elif self._process is not None and asked_s - self._responded_s > SILENCE_MAX_S:
-                _log.error("rqlited.unresponsive", extra={"pid": self._process.pid, "reason": str(error)})
-                self._process.kill()
+            elif asked_s - self._responded_s > SILENCE_MAX_S:
+                self.kill(str(error))
             return []
         self._responded_s = time.monotonic()
         return members
+
+    def guard(self, others: Sequence[Operation]) -> None:
+        """Kill the process if it has skipped commits, or is about to. Raises: Waiting if it was killed; OSError.
+
+        `others` are the latest operations of the other voters. A graceful stop would put the gap in a snapshot. After a
+        kill, rqlited rebuilds its database from the last snapshot and the log.
+        """
+        if self._free_bytes() < FREE_MIN_BYTES:
+            reason = f"the disk of {self.directory} is full"
+        elif (gap := self._gaps.run(others)) != "none":
+            reason = f"the metadata in {self.directory} lacks commits, probably because its disk was full or failing"
+            self._has_lasting_gap = gap == "lasting"
+        else:
+            return
+        self.kill(reason)
+        self.stop(is_graceful=False)
+        if self._has_lasting_gap:
+            state.write(os.path.join(self.directory, INCOMPLETE), b"")
+        raise Waiting(reason)
+
+    def kill(self, reason: str) -> None:
+        """Send SIGKILL to the process, which is then restarted like one that has failed. Any thread may call this."""
+        if (process := self._process) is not None:
+            _log.error("rqlited.killed", extra={"reason": reason})
+            process.kill()
 
     def stop(self, *, is_graceful: bool = True) -> None:
         """End the process. If `is_graceful`, a leader first hands its leadership to another voter."""
@@ -152,6 +190,9 @@ class Rqlited:
                 break
         _log.info("rqlited.stopped", extra={"pid": process.pid})
 
+    def _free_bytes(self) -> int:
+        return shutil.disk_usage(self.directory).free
+
     def _common_flags(self) -> list[str]:
         tls = connection.certificates(self._config)
         users = os.path.join(os.path.dirname(tls.ca), "rqlite-users.json")
@@ -165,6 +206,7 @@ class Rqlited:
             "-http-cert", tls.cert, "-http-key", tls.key, "-auth", users, "-join-as", connection.USER,
             "-node-cert", tls.cert, "-node-key", tls.key, "-node-ca-cert", tls.ca,
             "-node-verify-client", "-node-verify-server-name", credentials.SERVER_NAME,
+            "-auto-optimize-int", "0h",  # ANALYZE would bypass the log, and give each node its own query plans
         ]  # fmt: skip
 
 

@@ -20,6 +20,7 @@ from typing import Any, Final, Protocol
 from bleepstore.cluster import forker, hello
 from bleepstore.cluster.back_off import BackOff
 from bleepstore.cluster.state import Refusal, Waiting
+from bleepstore.domain.errors import S3Error
 from bleepstore.storage.erasure.disk import PoolRefused
 
 STEP_S: Final = 1.0
@@ -122,10 +123,14 @@ class Supervisor:
 
     def _run_services(self) -> None:
         quick_until_s = 0.0
+        previous = self._verdict
         try:
             while True:
                 verdict = self._step()
-                if verdict != self._verdict:
+                # On a busy node, a single check of rqlite may fail without meaning anything.
+                is_passing = previous is None and verdict is not None and verdict[0] == hello.WAITING
+                previous = verdict
+                if verdict != self._verdict and not is_passing:
                     self._verdict, quick_until_s = verdict, time.monotonic() + QUICK_FOR_S
                     self._wake()
                 is_quick = verdict is not None and time.monotonic() < quick_until_s
@@ -142,7 +147,7 @@ class Supervisor:
             self._services.step()
         except (Refusal, PoolRefused) as refusal:
             return hello.REFUSED, str(refusal)
-        except Waiting as waiting:
+        except (Waiting, S3Error) as waiting:
             return hello.WAITING, str(waiting)
         except OSError as error:
             return hello.WAITING, f"cannot use {error.filename}: {error.strerror}" if error.filename else str(error)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import secrets
+import threading
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
@@ -17,6 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.cluster import rqlited, state
 from bleepstore.cluster.connection import raft_address, raft_id
+from bleepstore.cluster.gaps import Operation
 from bleepstore.cluster.state import Refusal, StateFile, Waiting
 from bleepstore.storage.local import files
 from bleepstore.util import file_modes
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
     from bleepstore.storage.erasure.layout import Layout
 
 VOTERS_MAX: Final = 5  # every further voter would slow down each commit
+DISK_MAX_S: Final = 10.0
 SINGLE_START_MAX_S: Final = 60.0
 POLL_S: Final = 0.1
 
@@ -54,6 +57,10 @@ class Voter:
     def has_leader(self) -> bool:
         return any(each.is_leader for each in self.members)
 
+    @property
+    def latest_operation(self) -> Operation:
+        return self._process.latest_operation
+
     def step(self, layout: Layout, peers: Sequence[Hello]) -> None:
         """Start rqlited if necessary. Return if it is a member and knows a leader. Raises: Waiting, Refusal, OSError.
 
@@ -66,6 +73,7 @@ class Voter:
             flags = self._prepare_start(layout, peers, should_vote=should_vote)
             self.stamp()
             self._process.start(raft_id(self._file.state), flags)
+        self._process.guard([Operation(each.operation, each.operation_number) for each in peers])
         own = self._observe()
         if should_vote and not own.is_voter:
             # rqlite ignores a member's request to join, so this node leaves first. Its next start joins as a voter.
@@ -100,6 +108,21 @@ class Voter:
         self.members = []
         self._process.stop()
 
+    @contextmanager
+    def watching_disk(self) -> Iterator[None]:
+        """Kill rqlited if it leads and the block's small reads and writes take more than DISK_MAX_S.
+
+        A leader whose disk hangs keeps sending heartbeats, so it would keep its place while it commits nothing.
+        """
+        timer = threading.Timer(DISK_MAX_S, self._process.kill, [f"the disk of {self._directory} does not respond"])
+        timer.daemon = True
+        if self._leader == raft_id(self._file.state):
+            timer.start()
+        try:
+            yield
+        finally:
+            timer.cancel()
+
     def check_directory(self) -> None:
         """Raise Refusal unless the Raft directory is the one that this node last used."""
         own = self._file.state
@@ -109,6 +132,8 @@ class Voter:
             problem = "holds metadata that node.json does not know" if rqlited.has_log(self._directory) else ""
         elif not counter.isdecimal() or (own.raft_address and not rqlited.has_log(self._directory)):
             problem = "has been lost"
+        elif os.path.exists(os.path.join(self._directory, rqlited.INCOMPLETE)):
+            raise Refusal(f"{self._directory} lacks commits that the other nodes have: {REPLACE_ADVICE}")
         elif owner != raft_id(own):
             problem = f"belongs to {owner}"
         else:

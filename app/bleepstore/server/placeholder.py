@@ -66,8 +66,11 @@ class Placeholder:
             listener.close()
 
     def _accept(self) -> None:
-        while True:
-            for listener in select.select(self._listeners, [], [])[0]:
+        poll = select.poll()  # `select` would fail on the high descriptors of a node with many connections
+        for listener in self._listeners:
+            poll.register(listener, select.POLLIN)
+        while poll.poll():
+            for listener in self._listeners:
                 try:
                     connection = listener.accept()[0]
                 except (BlockingIOError, ConnectionError):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import resource
 import sys
 import time
 from collections.abc import Callable
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
 # Commands such as `restore` take the data directory's ordinary lock while the supervisor keeps running.
 LOCK_NAME: Final = ".supervisor.lock"
 PORT_POLL_S: Final = 0.05
+OPEN_FILES_WANTED: Final = 16_384  # each connection from another node needs a socket, and may hold a fragment open
 
 RunMaster = Callable[["Config", Reread | None, Supervision], object]
 
@@ -41,6 +43,8 @@ def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> N
     """Run the supervisor until it is stopped, then exit the process. Call this before any thread has been started."""
     logging.configure(config.server.log_level, config.server.log_format)
     channel = forker.fork(partial(_master, config, reread, run_master))
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES_WANTED)), hard))
     with ExitStack() as held:
         try:
             check_certificate(config)

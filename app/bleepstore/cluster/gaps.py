@@ -1,0 +1,46 @@
+"""Detects a voter whose database lacks commits that its Raft log has.
+
+If SQLite cannot write, for example on a full disk, rqlite skips the commit without a word and carries on (rqlite issue
+634). That voter could later lead without acknowledged writes. Every commit adds a row with the next number to the table
+`operations`, so after a gap, the voter gives each operation a lower number than the other voters do.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, Literal, NamedTuple
+
+from bleepstore.cluster.rqlite_api import RqliteApi
+
+_LATEST: Final = "SELECT op_id, number FROM operations ORDER BY number DESC LIMIT 1"
+_NUMBER: Final = "SELECT number FROM operations WHERE op_id = ?"
+
+
+class Operation(NamedTuple):
+    id: str = ""
+    number: int = 0
+
+
+class GapCheck:
+    """Compares one voter with the others. `latest` is the voter's newest operation, for the others to compare."""
+
+    def __init__(self, api: RqliteApi) -> None:
+        self.latest = Operation()
+        self._api = api
+        self._evidence = ""  # the operation that revealed a gap, until the voter agrees with the others again
+
+    def run(self, others: Sequence[Operation]) -> Literal["none", "new", "lasting"]:
+        """Return whether the voter has a gap. It is lasting if another operation shows it again after a restart."""
+        others = [each for each in others if each.id and each.id != self._evidence]
+        try:
+            latest, *found = self._api.query([[_LATEST], *([_NUMBER, each.id] for each in others)])
+        except OSError:
+            return "none"
+        self.latest = Operation(*latest[0]) if latest else Operation()
+        # A voter that lacks the row is only behind, or has trimmed it.
+        compared = [(each, rows[0][0]) for each, rows in zip(others, found, strict=True) if rows]
+        proof = next((each.id for each, own_number in compared if own_number < each.number), "")
+        was_known = bool(self._evidence)
+        if compared:
+            self._evidence = proof
+        return "none" if not proof else "lasting" if was_known else "new"
