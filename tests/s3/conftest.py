@@ -101,8 +101,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[Any]) -> No
     def is_omitted(item: Any) -> bool:
         if ENDPOINT in config.stash:
             return is_local(item)
-        uses_cluster = not {"endpoint", "shared_server"}.isdisjoint(item.fixturenames)
-        return on_cluster.VARIABLE in os.environ and ("start_server" in item.fixturenames or not uses_cluster)
+        return on_cluster.VARIABLE in os.environ and not on_cluster.runs_there(item.fixturenames)
 
     config.hook.pytest_deselected(items=[item for item in items if is_omitted(item)])
     items[:] = [item for item in items if not is_omitted(item)]

@@ -1,13 +1,13 @@
 """Makes each shared server of the S3 tests a node of its own cluster: `BLEEPSTORE_TEST_CLUSTER=whole pytest tests/s3`.
 
-With the value `degraded`, the cluster's first leader is killed before the tests begin. Tests that start a private
-server are omitted, because they would not use a cluster.
+With the value `degraded`, the cluster's first leader is killed before the tests begin. The run omits tests that need a
+server with their own settings, because each further cluster would take its share of the machine.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -16,6 +16,13 @@ from tests.support.waiting import wait_until
 
 VARIABLE = "BLEEPSTORE_TEST_CLUSTER"
 WHOLE, DEGRADED = "whole", "degraded"
+
+
+def runs_there(fixtures: Collection[str]) -> bool:
+    """Return whether a test gets its servers only from the fixtures `server`, `crowd` and `encrypting`."""
+    if "start_server" in fixtures:
+        return False
+    return "encrypting" in fixtures or ("endpoint" in fixtures and "shared_server" not in fixtures)
 
 
 class SharedClusters(ExitStack):
