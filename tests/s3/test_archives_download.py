@@ -7,6 +7,7 @@ import hashlib
 import http.client
 import io
 import json
+import os
 import random
 import tarfile
 import zipfile
@@ -22,7 +23,7 @@ from botocore.credentials import Credentials
 
 from bleepstore.core.archives.download import INCOMPLETE
 from bleepstore.s3.views.downloads import KEYS_MAX, LIST_MAX_BYTES
-from tests.s3 import raw
+from tests.s3 import on_cluster, raw
 from tests.s3.conftest import Crowd, Person
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name
@@ -263,6 +264,7 @@ def read_members(body: bytes, seen: list[str]) -> None:
 
 @pytest.mark.any_storage
 @own_server_only
+@pytest.mark.skipif(on_cluster.VARIABLE in os.environ, reason="a node holds no file open between two reads")
 def test_client_disconnect_leaves_no_blob_file_open(crowd: Crowd, own: str) -> None:
     """The client disconnects in the middle of a large object, while that object's file is open."""
     crowd.alice.s3.put_object(Bucket=own, Key="large", Body=bytes(40 * MIB))
