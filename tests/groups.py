@@ -19,7 +19,7 @@ from dataclasses import dataclass, field, replace
 import pytest
 
 from tests import ROOT
-from tests.s3 import endpoint
+from tests.s3 import endpoint, on_cluster
 from tests.support import engines, storages
 from tests.support.components import PYTHON_ONLY
 from tests.support.servers import EMBEDDED_ENGINES
@@ -58,6 +58,10 @@ def on(choice: str) -> Group:
     return Group(f"s3{clients}", " and not ".join(marks), environ)
 
 
+def in_cluster(condition: str) -> Group:
+    return Group("s3", f"{USUAL} and not needs_sqlite", {on_cluster.VARIABLE: condition}, is_serial=True)
+
+
 QUICK = "admin conformance contract iam released s3 security server unit"
 SMOKE = "clients/test_boto3.py"
 CI_MARKS = f"ci and not full and {USUAL}"
@@ -92,6 +96,8 @@ FULL = {
     "pages": Group("pages"),
     "long-way": Group("s3", environ={"BLEEPSTORE_SERVER_SHORT_WAY": "false"}),
     **ON_BACKENDS,
+    "s3-cluster": in_cluster(on_cluster.WHOLE),
+    "s3-cluster-degraded": in_cluster(on_cluster.DEGRADED),
     # Mutants are excluded, because only the fixed examples are certain to detect them.
     "random": Group(
         "unit contract security reliability/test_reference_model.py",
@@ -105,7 +111,7 @@ OTHERS = {
     "quick": Group(QUICK, QUICK_MARKS, {PYTHON_ONLY: "1"}),
     "ci-chart": Group("helm", CI_MARKS),
     "ci-clients": Group("clients", CI_MARKS),
-    "ci-engines": Group(QUICK, CI_MARKS),
+    "ci-engines": Group(f"{QUICK} cluster", CI_MARKS),
     "ci-postgres-aws": replace(on("aws+metadata-postgres"), paths=SMOKE, is_serial=True),
     "ci-rqlite": replace(on("metadata-raft"), paths=SMOKE, is_serial=True),
     "ci-durability": Group("reliability", CI_MARKS),
