@@ -77,7 +77,7 @@ RUN release="golang.org/toolchain@v0.0.1-go${GO_VERSION}.linux-$(go env GOARCH)"
 ENV PATH=/opt/go/bin:$PATH GOTOOLCHAIN=local CGO_ENABLED=1 CGO_CFLAGS=-O2
 COPY rqlite/go.mod rqlite/go.sum ./
 RUN module=github.com/rqlite/rqlite/v8 \
- && go build -trimpath -gcflags=all=-dwarf=false -o /out/bin/rqlited \
+ && go build -gcflags=all=-dwarf=false -o /out/bin/rqlited \
       -ldflags="-s -w -X $module/cmd.Version=$(go list -m -f '{{.Version}}' $module)" $module/cmd/rqlited
 COPY rqlite/notices.sh ./
 RUN sh notices.sh /out/share/doc/rqlited

@@ -25,7 +25,7 @@ def test_layers_added_to_the_base_image_are_small(image: str, figure: Figure) ->
 
 def test_rqlited_adds_little(image: str, cluster_image: str, figure: Figure) -> None:
     without, with_it = (int(docker("inspect", "--format", "{{.Size}}", each)) for each in (image, cluster_image))
-    figure("size that the target `cluster` adds to the image", (with_it - without) / 1_000_000, "MB", at_most=36)
+    figure("size that the target `cluster` adds to the image", (with_it - without) / 1_000_000, "MB", at_most=38)
 
 
 def test_a_container_starts_and_stops_quickly(run: Run, figure: Figure) -> None:
