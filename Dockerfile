@@ -18,7 +18,7 @@ COPY . .
 RUN python -m pip --python /opt/bleepstore/bin/python install --no-deps --no-compile . \
  && rm -rf /opt/bleepstore/include
 # Remove unused files: botocore's models for all but a few AWS services, alternative async and event loop
-# implementations, build-only packages, symbols, C sources and tests.
+# implementations, build-only packages, symbols, C sources and tests. PyECLib's libraries do not load once stripped.
 RUN apt-get update -q && apt-get install -q -y --no-install-recommends binutils \
  && cd /opt/bleepstore/lib/python3*/site-packages \
  && find botocore/data -mindepth 1 -maxdepth 1 -type d ! -name s3 ! -name dynamodb ! -name kms ! -name sts ! -name sso ! -name sso-oidc ! -name signin -exec rm -rf {} + \
@@ -31,7 +31,7 @@ RUN apt-get update -q && apt-get install -q -y --no-install-recommends binutils 
  && find botocore/data -name 'examples-*' -delete \
  && find pyasn1_modules -name 'rfc*' ! -name 'rfc2251.py' ! -name 'rfc2459.py' ! -name 'rfc5208.py' -delete \
  && find . -name '*.pyi' -delete \
- && find . -name '*.so*' -exec strip --strip-unneeded {} + \
+ && find . -name '*.so*' ! -path './pyeclib*' -exec strip --strip-unneeded {} + \
  && /opt/bleepstore/bin/python -m compileall -q --invalidation-mode unchecked-hash . \
  && /opt/bleepstore/bin/python -c "import apsw, argon2, cryptography.hazmat.primitives.ciphers.aead, joserfc.jwt, lxml.etree, bleepstore.server.worker, bleepstore.storage.aws.backend, bleepstore.storage.gcp.backend, bleepstore.storage.azure.backend, boto3, requests, bleepstore.metadata.engines.postgres, bleepstore.metadata.engines.cosmos; boto3.client('kms', region_name='eu-west-1')" \
  && /opt/bleepstore/bin/python -c "from bleepstore.storage.erasure import code, codec; codec.encode(code.Code(2, 2), b'data')"
