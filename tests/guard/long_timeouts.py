@@ -40,6 +40,7 @@ TIMEOUTS = {
     "metadata.sqlite.connections": ("OPEN_WAIT_MS",),
     "metadata.sqlite.open_files": ("ENTER_MAX_S",),
     "metadata.engines.rqlite_client": ("REPLY_MAX_S", "CHECK_MAX_S", "NEARBY_MAX_S"),
+    "metadata.rqlite_admin": ("STATUS_MAX_S", "CHANGE_MAX_S"),
     "metadata.sqlite.store": ("CHECK_WAIT_MAX_S",),
     "metadata.threads": ("WAIT_MAX_S",),
     "observe.health": ("CHECK_MAX_S",),
