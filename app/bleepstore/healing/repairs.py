@@ -70,8 +70,10 @@ class Repairs:
 
         The conditions are those under which the sweep deletes nothing, such as metadata that was rolled back.
         """
-        if refs and self._guard.rejection(MAIN) is not None:
-            return None
+        return None if refs and self._guard.rejection(MAIN) is not None else self.unreferenced(refs)
+
+    def unreferenced(self, refs: Collection[BlobRef]) -> set[BlobRef]:
+        """Like `orphans`, for a caller that has other evidence and does not rely on the metadata alone."""
         ordered, found = list(refs), set[BlobRef]()
         for start in range(0, len(ordered), GARBAGE_SLICE_MAX):
             found.update(self.metadata.unreferenced(ordered[start : start + GARBAGE_SLICE_MAX]))

@@ -16,7 +16,7 @@ from bleepstore.healing.fenced_disks import FencedDisks
 from bleepstore.healing.repairs import BATCH_BLOBS_MAX, Repairs
 from bleepstore.healing.survey_state import Cursor, SurveyState
 from bleepstore.storage.erasure.disk import PAGE_MAX, Listed
-from bleepstore.storage.erasure.layout import SETS, Member
+from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
 
 BATCH_BYTES_MAX: Final = 1 << 30  # the size of one fragment of each blob, added up
 BATCH_LISTED_MAX: Final = 100_000
@@ -52,7 +52,7 @@ class Survey:
         rest, self._rest = self._rest, None
         page = rest[2] if rest is not None and rest[:2] == (state.round, state.cursor) else None
         differences, cursor, page = self._next_batch(disks, state.cursor, page)
-        needed = self._needed(disks, differences, now)
+        needed = self._needed(disks, state.layouts, differences, now)
         files = {ref: [(member, each.code) for member, each in differences[ref]] for ref in needed}
         self._repairs.heal_or_queue(disks, files)
         absent |= {each.id for each in disks.absent}
@@ -82,20 +82,34 @@ class Survey:
             cursor, listed, page = page.end, listed + page.listed, None
         return differences, cursor, None
 
-    def _needed(self, disks: FencedDisks, differences: Mapping[BlobRef, Entries], now: Moment) -> list[BlobRef]:
-        """Leave out the remains of deleted blobs, which the sweep removes.
+    def _needed(
+        self, disks: FencedDisks, layouts: Sequence[Layout], differences: Mapping[BlobRef, Entries], now: Moment
+    ) -> list[BlobRef]:
+        """Leave out the remnants of deleted blobs, which the sweep removes. Healing would turn them into orphans.
 
         An unreferenced blob is still healed if it is young, because its publish may be on its way. It is also healed if
         a draining disk has a fragment of it, because only the sweep may decide to give up an orphan.
         """
         young_ms, leaving = now.before(self._orphan_grace_s), disks.layout.draining
-        old = [
+        candidates = [
             ref
             for ref, entries in differences.items()
             if all(each.modified_ms < young_ms and member not in leaving for member, each in entries)
+            and _looks_deleted(disks, layouts, ref, entries)
         ]
-        orphans = self._repairs.orphans(old) or set()
-        return [ref for ref in differences if ref not in orphans]
+        # The sweep's guard is not asked, because it refuses for many minutes after a node has returned.
+        remnants = self._repairs.unreferenced(candidates)
+        return [ref for ref in differences if ref not in remnants]
+
+
+def _looks_deleted(disks: FencedDisks, layouts: Sequence[Layout], ref: BlobRef, entries: Entries) -> bool:
+    """Return whether a blob has no fragment to spare, and is missing from a disk that stores it in all `layouts`.
+
+    A disk that has only just joined the set is no evidence of a deletion.
+    """
+    holders = {member for member, _ in entries}
+    lacking = {*disks.ready}.intersection(*(each.disks_of(set_of(ref)) for each in layouts)) - holders
+    return bool(lacking) and len(holders) <= min(each.code for _, each in entries).data
 
 
 def _compare(disks: FencedDisks, cursor: Cursor) -> _Page:
@@ -115,11 +129,8 @@ def _compare(disks: FencedDisks, cursor: Cursor) -> _Page:
 
 
 def is_full(page: Sequence[Listed]) -> bool:
-    """Return whether more blobs may follow a result of `Disk.fragments`.
-
-    A full page has fewer than PAGE_MAX entries if blobs were deleted while it was listed.
-    """
-    return len(page) > PAGE_MAX // 2
+    """Return whether more blobs may follow a result of `Disk.fragments`."""
+    return len(page) >= PAGE_MAX
 
 
 def _differences(

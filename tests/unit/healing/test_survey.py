@@ -69,14 +69,17 @@ def test_the_survey_resumes_at_its_cursor_in_another_process(new_rig, monkeypatc
 
 
 @pytest.mark.ci
-def test_old_orphans_are_healed_only_if_they_are_on_a_draining_disk(new_rig) -> None:
-    rig = new_rig(1, 1, 3)
-    rig.arrange(0, 1)
+def test_a_remnant_is_healed_only_if_it_is_on_a_draining_disk(new_rig) -> None:
+    rig = new_rig(1, 2, 4)
+    rig.arrange(0, 1, 2)
+    healer = Process(rig)
+    healer.finish(healer.survey)
     draining, remnant = rig.put(is_published=False), rig.put(is_published=False)
-    rig.lose(1, remnant)
+    for number, ref in ((0, draining), (1, draining), (1, remnant), (2, remnant)):
+        rig.lose(number, ref)
     rig.world.later(2 * rig.world.store.limits.orphan_grace_s)
-    rig.arrange(0, 2)
-    Process(rig).finish()
+    rig.arrange(0, 1, 3)
+    healer.finish()
     assert rig.is_in_place(draining)
     assert len(rig.codes(remnant)) == 1
 
