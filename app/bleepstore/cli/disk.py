@@ -19,7 +19,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing import disk_changes
 from bleepstore.healing.lost import LOST_MAX
-from bleepstore.healing.status import DiskStatus, PoolStatus, pool_status
+from bleepstore.healing.status import AWAITED_ADVICE, DiskStatus, PoolStatus, pool_status
 from bleepstore.storage.erasure.layout import SETS, Member
 from bleepstore.storage.erasure.pool import Pool
 
@@ -107,6 +107,8 @@ def summary(found: PoolStatus) -> Iterator[str]:
     if found.survey is not None and found.survey_sets_left:
         caveat = "" if found.survey.is_known else " Until it has finished, no redundancy is assumed."
         yield f"The survey has compared {SETS - found.survey_sets_left} of {SETS} sets.{caveat}"
+    if found.awaited:
+        yield AWAITED_ADVICE
     if found.waiting:
         yield f"Waiting for healing: {_count(found.waiting, 'blob')}."
     if found.lost:

@@ -76,7 +76,9 @@ class DiskWatch:
         if status.waiting or any(each.state is None and each.member.id not in state.absent for each in status.disks):
             return
         gone = [
-            each for each in leaving if each.id in state.absent or self._is_unneeded(disks, each, status.lost or ())
+            each
+            for each in {*leaving} - {*status.awaited}
+            if each.id in state.absent or self._is_unneeded(disks, each, status.lost or ())
         ]
         if gone:
             changed = layout_changes.change(

@@ -22,6 +22,10 @@ from bleepstore.storage.erasure.pool import Pool
 
 Condition = Literal["up", "missing", "full", "draining", "rebuilding"]
 CONDITIONS: Final[tuple[Condition, ...]] = ("up", "missing", "full", "draining", "rebuilding")
+AWAITED_ADVICE: Final = (
+    "Missing disks may hold the only copies of blobs that were written while other disks were away. Bring them back. "
+    "If they are gone for good, run `bleepstore disk remove --force ID` for each."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +75,15 @@ class PoolStatus:
     def survey_sets_left(self) -> int | None:
         """How many of the 256 sets the survey still has to compare."""
         return None if self.survey is None else self.survey.cursor.sets_left
+
+    @property
+    def awaited(self) -> list[Member]:
+        """The missing, draining disks, if they may hold every copy of a blob and stay until the operator decides.
+
+        A write needs only two failure domains, and only their disks record that the blob needs healing.
+        """
+        missing = [each.member for each in self.disks if each.condition == "draining" and each.state is None]
+        return missing if len(set(map(self.layout.domain, missing))) > 1 else []
 
     @property
     def is_healthy(self) -> bool:

@@ -186,6 +186,25 @@ def test_missing_disks_that_may_have_the_only_copies_stay_until_they_return_or_a
 
 
 @pytest.mark.ci
+def test_two_missing_disks_stay_because_a_write_may_have_reached_only_them(new_rig) -> None:
+    rig = new_rig(1, 2, 5)
+    rig.arrange(0, 1, 2)
+    healer = Process(rig)
+    healer.finish(healer.survey)
+    rig.unplug(2)
+    ref = rig.put()
+    rig.plug(2)
+    rig.unplug(0)
+    rig.unplug(1)
+    rig.arrange(3, 4, 2)
+    healer.finish()
+    assert (len(rig.status().awaited), rig.status().is_healthy) == (2, False)
+    rig.plug(0)
+    healer.finish()
+    assert (rig.is_in_place(ref), rig.conditions()) == (True, ["up"] * 3)
+
+
+@pytest.mark.ci
 def test_abandoning_the_last_missing_disks_lets_the_pool_become_healthy(new_rig) -> None:
     rig = new_rig(1, 1, 4)
     rig.arrange(0, 1)
