@@ -322,7 +322,6 @@ class Pool:
 
     def _inspect(self, wait_max_s: float, *, is_strict: bool = False) -> None:
         """Look at all directories. Raises: PoolRefused for a mistake, if `is_strict` or no layout is in use yet."""
-        self._refreshed_s = self._monotonic()
         watched = len(self._mounts)
         run_all(self._looks(), wait_max_s)
         self._settle(is_strict=is_strict)
