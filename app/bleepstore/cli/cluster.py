@@ -57,8 +57,8 @@ def _status(config: Config, options: Namespace) -> int:
     while True:
         is_last = time.monotonic() >= until_s
         try:
-            with _metadata(config) as metadata:
-                status = cluster_status(config, metadata)
+            with _metadata(config) as metadata, closing(Pool.from_config(config)) as pool:
+                status = cluster_status(config, pool, metadata)
         except Refusal as refusal:  # the cluster may still be forming
             if is_last:
                 raise

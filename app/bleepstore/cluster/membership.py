@@ -16,7 +16,7 @@ from bleepstore.cluster.nodes import NodeReport, Nodes
 from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.status import current_nodes
 from bleepstore.healing import layout_changes, survey_state
-from bleepstore.healing.status import PoolStatus, pool_status
+from bleepstore.healing.status import AWAITED_ADVICE, PoolStatus, pool_status
 from bleepstore.healing.survey_state import SurveyState
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.metadata.rqlite_admin import RqliteAdmin
@@ -179,6 +179,7 @@ class Membership:
                 for disk in status.disks
                 if disk.condition in ("missing", "full")
             )
+            hindrances += f". {AWAITED_ADVICE}" if status.awaited else ""
             self._report(f"moving blobs: {status.survey_sets_left} sets left, {status.waiting} blobs wait{hindrances}")
             time.sleep(POLL_S)
 

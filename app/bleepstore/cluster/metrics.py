@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cache
 from typing import TYPE_CHECKING
 
 from bleepstore.observe.metrics.store_collector import Samples, collect_or_skip, gauge
+from bleepstore.storage.erasure.pool import Pool
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
@@ -18,15 +20,16 @@ class ClusterCollector:
 
     def __init__(self, config: Config) -> None:
         self._config = config
+        self._pool = cache(lambda: Pool.from_config(config))  # built after the fork
 
     def collect(self) -> Iterator[Metric]:
         yield from collect_or_skip("cluster", self._read)
 
     def _read(self) -> list[Metric]:
         from bleepstore.cluster.hello import SERVING  # a worker that is never scraped does not need these modules
-        from bleepstore.cluster.status import nodes_of
+        from bleepstore.cluster.status import current_nodes
 
-        nodes = nodes_of(self._config)
+        nodes = current_nodes(self._config, self._pool())
         reports = {(each.node.id,): each for each in nodes.reports}
         up = sum(each.state == SERVING for each in nodes.reports)
         states: Samples = {("up",): up, ("down",): len(reports) - up}

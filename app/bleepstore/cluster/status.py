@@ -103,14 +103,16 @@ class ClusterStatus:
             yield "Some blobs would not survive the loss of a node."
 
 
-def cluster_status(config: Config, metadata: MetadataStore) -> ClusterStatus:
-    """Ask all nodes and disks. This blocks, and changes nothing. Raises: Refusal, ServiceUnavailable."""
-    with closing(Pool.from_config(config)) as pool:
-        nodes = current_nodes(config, pool)
-        if nodes.has_quorum:
-            with suppress(MetadataUnavailable):
-                return ClusterStatus(nodes, pool_status(pool, metadata))
-        return ClusterStatus(nodes, pool_status(pool, None))
+def cluster_status(config: Config, pool: Pool, metadata: MetadataStore) -> ClusterStatus:
+    """Ask all nodes and disks. This blocks, and changes nothing. Raises: Refusal, ServiceUnavailable.
+
+    A caller that asks regularly must keep its `pool`. Each new one waits for a hung disk, and loses a thread to it.
+    """
+    nodes = current_nodes(config, pool)
+    if nodes.has_quorum:
+        with suppress(MetadataUnavailable):
+            return ClusterStatus(nodes, pool_status(pool, metadata))
+    return ClusterStatus(nodes, pool_status(pool, None))
 
 
 def nodes_of(config: Config) -> Nodes:

@@ -5,10 +5,12 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Mapping
+from functools import cache
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore import runtime
 from bleepstore.observe.singleflight import SingleFlight
+from bleepstore.storage.erasure.pool import Pool
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -25,6 +27,7 @@ class StatusReader:
 
     def __init__(self, config: Config, metadata: MetadataStore) -> None:
         self._config = config
+        self._pool = cache(lambda: Pool.from_config(config))  # built after the fork
         self._metadata = metadata
         self._thread = runtime.Threads(1)
         self._shared: SingleFlight[Mapping[str, Any]] = SingleFlight()
@@ -40,4 +43,4 @@ class StatusReader:
     def _read(self) -> Mapping[str, Any]:
         from bleepstore.cluster.status import cluster_status  # most workers are never asked
 
-        return cluster_status(self._config, self._metadata).to_json()
+        return cluster_status(self._config, self._pool(), self._metadata).to_json()
