@@ -92,8 +92,9 @@ class LocalDisk(Disk):
     def state(self) -> DiskState:
         if (waiting_s := self.waiting_s()) > HUNG_S:
             raise DiskUnavailable(f"A disk has not answered for {waiting_s:.0f} s.")
-        with self._files.errors():
+        with self._files.call():
             status = os.statvfs(self.path)
+        with self._files.errors():
             pending = sum(1 for _ in itertools.islice(self._all_pending(), PENDING_COUNT_MAX))
             size_bytes, free_bytes = status.f_blocks * status.f_frsize, status.f_bavail * status.f_frsize
             return DiskState(size_bytes, free_bytes, self.is_writable(), self._layout_version(), pending)

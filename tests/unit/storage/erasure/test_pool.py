@@ -170,6 +170,20 @@ def test_a_disk_stays_down_while_a_write_is_stuck(disks: Disks, monkeypatch: pyt
     assert (was_up, pool.is_up(member)) == (False, True)
 
 
+def test_a_disk_that_hangs_in_statvfs_is_not_asked_again(disks: Disks, monkeypatch: pytest.MonkeyPatch) -> None:
+    disk, statvfs = disks.disk(0), os.statvfs
+
+    def hang(path: str) -> os.statvfs_result:
+        monkeypatch.undo()
+        disks.now_s += 2 * HUNG_S
+        with pytest.raises(DiskUnavailable, match="has not answered"):
+            disk.state()
+        return statvfs(path)
+
+    monkeypatch.setattr(os, "statvfs", hang)
+    disk.state()
+
+
 def test_an_added_disk_is_found_at_its_recorded_path_but_not_by_a_copy_of_the_pool(disks: Disks) -> None:
     running, layout = disks.another_pool(), disks.pool.layout
     running.open()
