@@ -97,7 +97,7 @@ class Survey:
             if all(each.modified_ms < young_ms and member not in leaving for member, each in entries)
             and _looks_deleted(disks, layouts, ref, entries)
         ]
-        # The sweep's guard is not asked, because it refuses for many minutes after a node has returned.
+        # The sweep's guard is not asked, because it refuses for a while after a node has returned.
         remnants = self._repairs.unreferenced(candidates)
         return [ref for ref in differences if ref not in remnants]
 

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.ci
 
 
 class JustStarted:
-    """The delete gate in the first minutes after any node has started."""
+    """The delete gate in the first minute after any node has started."""
 
     def rejection(self, backend: str) -> str:
         return "the server that previously used the storage location may still be running elsewhere"
@@ -43,6 +43,7 @@ def test_blobs_whose_rows_were_lost_survive_the_replacement_of_a_disk(new_rig) -
     assert_suspended(store)
     rig.wipe(1)
     rig.replace_disk(1)
+    assert_suspended(store)  # each blob has only one copy, as a remnant has
     Process(rig).finish()
     assert_suspended(store)
     assert all(map(rig.is_in_place, refs))

@@ -102,7 +102,7 @@ class OrphanScanner:
                 "Nothing was deleted."
             )
         if self._census is not None:
-            remnants = {blob.ref for blob in self._batch if blob.is_remnant}.intersection(orphans)
+            remnants = {blob.ref for blob in self._batch if self._census.is_remnant(blob)}.intersection(orphans)
             self._census.add(len(self._batch) - len(remnants), [blob for blob in orphans if blob not in remnants])
             orphans = self._census.add_remnants(sorted(remnants))
         if orphans and not self._delete(orphans, now):

@@ -34,6 +34,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.storage.base import BlobInfo
 
 NOTE: Final = "orphans."  # the prefix of the system property's name; the backend's name follows
 DIGEST_CHARS: Final = 16
@@ -98,6 +99,13 @@ class Census:
         self._has_kept_remnants = False
         began_ms, keep_s = self._before.remnants_ms, store.limits.orphan_keep_s
         self._are_remnants_due = bool(began_ms and now.before(keep_s)) and began_ms <= now.steady_ms - keep_s * 1_000
+
+    def is_remnant(self, blob: BlobInfo) -> bool:
+        """Return whether an unreferenced blob may be treated as a remnant.
+
+        An orphan looks like one while a replaced disk is being filled, and must not escape a suspension that way.
+        """
+        return blob.is_remnant and not self._before.is_suspended and not self._before.has(blob.ref)
 
     def add_remnants(self, remnants: Sequence[BlobRef]) -> Sequence[BlobRef]:
         """Record the unreferenced remnants of one batch, and return those whose quarantine has ended."""
