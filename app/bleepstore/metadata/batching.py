@@ -16,7 +16,7 @@ R = TypeVar("R")
 
 BATCH_MAX: Final = 128
 LINGER_SHARE: Final = 0.25  # a batch waits for more calls for at most this share of the previous batch's duration
-LINGER_MAX_S: Final = 0.005
+LINGER_MAX_S: Final = 0.025  # limits the wait after a batch that stalled, such as during an election
 LINGER_STEP_S: Final = 0.0005
 
 

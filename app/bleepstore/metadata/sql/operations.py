@@ -1,6 +1,6 @@
 """The table `operations`, in which an SQL server remembers recent commits so that none is applied twice.
 
-    number         The position in the order of commits.
+    number         The position in the order of commits. It is the same on every node that has applied them all.
     op_id          The id of a write, or of a group of writes. A second attempt violates its UNIQUE constraint.
     found          The write's plan rows, as a JSON array of arrays.
     answer         The rows of the write's `result` as JSON, or the number of rows that it changed.
