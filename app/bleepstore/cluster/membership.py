@@ -89,7 +89,7 @@ class Membership:
         if _find(self._layout(), node_id) is None and self._remove_former_members():
             return
         require_quorum_without(nodes, _report_of(nodes, node_id).node)
-        _require_other_copies(pool_status(self._pool, self._metadata), node_id)
+        require_other_copies(pool_status(self._pool, self._metadata), node_id)
         layout_changes.change(
             self._metadata, self._pool, lambda layout: draining(layout, node_id, reduces_redundancy=reduces_redundancy)
         )
@@ -258,7 +258,8 @@ def require_quorum_without(nodes: Nodes, node: Node) -> None:
         )
 
 
-def _require_other_copies(status: PoolStatus, node_id: str) -> None:
+def require_other_copies(status: PoolStatus, node_id: str) -> None:
+    """Raise Refusal if blobs cannot be read, and the node has a silent disk that may hold them."""
     if status.has_unreadable and any(disk.member.node == node_id and disk.state is None for disk in status.disks):
         raise Refusal(
             f"{node_id} may hold the last copy of some blobs, and its disks do not answer. Start it, or bring back "

@@ -130,3 +130,10 @@ def test_a_replacement_keeps_the_old_disk_until_it_is_drained(count: int) -> Non
     assert membership.replaced(layout, THREE.nodes[1], new, disks) == layout
     with pytest.raises(Refusal, match="another command"):
         membership.replaced(layout, THREE.nodes[1], node("b", "d"), disks)
+
+
+def test_a_silent_node_that_may_hold_a_last_copy_cannot_leave() -> None:
+    status = healed(THREE, disks=(DiskStatus(disk("c"), "missing"),))
+    membership.require_other_copies(status, "c")
+    with pytest.raises(Refusal, match="last copy"):
+        membership.require_other_copies(replace(status, has_unreadable=True), "c")
