@@ -11,7 +11,7 @@ import argparse
 import sys
 import tempfile
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from loadtests.client import Outcome
@@ -25,6 +25,7 @@ from tests.support.waiting import wait_until
 
 BUCKET = "raft"
 SIZE_BYTES = 1_024
+REPEATED_KEYS = 50  # objects that each node serves in the row "GET, repeated"; the row "GET" has up to 2,000
 
 
 @dataclass(frozen=True)
@@ -68,6 +69,9 @@ def one_round(servers: Sequence[RunningServer], cluster: Cluster, connections: i
     for jobs in zip(*later, strict=True):
         if jobs[0].operation in ("GET", "DELETE"):
             run(Spread(servers, jobs), cluster, connections, duration_s)
+        if jobs[0].operation == "GET":
+            few = [replace(job, operation="GET, repeated", requests=job.requests[:REPEATED_KEYS]) for job in jobs]
+            run(Spread(servers, few), cluster, connections, duration_s)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
