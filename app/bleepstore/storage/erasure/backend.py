@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final, Self
@@ -15,7 +14,7 @@ from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.erasure import codec, marker
 from bleepstore.storage.erasure.calls import Batch, DiskCalls, successes
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
-from bleepstore.storage.erasure.disk import LAYOUT, READ_BLOCKS_MAX, Disk
+from bleepstore.storage.erasure.disk import LAYOUT, READ_BLOCKS_MAX, REFERENCE, Disk
 from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
 from bleepstore.storage.erasure.local_disk import LocalDisk
 from bleepstore.storage.erasure.pool import Pool
@@ -30,8 +29,6 @@ GARBAGE_GRACE_S: Final = 3_600  # a download holds no file open, so it has this 
 CHECK_EVERY_S: Final = 2.0
 CHECK_WAIT_MAX_S: Final = 0.7
 NAMED_MAX: Final = 8  # disks that a health report names
-
-_REFERENCE: Final = re.compile(r"[0-9a-f]{32}")
 
 
 class ErasureStorage(ObjectStorage):
@@ -190,6 +187,6 @@ def _describe(condition: str, members: Sequence[Member]) -> str:
 
 
 def _checked(ref: BlobRef) -> BlobRef:
-    if not _REFERENCE.fullmatch(ref):
+    if not REFERENCE.fullmatch(ref):
         raise BlobMissing("not a reference of this backend")
     return ref

@@ -6,6 +6,7 @@ once. Every method raises DiskUnavailable if the disk cannot be used.
 
 from __future__ import annotations
 
+import re
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from typing import Final, NamedTuple, NoReturn
@@ -18,6 +19,8 @@ READ_BLOCKS_MAX: Final = 16
 PAGE_MAX: Final = 10_000  # entries returned by one call of `fragments` or `pending`
 DOCUMENT_MAX_BYTES: Final = 1 << 16
 LAYOUT: Final = "layout"  # the name of the document that holds the layout
+REFERENCE: Final = re.compile(r"[0-9a-f]{32}")
+DOCUMENT_NAME: Final = re.compile(r"[a-z]{1,32}")
 
 
 class DiskUnavailable(ServiceUnavailable):
@@ -151,7 +154,7 @@ class Disk(ABC):
 
     @abstractmethod
     def read_document(self, name: str) -> bytes | None:
-        """Return a small document that the disk stores, or None. `name` has 1 to 32 lower-case letters."""
+        """Return a small document that the disk stores, or None. `name` must match DOCUMENT_NAME."""
 
     @abstractmethod
     def write_document(self, name: str, content: bytes) -> None:

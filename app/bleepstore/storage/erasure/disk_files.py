@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import errno
 import os
-import re
 import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -18,13 +17,11 @@ from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure import disk_directory
 from bleepstore.storage.erasure.code import COPY, Code
-from bleepstore.storage.erasure.disk import DiskUnavailable, PoolRefused
+from bleepstore.storage.erasure.disk import DOCUMENT_NAME, REFERENCE, DiskUnavailable, PoolRefused
 from bleepstore.storage.erasure.disk_directory import BLOBS, DOCUMENTS, FRAGMENTS, IDENTITY, PENDING
 from bleepstore.storage.local import files
 from bleepstore.storage.local.directories import LocalDirectories
 
-_REFERENCE: Final = re.compile(r"[0-9a-f]{32}")
-_DOCUMENT_NAME: Final = re.compile(r"[a-z]{1,32}")
 _FOLDERS: Final = {COPY: "copies"} | {
     Code(data, parity): f"{data}+{parity}" for data in range(2, DATA_MAX + 1) for parity in range(PARITY_MAX + 1)
 }
@@ -149,7 +146,7 @@ class DiskFiles(LocalDirectories):
         return f"{self.pending}/{_checked(ref)[:2]}/{ref}"
 
     def document_path(self, name: str) -> str:
-        if not _DOCUMENT_NAME.fullmatch(name):
+        if not DOCUMENT_NAME.fullmatch(name):
             raise ValueError(f"{name!r} is not the name of a document")
         return f"{self.root}/{DOCUMENTS}/{name}"
 
@@ -158,11 +155,11 @@ def references(directory: str, prefix: str) -> Iterator[BlobRef]:
     """Yield the names in a directory that are references of the set with the two digits `prefix`."""
     with suppress(FileNotFoundError, NotADirectoryError), os.scandir(directory) as entries:
         for entry in entries:
-            if entry.name[:2] == prefix and _REFERENCE.fullmatch(entry.name):
+            if entry.name[:2] == prefix and REFERENCE.fullmatch(entry.name):
                 yield BlobRef(entry.name)
 
 
 def _checked(ref: BlobRef) -> BlobRef:
-    if not _REFERENCE.fullmatch(ref):
+    if not REFERENCE.fullmatch(ref):
         raise ValueError(f"{ref!r} is not the reference of a blob")
     return ref

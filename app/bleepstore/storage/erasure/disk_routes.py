@@ -15,7 +15,14 @@ from typing import Final
 from bleepstore.config.cluster import DATA_MAX, PARITY_MAX
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import Code
-from bleepstore.storage.erasure.disk import READ_BLOCKS_MAX, Disk, DiskUnavailable, FragmentWriter
+from bleepstore.storage.erasure.disk import (
+    DOCUMENT_NAME,
+    READ_BLOCKS_MAX,
+    REFERENCE,
+    Disk,
+    DiskUnavailable,
+    FragmentWriter,
+)
 from bleepstore.storage.erasure.layout import SETS
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.erasure.remote_disk import DISK_ERRORS
@@ -25,9 +32,7 @@ from bleepstore.storage.peers.wire import Chunk, Fields
 CALLS_PER_DISK_MAX: Final = 512  # a disk that hangs must not occupy all of the server's connections
 
 _NUMBER_MAX: Final = 1 << 46  # larger than any blob, and small enough to become a file offset
-_REF: Final = re.compile(r"[0-9a-f]{32}")
 _CURSOR: Final = re.compile(r"[ -~]{0,64}")
-_NAME: Final = re.compile(r"[a-z]{1,32}")
 _DISK_ID: Final = re.compile(r"[!-~]{1,64}")
 
 _Response = tuple[Fields, Sequence[Chunk]]
@@ -147,12 +152,12 @@ def _pending(disk: Disk, fields: Fields, _data: memoryview) -> _Response:
 
 
 def _read_document(disk: Disk, fields: Fields, _data: memoryview) -> _Response:
-    content = disk.read_document(_text(fields, "name", _NAME))
+    content = disk.read_document(_text(fields, "name", DOCUMENT_NAME))
     return {"exists": content is not None}, [content or b""]
 
 
 def _write_document(disk: Disk, fields: Fields, data: memoryview) -> _Response:
-    disk.write_document(_text(fields, "name", _NAME), bytes(data))
+    disk.write_document(_text(fields, "name", DOCUMENT_NAME), bytes(data))
     return {}, ()
 
 
@@ -171,7 +176,7 @@ _OPERATIONS: Final = {
 
 
 def _ref(fields: Fields) -> BlobRef:
-    return BlobRef(_text(fields, "ref", _REF))
+    return BlobRef(_text(fields, "ref", REFERENCE))
 
 
 def _text(fields: Fields, name: str, pattern: re.Pattern[str]) -> str:

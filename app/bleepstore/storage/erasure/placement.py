@@ -67,16 +67,6 @@ def rebalanced(
     return result
 
 
-def replaced(layout: Layout, old: Member, new: Member) -> Layout:
-    """Return the next version of a layout, in which `new` has all positions of `old`. Raises: PoolRefused."""
-    if all(disk.id != old.id for disk in layout.disks):
-        raise PoolRefused(f"the disk {old.id} ({old.path}) is not in the pool")
-    if new.node != old.node:
-        raise PoolRefused(f"a disk of the node {old.node} can only be replaced by another disk of that node")
-    disks = tuple(new if disk.id == old.id else disk for disk in layout.disks)
-    return _validated(replace(layout, version=layout.version + 1, disks=disks))
-
-
 def survives_loss(layout: Layout, code: Code, positions: Mapping[Member, int]) -> bool:
     """Return whether a blob with these fragments can still be read after the loss of any one failure domain.
 

@@ -115,7 +115,8 @@ def test_disks_of_two_pools_are_refused_and_a_running_pool_keeps_its_own(disks: 
 def test_a_replaced_disk_that_comes_back_is_not_used(disks: Disks, has_layout: bool) -> None:
     old = disks.member(0)
     disks.unplug(0)
-    disks.pool.publish(placement.replaced(disks.pool.layout, old, disks.pool.prepare(old.path)))
+    members = (disks.pool.prepare(old.path), *disks.pool.layout.disks[1:])
+    disks.pool.publish(placement.rebalanced(disks.pool.layout, members, ()))
     returned = disks.path(0).with_suffix(".unplugged")
     if not has_layout:
         (returned / "documents/layout").unlink()

@@ -132,18 +132,9 @@ def test_impossible_layouts_are_refused_by_name() -> None:
         (lambda: placement.rebalanced(layout, (*disks, disks[0]), nodes), "2 disks have the id 0.0"),
         (lambda: placement.rebalanced(layout, disks, nodes[1:]), "not listed"),
         (lambda: placement.rebalanced(layout, long_paths, nodes), "shorter paths"),
-        (lambda: placement.replaced(layout, Member("x", "n0", "/x"), Member("y", "n0", "/y")), "not in the pool"),
-        (lambda: placement.replaced(layout, disks[0], Member("y", "n1", "/y")), "another disk of that node"),
-        (lambda: placement.replaced(layout, disks[0], disks[1]), "2 disks have the id 0.1"),
     ):
         with pytest.raises(PoolRefused, match=message):
             attempt()
-
-
-def test_a_replacement_takes_exactly_the_positions_of_the_old_disk() -> None:
-    before, new = first(Code(2, 1), [[1] * 4]), Member("new", "n0", "/new", 5)
-    after = placement.replaced(before, before.disks[1], new)
-    assert (after.version, after.sets, after.disks) == (2, before.sets, (before.disks[0], new, *before.disks[2:]))
 
 
 @pytest.mark.parametrize(
