@@ -17,7 +17,7 @@ from bleepstore.cluster import hello
 from bleepstore.cluster.state import Refusal
 from tests import ROOT
 from tests.server.clocked import Clock
-from tests.support.cluster import Cluster, RunningNode, have_ended
+from tests.support.cluster import Cluster, RunningNode
 from tests.support.disks import mount_tmpfs, unmount
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
@@ -273,8 +273,7 @@ def test_a_voter_that_has_skipped_commits(formed: Cluster, is_in_snapshot: bool)
     wait_until(lambda: has("after"), "the next commit")
     assert not has("skipped")
     if is_in_snapshot:
-        os.kill(rqlited, signal.SIGTERM)
-        wait_until(lambda: have_ended([rqlited]), "rqlited to take a snapshot and exit")
+        victim.take_raft_snapshot()
     os.kill(victim.pid, signal.SIGCONT)
 
     wait_until(lambda: "rqlited.killed" in victim.log(), "the supervisor to notice")

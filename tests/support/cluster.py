@@ -165,6 +165,10 @@ class RunningNode(RunningServer):
         with self._rqlite() as api:
             return int(json.loads(api._request("GET", "/status"))["store"]["fsm_index"])
 
+    def take_raft_snapshot(self) -> None:
+        with self._rqlite() as api:
+            api._request("POST", "/snapshot")
+
     def query(self, sql: str) -> list[Any]:
         """Return rows from this node's own database, or none if its rqlited does not respond."""
         with suppress(OSError), self._rqlite() as api:

@@ -31,7 +31,7 @@ MAJOR: Final = 8
 MINOR_MIN: Final = 43
 TESTED: Final = "8.43.4"
 VERSION_MAX_S: Final = 30.0
-STOP_MAX_S: Final = 10.0  # to hand over the leadership and take a snapshot
+STOP_MAX_S: Final = 10.0  # to hand over the leadership
 SILENCE_MAX_S: Final = 60.0  # a process that does not respond for this long is restarted
 REPEAT_AFTER_S: Final = 60.0  # for log lines that differ only in their numbers
 FREE_MIN_BYTES: Final = 32 << 20  # with less, rqlited is stopped before it skips commits; it starts with twice this
@@ -154,8 +154,8 @@ class Rqlited:
     def guard(self, others: Sequence[Operation]) -> None:
         """Kill the process if it has skipped commits, or is about to. Raises: Waiting if it was killed; OSError.
 
-        `others` are the latest operations of the other voters. A graceful stop would put the gap in a snapshot. After a
-        kill, rqlited rebuilds its database from the last snapshot and the log.
+        `others` are the latest operations of the other voters. At its next start, rqlited rebuilds its database from
+        the last snapshot and the log. That closes the gap, unless a snapshot was taken in the meantime.
         """
         if self._free_bytes() < FREE_MIN_BYTES:
             reason = f"the disk of {self.directory} is full"
