@@ -129,3 +129,16 @@ def test_other_ports_are_refused(machine: Machine) -> None:
     machine.kill9()
     port, machine.address = machine.address.partition(":")[2], f"127.0.0.1:{free_range(7)}"
     assert f"Set cluster.bind_addr to :{port}" in machine.refusal()
+
+
+def test_a_backup_is_restored_while_the_server_is_paused(machine: Machine, tmp_path: Path) -> None:
+    done = machine.run("backup", str(tmp_path / "backup"))
+    assert done.returncode == 0, done.stderr
+    machine.wipe()
+    for disk in machine.disks:
+        shutil.rmtree(disk)
+    assert machine.run("restore", str(tmp_path / "backup")).returncode == 1  # the server runs the voters
+    done = machine.start().run("restore", str(tmp_path / "backup"))
+    assert done.returncode == 0, done.stderr
+    machine.wait_until_ready()
+    machine.assert_intact()

@@ -43,8 +43,8 @@ class Machine:
         self._silent: list[VoterDisk] = []
         self._roster: Roster | None = None
         self._config = config
-        self._look()
-        if self._roster is None and os.path.exists(path := config.metadata.sqlite.path):
+        roster = self._look()
+        if roster is None and os.path.exists(path := config.metadata.sqlite.path):
             raise Refusal(
                 f"{path} holds metadata, but with these settings the metadata belongs on the disks. To keep using the "
                 "file, set metadata.engine to sqlite. To start without it, move it away"
@@ -53,10 +53,10 @@ class Machine:
         self._config = config = connection.on_loopback(config, creates_secret=True)
         self._addresses = connection.seat_addresses(config)
         self._port = host_and_port(config.cluster.bind_addr)[1]
-        if self._roster is not None and self._roster.port != self._port:
+        if roster is not None and roster.port != self._port:
             raise Refusal(
-                f"the voters on these disks know each other by the ports from {self._roster.port}, which cannot be "
-                f"changed. Set cluster.bind_addr to :{self._roster.port}"
+                f"the voters on these disks know each other by the ports from {roster.port}, which cannot be "
+                f"changed. Set cluster.bind_addr to :{roster.port}"
             )
         self._processes: dict[str, rqlited.Rqlited] = {}  # by Raft id
         self._has_counted_start = False
@@ -65,8 +65,7 @@ class Machine:
 
     def step(self) -> None:
         """Look at the disks, and run or replace the voters. Return if the S3 server may start. Raises: Waiting."""
-        self._look()
-        roster = self._roster
+        roster = self._look()
         if roster is None or (not roster.is_formed and len(self._homes(roster)) < VOTERS):
             roster = self._first_roster()
         homes = self._homes(roster)
@@ -90,8 +89,8 @@ class Machine:
             process.stop()
         self.server.stop()
 
-    def _look(self) -> None:
-        """Read every disk, and bring the roster to the pool's disks that lack it."""
+    def _look(self) -> Roster | None:
+        """Read every disk, bring the roster to the pool's disks that lack it, and return the newest roster."""
         layout = self._pool.known_layout()
         mounted = {each.id: each.path for each in self._pool.local_disks()}
         for path in (*self._pool.paths, *mounted.values()):
@@ -111,6 +110,7 @@ class Machine:
                 raise disk.refusal
             if disk.roster and layout and disk.roster.pool == layout.pool:
                 self._roster = max(self._roster or disk.roster, disk.roster, key=lambda each: each.version)
+        return self._roster
 
     def _homes(self, roster: Roster) -> dict[int, VoterDisk]:
         """Return the disk of each seat whose voter is usable."""

@@ -91,11 +91,11 @@ class Supervisor:
         thread.start()
         while self._exit_status is None or self._is_started:
             self._adjust()
-            ready = select.select([self._wake_read, self._channel], [], [], TURN_S)[0]
+            ready = select.select([self._wake_read, self._channel.fileno()], [], [], TURN_S)[0]
             if self._wake_read in ready:
                 for received in os.read(self._wake_read, 256).replace(b"\0", b""):
                     self._handle_signal(signal.Signals(received))
-            if self._channel in ready and not self._handle_message():
+            if self._channel.fileno() in ready and not self._handle_message():
                 _log.error("node.failed", extra={"reason": "the process that starts Gunicorn was killed"})
                 self._exit_status = 1
                 break
