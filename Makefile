@@ -123,7 +123,7 @@ version: ## Copy the version in app/bleepstore/version.py into the chart, the sc
 	@number=$$(sed -n 's/^__version__ = "\([0-9]*\.[0-9]*\.[0-9]*\)"$$/\1/p' app/bleepstore/version.py); \
 	if [ -z "$$number" ]; then echo "The version in app/bleepstore/version.py must have the form 1.2.3." >&2; exit 1; fi; \
 	sed -E -i 's/((version|appVersion): "?|bleepstore[-:])[0-9]+\.[0-9]+\.[0-9]+/\1'"$$number/g" \
-		helm/bleepstore/Chart.yaml helm/bleepstore/README.md docs/install.md schemas/*.openapi.yaml
+		helm/bleepstore/Chart.yaml helm/bleepstore/README.md docs/install.md docs/kubernetes.md schemas/*.openapi.yaml
 
 .PHONY: lock
 lock: ## Upgrade the dependencies and regenerate the lock files

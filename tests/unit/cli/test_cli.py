@@ -158,7 +158,7 @@ def test_check_names_engines_that_do_not_exist(capsys: pytest.CaptureFixture[str
     )
     assert main(["config", "check", "--metadata.engine", "memory", "--storage.backend", "s4"]) == 2
     assert (
-        "storage.backend: s4 does not exist; choose one of aws, azure, gcp, local, memory, sqlite"
+        "storage.backend: s4 does not exist; choose one of aws, azure, erasure, gcp, local, memory, sqlite"
         in capsys.readouterr().err
     )
 
