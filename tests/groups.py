@@ -111,7 +111,7 @@ OTHERS = {
     "quick": Group(QUICK, QUICK_MARKS, {PYTHON_ONLY: "1"}),
     "ci-chart": Group("helm", CI_MARKS),
     "ci-clients": Group("clients", CI_MARKS),
-    "ci-engines": Group(f"{QUICK} cluster", CI_MARKS),
+    "ci-engines": Group(QUICK, CI_MARKS),
     "ci-postgres-aws": replace(on("aws+metadata-postgres"), paths=SMOKE, is_serial=True),
     "ci-rqlite": replace(on("metadata-raft"), paths=SMOKE, is_serial=True),
     "ci-durability": Group("reliability", CI_MARKS),
