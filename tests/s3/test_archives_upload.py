@@ -154,8 +154,9 @@ def test_spooled_archive_is_removed_after_unpacking_or_rejection(crowd: Crowd, s
 
 
 def blobs(crowd: Crowd) -> set[Path]:
-    """Return the files in the data directory, except those of the database."""
-    return {path for path in paths_below(crowd.server.data_dir) if path.is_file() and "metadata" not in path.name}
+    """Return the files in the data directory, except those of the database and a node's notes for its healer."""
+    files = {path for path in paths_below(crowd.server.data_dir) if path.is_file() and "metadata" not in path.name}
+    return {path for path in files if {"raft", "pending"}.isdisjoint(path.relative_to(crowd.server.data_dir).parts)}
 
 
 def test_digests_are_verified_before_anything_is_stored(crowd: Crowd, bucket: str) -> None:
