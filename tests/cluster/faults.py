@@ -14,12 +14,13 @@ from typing import Any
 from bleepstore.cluster import hello
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.namespaces import NetworkedCluster, NetworkedNode
-from tests.support.waiting import PATIENCE_S, attempts
+from tests.support.waiting import PATIENCE_S, let_pass
 
 Victims = Iterator[list[RunningNode]]
 Fault = Callable[[Any], AbstractContextManager[list[RunningNode]]]
 
 FLIPPED_SHARE = 0.25
+COMMAND_ATTEMPTS = 30
 
 
 @contextmanager
@@ -126,14 +127,18 @@ def heal(cluster: Cluster) -> None:
 
 
 def operate(node: RunningNode, *arguments: str, done: str | None = None) -> str:
-    """Run a command until it succeeds or says `done`, because an election may interrupt it. Return its output."""
-    for _ in attempts(pause_s=0.5):
+    """Run a command until it succeeds or says `done`, and return its output.
+
+    An election may interrupt any command, and `scrub` fails if a client has just added a blob that needs healing.
+    """
+    for _ in range(COMMAND_ATTEMPTS):
         result = node.run(*arguments)
         output = result.stdout + result.stderr
         if result.returncode == 0 or (done is not None and done in output):
             return output
         if result.returncode != 1 or "Traceback" in output:
             break
+        let_pass(1)
     raise AssertionError(f"`{' '.join(arguments)}` ended with {result.returncode}: {output}")
 
 

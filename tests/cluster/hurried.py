@@ -1,7 +1,7 @@
 """A node whose background work takes seconds instead of minutes. It has the `bleepstore` command line.
 
-After any node has started, a real cluster deletes nothing for a quarter of an hour, and a dead node keeps its leases
-for a minute. The sweep would then never meet the faults of a test. This node also logs each blob that it deletes.
+After any node has started, a real cluster deletes nothing for a minute, and a dead node keeps its leases for as long.
+The sweep would then never meet the faults of a test. This node also logs each blob that it deletes.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from tests.support.waiting import NEVER_S
 DELETED, STALLED = "test.blob_deleted", "test.commit_stalled"
 STALLED_BUCKET = "TEST_STALLED_BUCKET"  # a variable; uploads to that bucket stop for ever just before their commits
 LEASE_EVERY_S, LEASE_TTL_MS = 1.0, 4_000
-ORPHANS_EVERY_S = 10.0
+ORPHANS_EVERY_S = 20.0
 
 
 def hurry() -> None:
@@ -24,7 +24,7 @@ def hurry() -> None:
 
     for module in (background, monitor):  # before other modules import these names
         patch(module, LEASE_EVERY_S=LEASE_EVERY_S, LEASE_TTL_MS=LEASE_TTL_MS)
-    patch(monitor, HEARTBEAT_REMOTE_S=LEASE_EVERY_S)
+    patch(monitor, HEARTBEAT_S=LEASE_EVERY_S)
     patch(background.Background, lease_every_s=LEASE_EVERY_S)
 
     from bleepstore.core.gc.sweep import Sweeper
