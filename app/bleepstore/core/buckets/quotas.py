@@ -7,6 +7,7 @@ from bleepstore.domain import quotas
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.quotas import LIMIT_MAX, NO_LIMITS, Limits, Quota
+from bleepstore.domain.types import Bucket
 
 
 def bucket_quota(store: Store, bucket: str) -> Quota:
@@ -41,7 +42,7 @@ def set_user_quota(store: Store, user: str, max_bytes: int | None, max_objects: 
     store.metadata.limit_user(_user_id(store, user), _limits(max_bytes, max_objects))
 
 
-def require_room(store: Store, bucket: str, key: str, user_id: str | None, size_bytes: int) -> None:
+def require_room(store: Store, bucket: Bucket, key: str, user_id: str | None, size_bytes: int) -> None:
     """Raise QuotaExceeded if an object of this size would exceed the bucket's or the user's quota.
 
     This is only an early check, which avoids receiving a body that would be rejected. The metadata engine enforces the
@@ -52,16 +53,15 @@ def require_room(store: Store, bucket: str, key: str, user_id: str | None, size_
     Raises: QuotaExceeded, NoSuchBucket.
     """
     metadata = store.metadata
-    found = metadata.bucket(bucket)
-    has_limit = quotas.limits_of(found).max_bytes is not None
-    checked: dict[str | None, Quota] = {None: metadata.bucket_quota(found)} if has_limit else {}
+    has_limit = quotas.limits_of(bucket).max_bytes is not None
+    checked: dict[str | None, Quota] = {None: metadata.bucket_quota(bucket)} if has_limit else {}
     if user_id is not None and metadata.has_quotas:
         checked[user_id] = metadata.user_quota(user_id)
     for whose, quota in checked.items():
         limits, used = Limits(quota.max_bytes), (quota.size_bytes, quota.objects)
         if quotas.admits(limits, used, (size_bytes, 0)):
             continue
-        replaced = metadata.look_up(bucket, key).version
+        replaced = metadata.look_up(bucket.name, key).version
         if not quotas.admits(limits, used, (size_bytes - (0 if replaced is None else replaced.size_bytes), 0)):
             raise quotas.error_for(whose)
 

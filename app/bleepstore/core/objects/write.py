@@ -21,6 +21,7 @@ from bleepstore.domain.payload import Payload
 from bleepstore.domain.quotas import counted
 from bleepstore.domain.types import (
     Attributes,
+    Bucket,
     Checksum,
     Condition,
     Content,
@@ -59,16 +60,20 @@ class Stored(NamedTuple):
     checksum: Checksum | None
 
 
-def put_object(store: Store, new: NewObject, payload: Payload, condition: Condition | None) -> Stored:
+def put_object(
+    store: Store, new: NewObject, payload: Payload, condition: Condition | None, bucket: Bucket | None = None
+) -> Stored:
     """Store an object: receive its body, make the body durable, and then make the object visible.
 
-    The object becomes visible in a single metadata commit (invariants I2 and I3 in app/DESIGN.md).
+    The object becomes visible in a single metadata commit (invariants I2 and I3 in app/DESIGN.md). A caller that has
+    just read the `bucket` passes it, which saves a round trip to a remote database.
 
     Raises: any error of `ingest.receive_body` or `MetadataStore.publish`.
     """
     limits = store.limits
     if payload.size_bytes is not None and payload.size_bytes >= QUOTA_PRECHECK_MIN_BYTES:
-        require_room(store, new.bucket, new.key, counted(new.writer, new.owner_id), payload.size_bytes)
+        bucket = bucket or store.metadata.bucket(new.bucket)
+        require_room(store, bucket, new.key, counted(new.writer, new.owner_id), payload.size_bytes)
     received = ingest.receive_body(
         store,
         store.storage_for(new.bucket, new.attributes.storage_class),

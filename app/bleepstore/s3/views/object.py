@@ -66,7 +66,7 @@ def put_object(request: S3Request) -> S3Response:
         return appending.append_object(request)
     new = new_object(request)
     condition = write_condition(request)
-    stored = objects.put_object(request.store, new, request.payload, condition)
+    stored = objects.put_object(request.store, new, request.payload, condition, request.bucket)
     request.object_bytes = stored.size_bytes
     headers = [
         ("ETag", f'"{stored.etag}"'),
