@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from loadtests import conditions, peers, wrk
-from loadtests.cases import Case
+from loadtests.cases import MIB, Case
 from loadtests.interrupts import end_in_order
 from loadtests.measure import Answers, Job
 from loadtests.peers import PeerFailed, Server
@@ -31,8 +31,8 @@ from tests.support.process_tree import cpu_s, own_bytes, pss_bytes
 from tests.support.servers import ServerDied
 
 NODES = 3
-WARM_UP_S = 1
 IDLE_TARGET_MB = 120
+HOT_OBJECTS = 100  # so few that a node reads each of them many times in the second for which it caches them
 
 
 class Row(NamedTuple):
@@ -42,6 +42,7 @@ class Row(NamedTuple):
     case: Case
     target: float
     consistency: str = "linearizable"
+    objects_max: int | None = None
 
 
 ROWS = (
@@ -49,8 +50,8 @@ ROWS = (
     Row("PUT 1 KiB", Case("PUT", "1KiB", 96), 1.8),
     Row("GET 1 KiB, linearizable", Case("GET", "1KiB", 16), 0.3),
     Row("GET 1 KiB, linearizable", Case("GET", "1KiB", 96), 0.6),
-    Row("GET 1 KiB, repeated, `bounded`", Case("GET", "1KiB", 16), 2.0, "bounded"),
-    Row("GET 1 KiB, repeated, `bounded`", Case("GET", "1KiB", 96), 2.0, "bounded"),
+    Row("GET 1 KiB, repeated, `bounded`", Case("GET", "1KiB", 16), 2.0, "bounded", HOT_OBJECTS),
+    Row("GET 1 KiB, repeated, `bounded`", Case("GET", "1KiB", 96), 2.0, "bounded", HOT_OBJECTS),
     Row("PUT 1 MiB", Case("PUT", "1MiB", 16), 1.5),
     Row("GET 1 MiB", Case("GET", "1MiB", 16), 1.5),
 )
@@ -90,14 +91,16 @@ class Nodes:
     def _pids(self) -> list[int]:
         return [server.target.pid for server in self.servers if server.target.pid is not None]
 
-    def measure(self, case: Case, duration_s: int) -> Sample:
-        """Send the case's requests to all nodes at once, with one wrk for each. Raises: RequestsFailed."""
+    def measure(self, row: Row, duration_s: int) -> Sample:
+        """Send the row's requests to all nodes at once, with one wrk for each. Raises: RequestsFailed."""
+        case = row.case
         job = self.stage.prepare(case, duration_s).work
         assert isinstance(job, Job)
         least_bytes = case.size_bytes if case.operation == "GET" else 0
 
         def send(number: int) -> Answers:
-            share = job if job.repeats else dataclasses.replace(job, requests=job.requests[number::NODES])
+            requests = job.requests[: row.objects_max] if job.repeats else job.requests[number::NODES]
+            share = dataclasses.replace(job, requests=requests)
             target, connections = self.servers[number].target, len(range(number, case.clients, NODES))
             return wrk.run(self._wrk_program, target, share, connections, 1, duration_s, least_bytes)
 
@@ -174,19 +177,21 @@ def _compare(folder: Path, garage_program: str, wrk_program: str, options: argpa
     facts = conditions.conditions(folder, wrk_program) | {
         "BleepStore": " ".join([f"--workers {options.workers}", *options.server_flags]),
         "Garage": garage.servers[0].description,
-        "rounds": f"{options.rounds} of {options.duration} s",
+        "rounds": f"{options.rounds} of {options.duration} s, twice as long for 1 MiB",
     }
     memory = _memory_table(idle_mb | {"Garage": garage.idle_mb})
     return [*table(measured), "", *memory, "", *(f"{name}: {value}" for name, value in facts.items())]
 
 
 def _rounds(row: Row, clusters: Sequence[Nodes], rounds: int, duration_s: int) -> list[Pair]:
+    if row.case.size_bytes >= MIB:
+        duration_s *= 2  # wrk does not count the requests that are unfinished at the end, and these take long
     for each in clusters:
         each.stage.check(row.case)
-        each.measure(row.case, WARM_UP_S)
+        each.measure(row, max(1, duration_s // 2))  # to warm up
     pairs = []
     for _ in range(rounds):
-        pairs.append(Pair(*(each.measure(row.case, duration_s) for each in clusters)))
+        pairs.append(Pair(*(each.measure(row, duration_s) for each in clusters)))
         _say(
             f"{row.title}, {row.case.clients}: " + ", ".join(f"{s.per_s:,.0f}/s, {s.cpu_ms:.3g} ms" for s in pairs[-1])
         )
@@ -217,7 +222,9 @@ def _say(text: str) -> None:
 def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser("python -m loadtests.cluster", description="Compare three nodes with Garage.")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--duration", type=int, default=2, metavar="SECONDS", help="duration of one measurement")
+    parser.add_argument(
+        "--duration", type=int, default=2, metavar="SECONDS", help="of one measurement; doubled for 1 MiB"
+    )
     parser.add_argument("--only", default="", metavar="TEXT", help="measure the rows whose title contains this text")
     parser.add_argument("--no-tls", action="store_true", help="set cluster.tls to false; Garage always encrypts")
     parser.add_argument(
