@@ -8,6 +8,7 @@ import secrets
 import shutil
 import subprocess
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -38,6 +39,7 @@ pytestmark = pytest.mark.image
 
 COMPOSE_FILE = ROOT / "docker-compose.cluster.yaml"
 DRIVES = ("server", "/disk{1...4}")
+PATIENT = f"{PATIENCE_S:.0f}s"  # for health checks on a busy machine
 
 
 def test_the_image_has_the_tested_rqlited_and_a_licence_for_each_module(cluster_image: str) -> None:
@@ -68,10 +70,16 @@ def disks(tmp_path: Path) -> list[Path]:
     return made
 
 
+@cache
+def voters_address() -> str:
+    """Return the address of the voters, which take seven ports and must keep them across restarts."""
+    first, _, _ = (free_port() for _ in range(3))
+    return f"127.0.0.1:{first}"
+
+
 def on_disks(run: Run, disks: list[Path], command: tuple[str, ...] = DRIVES, **environ: Any) -> Container:
     mounts = [f"--volume={disk}:/{disk.name}" for disk in disks]
-    first = [free_port() for _ in range(3)][0]  # noqa: RUF015 - the voters take seven ports
-    return run("--read-only", *mounts, command=command, BLEEPSTORE_CLUSTER_BIND_ADDR=f"127.0.0.1:{first}", **environ)
+    return run("--read-only", *mounts, command=command, BLEEPSTORE_CLUSTER_BIND_ADDR=voters_address(), **environ)
 
 
 def wait_until_ready(container: Container) -> None:
@@ -149,7 +157,13 @@ def test_a_node_that_waits_is_healthy_and_can_use_a_volume_of_root(
     run: Run, cluster_image: str, tmp_path: Path
 ) -> None:
     require_root()
-    container = run("--read-only", f"--volume={tmp_path / 'node'}:/node", tag=cluster_image, **node_settings("/node"))
+    container = run(
+        "--read-only",
+        f"--health-timeout={PATIENT}",
+        f"--volume={tmp_path / 'node'}:/node",
+        tag=cluster_image,
+        **node_settings("/node"),
+    )
     wait_until_healthy(container)
     assert "waiting for all nodes" in container.logs()
     assert (tmp_path / "node/node.json").stat().st_uid == USER
@@ -167,6 +181,7 @@ def compose(cluster_image: str, tmp_path: Path) -> Iterator[Compose]:
     for name, service in services.items():
         del service["ports"]
         service["network_mode"], service["extra_hosts"] = "host", [f"{each}:127.0.0.1" for each in services]
+        service["healthcheck"]["timeout"] = PATIENT
         given = service["environment"]
         peers = re.sub(
             r"([^,]+):9300", lambda node: f"{node[1]}:{node_ports[node[1]]}", given["BLEEPSTORE_CLUSTER_PEERS"]
@@ -215,8 +230,9 @@ def test_the_compose_file_survives_the_loss_of_a_node_and_of_all_containers(comp
     assert first.get_object(Bucket="composed", Key="after")["Body"].read() == BODY
 
 
-def test_the_compose_file_has_no_default_secret() -> None:
-    command = [require("docker-compose"), "--env-file", os.devnull, "-f", str(COMPOSE_FILE), "config"]
+def test_the_compose_file_has_no_default_secret(tmp_path: Path) -> None:
+    (empty := tmp_path / ".env").touch()
+    command = [require("docker-compose"), "--env-file", str(empty), "-f", str(COMPOSE_FILE), "config"]
     environ = {"PATH": os.environ["PATH"], "BLEEPSTORE_SECRET_KEY": SECRET_KEY}
     done = subprocess.run(command, env=environ, capture_output=True, text=True, check=False)
     assert done.returncode != 0

@@ -59,10 +59,11 @@ def test_example_stores_objects_with_a_read_only_root_file_system(composed: Cont
     assert composed.inspect("{{.HostConfig.ReadonlyRootfs}}") == "true"
 
 
-def test_example_requires_a_secret_key() -> None:
+def test_example_requires_a_secret_key(tmp_path: Path) -> None:
+    (empty := tmp_path / ".env").touch()
     environ = {name: value for name, value in os.environ.items() if not name.startswith("BLEEPSTORE_")}
     done = subprocess.run(
-        [require("docker-compose"), "--env-file", os.devnull, "-f", str(ROOT / "docker-compose.yaml"), "config"],
+        [require("docker-compose"), "--env-file", str(empty), "-f", str(ROOT / "docker-compose.yaml"), "config"],
         env=environ, capture_output=True, text=True, check=False,
     )  # fmt: skip
     assert done.returncode != 0

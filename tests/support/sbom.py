@@ -44,12 +44,13 @@ def add_rqlited(document: dict[str, Any], module: Path) -> None:
     template = "{{with .Module}}{{with or .Replace .}}{{.Path}} {{.Version}}{{end}}{{end}}"
     command = ["go", "list", "-deps", "-f", template, f"{RQLITE}/cmd/rqlited"]
     listed = subprocess.run(command, cwd=module, stdout=subprocess.PIPE, text=True, check=True).stdout
-    versions = dict(line.split() for line in sorted(listed.splitlines()))
-    urls = {name: f"pkg:golang/{name}@{version}" for name, version in versions.items()}
-    document["components"] += [_component("library", name, versions[name], url) for name, url in urls.items()]
-    program = urls.pop(RQLITE)
+    modules = (line.split() for line in sorted(set(listed.splitlines())))  # a name can occur with two versions
+    added = [_component("library", name, version, f"pkg:golang/{name}@{version}") for name, version in modules]
+    document["components"] += added
+    (program,) = (each["purl"] for each in added if each["name"] == RQLITE)
+    needed = [each["purl"] for each in added if each["name"] != RQLITE]
     next(each for each in document["dependencies"] if each["ref"] == ROOT)["dependsOn"].append(program)
-    document["dependencies"].append({"ref": program, "dependsOn": list(urls.values())})
+    document["dependencies"].append({"ref": program, "dependsOn": needed})
 
 
 def _component(kind: str, name: str, version: str, url: str) -> dict[str, str]:
