@@ -163,7 +163,7 @@ def _compare(folder: Path, garage_program: str, wrk_program: str, options: argpa
     """Measure the chosen rows, and return the lines of the report. Each read consistency gets a new cluster."""
     rows = [row for row in ROWS if options.only in row.title]
     measured: dict[Row, list[Pair]] = {}
-    idle_mb = {}
+    idle_mb: dict[str, list[tuple[float, float]]] = {}
     with peers.garage_nodes([_made(folder / f"garage{n}") for n in range(NODES)], garage_program) as servers:
         garage = Nodes(servers, wrk_program)
         for consistency in dict.fromkeys(row.consistency for row in rows):

@@ -33,7 +33,7 @@ Costs = Mapping[str, float]
 
 
 class Source(NamedTuple):
-    """A number in a table of a page. `row` has the first cells of its row, and `index` counts the cell's numbers.
+    """A number in a table of a page. `row` has the first cells of its row, and `position` counts the cell's numbers.
 
     `corner` is the start of the table's first heading, and is needed only if several tables have that row and column.
     """
@@ -42,7 +42,7 @@ class Source(NamedTuple):
     row: tuple[str, ...]
     column: str
     factor: float = 1.0
-    index: int = 0
+    position: int = 0
     corner: str = ""
 
 
@@ -59,8 +59,8 @@ SOURCES = {
     "cluster_get_1mib": Source("performance.md", ("GET 1 MiB", "16"), "BleepStore, CPU ms", 1e3),
     "postgres_put": _postgres("PUT"),
     "postgres_get": _postgres("GET"),
-    "postgres_put_database": _postgres("PUT", index=1),
-    "postgres_get_database": _postgres("GET", index=1),
+    "postgres_put_database": _postgres("PUT", position=1),
+    "postgres_get_database": _postgres("GET", position=1),
     "postgres_row": Source("scaling.md", ("`postgres_row`",), "Value"),
     "gateway_put_1mib": Source("performance.md", ("PUT 1 MiB",), "Through the gateway, ms", 1e3),
     "gateway_get_1mib": Source("performance.md", ("GET 1 MiB",), "Through the gateway, ms", 1e3),
@@ -154,9 +154,9 @@ def figure(page: str, source: Source) -> float:
         and tuple(row[: len(source.row)]) == source.row
     ]
     numbers = re.findall(r"\d[\d,]*(?:\.\d+)?", found[0]) if len(found) == 1 else []
-    if source.index >= len(numbers):
+    if source.position >= len(numbers):
         raise LookupError(f"docs/{source.page} must have one number at {_place(source)}, but has {found}")
-    return float(numbers[source.index].replace(",", "")) * source.factor
+    return float(numbers[source.position].replace(",", "")) * source.factor
 
 
 def updated(page: str, costs: Costs) -> str:

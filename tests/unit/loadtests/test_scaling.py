@@ -26,11 +26,11 @@ def test_the_page_has_the_table_that_the_measured_costs_give() -> None:
 
 def test_a_figure_is_found_by_its_row_and_column() -> None:
     assert scaling.figure(TABLES, Source("", ("PUT", "16"), "CPU")) == 1_250
-    assert scaling.figure(TABLES, Source("", ("PUT", "96"), "CPU", factor=1e3, index=1)) == 250
+    assert scaling.figure(TABLES, Source("", ("PUT", "96"), "CPU", factor=1e3, position=1)) == 250
 
 
 @pytest.mark.parametrize(
-    "source", [Source("", ("PUT",), "CPU"), Source("", ("GET",), "CPU"), Source("", ("PUT",), "Rate", index=1)]
+    "source", [Source("", ("PUT",), "CPU"), Source("", ("GET",), "CPU"), Source("", ("PUT",), "Rate", position=1)]
 )
 def test_an_ambiguous_or_missing_figure_is_an_error(source: Source) -> None:
     with pytest.raises(LookupError, match="must have one number"):
