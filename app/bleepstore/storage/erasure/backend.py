@@ -17,6 +17,7 @@ from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
 from bleepstore.storage.erasure.disk import LAYOUT, READ_BLOCKS_MAX, REFERENCE, Disk
 from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
 from bleepstore.storage.erasure.local_disk import LocalDisk
+from bleepstore.storage.erasure.node_watch import NodeWatch
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.erasure.reader import BlobReader
 from bleepstore.storage.erasure.scan import scan
@@ -48,6 +49,7 @@ class ErasureStorage(ObjectStorage):
         self.garbage_grace_s = garbage_grace_s
         self.pool = pool
         self._calls = DiskCalls(pool)
+        self._nodes = NodeWatch(pool)
         self._buffers = Buffers()
         self._health = Health(ok=True)
         self._health_until_s = 0.0
@@ -69,6 +71,7 @@ class ErasureStorage(ObjectStorage):
 
     def close(self) -> None:
         self._health_until_s = 0.0
+        self._nodes.stop()
         self.pool.close()
 
     def is_current(self) -> bool:
@@ -94,7 +97,9 @@ class ErasureStorage(ObjectStorage):
         marker.write(self._calls, layout, mark)
 
     def create(self, size_hint: int | None = None) -> ErasureWriter:
-        return ErasureWriter(self._calls, self._buffers, None, size_hint)
+        writer = ErasureWriter(self._calls, self._buffers, None, size_hint)
+        self._nodes.extend()
+        return writer
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> ErasureWriter:
         return ErasureWriter(self._calls, self._buffers, _checked(ref), size_hint)
