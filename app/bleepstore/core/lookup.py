@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bleepstore.core.store import Store
 from bleepstore.domain.types import Bucket, Lookup
+from bleepstore.metadata.consistency import NEEDS_CURRENT
 
 
 def bucket(store: Store, name: str) -> Bucket:
@@ -18,3 +19,6 @@ def version(store: Store, bucket_name: str, key: str, version_id: str | None, *,
     the version includes the object's bytes. Raises: NoSuchBucket.
     """
     return store.metadata.look_up(bucket_name, key, version_id, inline=with_bytes)
+
+
+__all__ = ["NEEDS_CURRENT", "bucket", "version"]

@@ -21,6 +21,7 @@ from bleepstore.auth import payload_mode
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature, SignatureTemplate
 from bleepstore.auth.payload_mode import PayloadHashMissing
+from bleepstore.core.lookup import NEEDS_CURRENT
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import (
@@ -284,6 +285,7 @@ class Pipeline:
             if is_cross_origin
             else None
         )
+        token = NEEDS_CURRENT.set(incoming.method not in ("GET", "HEAD"))
         try:
             try:
                 if self._limits is not None:
@@ -304,6 +306,8 @@ class Pipeline:
         except Exception:
             _log.exception("request.failed", extra={"request_id": outcome.request_id})
             response = self._errors.respond(InternalError(), incoming, outcome, api)
+        finally:
+            NEEDS_CURRENT.reset(token)
         if page is not None:
             page.allow(response)
         outcome.status = response.status

@@ -6,12 +6,15 @@ from __future__ import annotations
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
+from functools import partial
 from typing import Any
 
 import pytest
 
 from bleepstore.domain.errors import NoSuchBucket, PreconditionFailed
 from bleepstore.domain.types import Condition, Versioning
+from bleepstore.metadata.consistency import NEEDS_CURRENT
 from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_cache import LIFETIME_S, RecentReads
 from bleepstore.metadata.sql.look_ups import Wanted
@@ -116,6 +119,46 @@ def test_a_write_by_another_machine_is_seen_within_a_second(rig: Rig) -> None:
     now_s[0] = LIFETIME_S
     assert reader.known(bucket, "k", inline=True) is None
     assert (body_of(reader, bucket), reader.bucket(bucket).versioning) == (b"new", Versioning.ENABLED)
+
+
+def test_the_look_ups_of_a_write_bypass_the_cache(rig: Rig) -> None:
+    bucket, store = rig.scene.bucket(), cached(rig, [0.0])
+    rig.scene.put(bucket, "k", inline(b"old"))
+
+    def seen() -> tuple[bytes | None, Versioning]:
+        return body_of(store, bucket), store.bucket(bucket).versioning
+
+    before = seen()
+    rig.scene.put(bucket, "k", inline(b"new"))
+    rig.scene.enable(bucket)
+    writing = copy_context()
+    writing.run(NEEDS_CURRENT.set, True)
+    assert writing.run(seen) == (b"new", Versioning.ENABLED)
+    assert seen() == before
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("consistency", ["bounded", "session"])
+def test_a_write_depends_on_nothing_that_a_follower_has_read(
+    rig: Rig, node: Rqlite, start_server: StartServer, consistency: str
+) -> None:
+    """A stale read would skip the bucket's default retention, or copy the previous version of the source."""
+    environ = {
+        **node.environ,
+        "BLEEPSTORE_METADATA_RAFT_URLS": rig.proxy.url,
+        "BLEEPSTORE_CLUSTER_READ_CONSISTENCY": consistency,
+    }
+    client = start_server(environ=environ).client()
+    client.create_bucket(Bucket="bucket")
+    look_ups = partial(rig.proxy.count, contains="level=none")
+    before = look_ups()
+    client.put_object(Bucket="bucket", Key="k", Body=b"one")
+    client.put_object(Bucket="bucket", Key="k", Body=b"two", WriteOffsetBytes=3)
+    client.copy_object(Bucket="bucket", Key="copy", CopySource="bucket/k")
+    client.put_object_tagging(Bucket="bucket", Key="copy", Tagging={"TagSet": []})
+    assert look_ups() == before
+    assert client.get_object(Bucket="bucket", Key="copy")["Body"].read() == b"onetwo"
+    assert look_ups() > before
 
 
 def test_a_slow_read_is_not_cached_for_a_second_from_its_end(rig: Rig) -> None:
