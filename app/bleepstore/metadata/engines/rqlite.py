@@ -19,6 +19,8 @@ from typing import TYPE_CHECKING, Any, Final, Self
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.types import Bucket, Health, Lookup
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.batching import Batcher
+from bleepstore.metadata.consistency import NEEDS_CURRENT
 from bleepstore.metadata.engines.rqlite_cache import RecentReads
 from bleepstore.metadata.engines.rqlite_client import Query, RqliteClient, StatementFailed
 from bleepstore.metadata.engines.rqlite_keys import recover_keys
@@ -46,6 +48,7 @@ VERSION_NOTE: Final = "schema_version"
 # value, the nearest node serves the read.
 _LEADER_LEVELS: Final = {"leader": "weak", "linearizable": "linearizable", "strong": "strong"}
 _CACHED_LEVELS: Final = ("bounded", "eventual")
+_CURRENT_LEVELS: Final = ("linearizable", "strong")
 _VIEWS: Final = f"SELECT name FROM sqlite_master WHERE type = 'view' AND name GLOB '{triggers.PREFIX}*'"  # noqa: S608
 
 _NAMES: Final = re.compile(r":([a-z_]+)")
@@ -70,6 +73,10 @@ class RqliteStore(RemoteSqlStore):
         super().__init__()
         self._recent = RecentReads(cache_max_bytes) if consistency in _CACHED_LEVELS else None
         self._consistency = consistency
+        self._may_be_stale = consistency not in _CURRENT_LEVELS
+        self._current: Batcher[Wanted, Lookup] = Batcher(
+            "metadata-current-reader", partial(look_up_all, self.query), lingers=True
+        )
         self.inline_max_bytes = INLINE_MAX_BYTES
         self._client = client
         self._config: Config | None = None  # backups use their own connections
@@ -151,6 +158,7 @@ class RqliteStore(RemoteSqlStore):
 
     def close(self) -> None:
         super().close()
+        self._current.stop()
         self._client.close()
 
     def check(self) -> Health:
@@ -161,11 +169,15 @@ class RqliteStore(RemoteSqlStore):
         return self._trouble
 
     def bucket(self, name: str) -> Bucket:
+        if self._may_be_stale and NEEDS_CURRENT.get():
+            return self._current.call(Wanted(name)).bucket
         if self._recent is None:
             return super().bucket(name)
         return self._recent.bucket(name, self._reader.batcher.call)
 
     def look_up(self, bucket: str, key: str, version_id: str | None = None, *, inline: bool = False) -> Lookup:
+        if self._may_be_stale and NEEDS_CURRENT.get():
+            return self._current.call(Wanted(bucket, key, version_id, inline))
         if self._recent is None or version_id is not None:
             return super().look_up(bucket, key, version_id, inline=inline)
         return self._recent.look_up(bucket, key, inline, self._reader.batcher.call)
