@@ -67,10 +67,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
             for step, method in STEPS.items():
                 for number in range(options.objects):
                     for name, client in clients.items():
-                        before_s, began_s = cpu_s(servers[name].target.pid), time.perf_counter()
+                        pid = servers[name].target.pid
+                        assert pid is not None
+                        before_s, began_s = cpu_s(pid), time.perf_counter()
                         length = client.ask(method, f"/{BUCKET}/{number}", body if method == "PUT" else b"")
                         seconds[step, name].append(time.perf_counter() - began_s)
-                        cpu[step, name].append(cpu_s(servers[name].target.pid) - before_s)
+                        cpu[step, name].append(cpu_s(pid) - before_s)
                         assert method == "PUT" or length == len(body)
     print(f"| {options.size} MiB | server | MB/s | of plain | CPU ms |\n|---|---|---:|---:|---:|")
     for step, name in seconds:

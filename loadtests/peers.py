@@ -156,11 +156,10 @@ def garage_nodes(directories: Sequence[Path], program: str) -> Iterator[list[Ser
         for number, node in enumerate(nodes):
             garage_says("layout", "assign", "-z", f"dc{number + 1}", "-c", "50G", node.partition("@")[0])
         garage_says("layout", "apply", "--version", "1")
-        for directory in directories[1:]:
-            wait_until(
-                lambda at=directory: "layout version: 1" in garage_says("layout", "show", directory=at),
-                "every Garage node to have the layout",
-            )
+        wait_until(
+            lambda: all("layout version: 1" in garage_says("layout", "show", directory=each) for each in directories),
+            "every Garage node to have the layout",
+        )
         made = garage_says("key", "create", "bench")
         keys = _field(made, "Key ID"), _field(made, "Secret key")
         garage_says("key", "allow", "--create-bucket", "bench")
