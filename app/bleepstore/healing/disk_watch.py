@@ -115,6 +115,7 @@ def _observed(state: SurveyState, found: Mapping[str, int], changed: set[str]) -
         state,
         absent=tuple(sorted(ids - found.keys())),
         doubted=tuple(sorted(ids & {*state.doubted, *returned})),
+        awaited=tuple(each for each in state.awaited if each in ids),
         ticks={disk: tick for disk, tick in state.ticks.items() if disk in ids - changed},
     )
     return state.restarted() if returned else state

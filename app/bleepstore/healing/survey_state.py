@@ -37,6 +37,7 @@ class SurveyState:
     absent: tuple[str, ...] = ()  # ids of the disks that did not answer; their return restarts the survey
     doubted: tuple[str, ...] = ()  # ids of the disks that were away or rolled back, and so may lack fragments
     ticks: Mapping[str, int] = field(default_factory=dict)  # by disk id: the counter that was last written to the disk
+    awaited: tuple[str, ...] = ()  # ids of the disks that were missing when the operator gave up another failure domain
 
     @property
     def is_settled(self) -> bool:
@@ -64,6 +65,18 @@ class SurveyState:
             return state if self.cursor.sets_left or self.is_settled else state.restarted()
         is_known = self.is_known and len(self.layouts) < LAYOUTS_MAX
         return replace(self, layouts=(*self.layouts, layout)[-LAYOUTS_MAX:], is_known=is_known).restarted()
+
+    def including(self, rivals: Collection[Layout]) -> SurveyState:
+        """Record that blobs may be stored by any of several layouts that have the version of the last one."""
+        if any(each.version != self.layouts[-1].version for each in rivals):
+            return replace(self, is_known=False).restarted()
+        layouts = (*self.layouts, *(each for each in rivals if each not in self.layouts))
+        is_known = self.is_known and len(layouts) <= LAYOUTS_MAX
+        return replace(self, layouts=layouts[-LAYOUTS_MAX:], is_known=is_known).restarted()
+
+    def awaiting(self, ids: Collection[str]) -> SurveyState:
+        """Record that these disks must not leave the layout by themselves while they are missing."""
+        return replace(self, awaited=tuple(sorted({*self.awaited, *ids})))
 
     def advanced(self, cursor: Cursor, absent: Collection[str]) -> SurveyState:
         """Record a finished batch, during which the disks with the ids `absent` did not answer."""
@@ -99,7 +112,7 @@ def _loaded(record: records.Record, layout: Layout) -> SurveyState:
     layouts = tuple(Layout.load(each.encode()) for each in record["layouts"])
     absent, doubted, cursor = tuple(record["absent"]), tuple(record["doubted"]), Cursor(*record["cursor"])
     state = SurveyState(layouts, record["is_known"], cursor, record["round"], absent, doubted, record["ticks"])
-    return state.following(layout)
+    return state.awaiting(record.get("awaited", ())).following(layout)
 
 
 def _dumped(state: SurveyState) -> records.Record:
