@@ -100,7 +100,6 @@ class Disk(ABC):
     """One disk of a pool. All `code` arguments and results are stored codes (`Code.stored`)."""
 
     id: str
-    is_local: bool
 
     @abstractmethod
     def state(self) -> DiskState: ...
@@ -168,8 +167,8 @@ class Disk(ABC):
 class MissingDisk(Disk):
     """Stands for a member whose disk has not been found."""
 
-    def __init__(self, disk_id: str, *, is_local: bool) -> None:
-        self.id, self.is_local = disk_id, is_local
+    def __init__(self, disk_id: str) -> None:
+        self.id = disk_id
 
     def _refuse(self, *args: object, **kwargs: object) -> NoReturn:
         raise DiskUnavailable(f"The disk {self.id} is missing. Is it mounted?")

@@ -56,8 +56,6 @@ class LocalDisk(Disk):
     have the same meaning as in the `local` backend.
     """
 
-    is_local = True
-
     def __init__(
         self,
         path: str,

@@ -63,8 +63,6 @@ class RemoteDisks:
 class RemoteDisk(Disk):
     """Each method is one call to the disk's node, which may safely be repeated."""
 
-    is_local = False
-
     def __init__(self, peer: Peer, disk_id: str) -> None:
         self.id = disk_id
         self._peer = peer
