@@ -8,7 +8,8 @@ from __future__ import annotations
 import os
 from typing import Final
 
-from bleepstore.healing import layout_changes
+from bleepstore.healing import layout_changes, survey_state
+from bleepstore.healing.status import pool_status
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.disk import PoolRefused
@@ -103,6 +104,10 @@ def abandon(metadata: MetadataStore, pool: Pool, name: str) -> Member:
             raise PoolRefused(f"{member.path} works, so it can be drained: remove it without --force")
         if member in layout.disks and member not in layout.draining:
             raise PoolRefused(f"{member.path} is still in use: first replace it, or remove it without --force")
+        # The other missing disks may have the last fragments of blobs that only they shared with this disk.
+        missing = [each.member for each in pool_status(pool, None).disks if each.state is None]
+        others = [each.id for each in missing if layout.domain(each) != layout.domain(member)]
+        survey_state.update(metadata, layout, lambda state: state.awaiting(others))
         return layout_changes.without(layout, [member])
 
     layout_changes.change(metadata, pool, edit)

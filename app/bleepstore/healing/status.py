@@ -83,7 +83,9 @@ class PoolStatus:
         A write needs only two failure domains, and only their disks record that the blob needs healing.
         """
         missing = [each.member for each in self.disks if each.condition == "draining" and each.state is None]
-        return missing if len(set(map(self.layout.domain, missing))) > 1 else []
+        if len(set(map(self.layout.domain, missing))) > 1:
+            return missing
+        return [each for each in missing if self.survey is not None and each.id in self.survey.awaited]
 
     @property
     def is_healthy(self) -> bool:

@@ -22,14 +22,8 @@ from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.erasure import disk_directory, placement
 from bleepstore.storage.erasure.assembly import Assembly, Finding, assemble, contradictions, overlaps, unlisted_paths
 from bleepstore.storage.erasure.background import Job, run_all
-from bleepstore.storage.erasure.disk import (
-    LAYOUT,
-    Disk,
-    FragmentDamaged,
-    FragmentMissing,
-    MissingDisk,
-    PoolRefused,
-)
+from bleepstore.storage.erasure.breaker import Breaker
+from bleepstore.storage.erasure.disk import LAYOUT, Disk, MissingDisk, PoolRefused
 from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout
 from bleepstore.storage.erasure.local_disk import HUNG_S, LocalDisk
 from bleepstore.storage.erasure.mount_point import MountPoint
@@ -43,7 +37,6 @@ LAYOUT_FILE: Final = "layout.json"  # in the data directory of a node, whose sup
 REFRESH_EVERY_S: Final = 1.0  # how often a busy pool looks at its directories and probes the disks that have failed
 REFRESH_WAIT_MAX_S: Final = 2.0
 WAIT_MAX_S: Final = 15.0  # how long `open`, `prepare` and `publish` wait for a disk
-FULL_S: Final = 5.0  # a disk that refused a write for lack of space is avoided for this long
 
 _log = getLogger("bleepstore.erasure")
 
@@ -92,8 +85,7 @@ class Pool:
         self._assembly = Assembly()
         self._is_open = False
         self._refreshed_s = monotonic()
-        self._down: dict[str, Job] = {}  # the probe of each disk that has failed, by its id
-        self._full_until_s: dict[str, float] = {}
+        self._breaker = Breaker(self.probe, monotonic)
 
     @classmethod
     def from_config(cls, config: Config, *, local_only: bool = False) -> Self:
@@ -155,7 +147,7 @@ class Pool:
         now_s = self._monotonic()
         if now_s - self._refreshed_s >= REFRESH_EVERY_S:
             self._refreshed_s = now_s
-            for job in (*self._looks(), *self._down.copy().values()):
+            for job in (*self._looks(), *self._breaker.due_probes()):
                 if not job.is_running:
                     job.request()
 
@@ -208,12 +200,12 @@ class Pool:
         self.refresh_soon()
         if disk_id not in self._assembly.usable:
             self._inspect(REFRESH_WAIT_MAX_S)
-        return self._local(disk_id) or MissingDisk(disk_id, is_local=True)
+        return self._local(disk_id) or MissingDisk(disk_id)
 
     def is_up(self, member: Member) -> bool:
         """Return whether a disk is worth calling. Never blocks."""
         self.refresh_soon()
-        if member.id in self._down:
+        if self._breaker.is_down(member.id):
             return False
         if member.node != self.node:
             return self._remote is not None
@@ -222,8 +214,8 @@ class Pool:
 
     def is_writable(self, member: Member) -> bool:
         """Return whether a disk is up, and is not known to be full or read-only. Never blocks."""
-        found, until_s = self._assembly.usable.get(member.id), self._full_until_s.get(member.id)
-        is_full = (found and not found.is_writable) or (until_s is not None and self._monotonic() < until_s)
+        found = self._assembly.usable.get(member.id)
+        is_full = (found and not found.is_writable) or self._breaker.is_full(member.id)
         return self.is_up(member) and not is_full
 
     def failed(self, member: Member, error: BaseException) -> None:
@@ -231,11 +223,7 @@ class Pool:
 
         SlowDown only marks the disk as full, and an error that concerns one fragment is ignored.
         """
-        if isinstance(error, SlowDown):
-            self._full_until_s[member.id] = self._monotonic() + FULL_S
-        elif not isinstance(error, FragmentMissing | FragmentDamaged) and member.id not in self._down:
-            self._down[member.id] = Job(functools.partial(self.probe, member))
-            _log.warning("disk.down", extra={"disk": member.id, "node": member.node, "reason": str(error)})
+        self._breaker.failed(member, error)
 
     def probe(self, member: Member) -> bool:
         """Ask a disk whether it works, and update `is_up` accordingly. This blocks if the disk hangs."""
@@ -346,7 +334,7 @@ class Pool:
         # The first layout is chosen by `_inspect`, which has seen all directories and can refuse a mixture.
         if found != before and self._assembly.layout is not None:
             self._settle()
-        if found.disk:
+        if found.disk and (found != before or not self._breaker.is_backing_off(found.disk.id)):
             self._recovered(found.disk)
 
     def _settle(self, *, offered: Layout | None = None, is_strict: bool = False) -> None:
@@ -372,8 +360,7 @@ class Pool:
     def _recovered(self, disk: Disk) -> bool:
         if isinstance(disk, LocalDisk) and disk.waiting_s() >= REFRESH_EVERY_S:
             return False  # the probe was answered from the kernel's cache, while another call is still stuck
-        if self._down.pop(disk.id, None):
-            _log.info("disk.up", extra={"disk": disk.id})
+        self._breaker.recovered(disk.id)
         return True
 
     def _local(self, disk_id: str) -> LocalDisk | None:
@@ -382,10 +369,10 @@ class Pool:
 
     def _disk(self, member: Member, layout: Layout | None) -> Disk:
         if member.node == self.node:
-            return self._local(member.id) or MissingDisk(member.id, is_local=True)
+            return self._local(member.id) or MissingDisk(member.id)
         if self._remote and layout and any(node.id == member.node for node in layout.nodes):
             return self._remote.disk(layout, member)
-        return MissingDisk(member.id, is_local=False)
+        return MissingDisk(member.id)
 
 
 def _unusable(path: str, error: OSError) -> PoolRefused:
