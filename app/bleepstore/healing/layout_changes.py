@@ -3,20 +3,25 @@
 The metadata orders the changes: a new version is first written to the system property `layout` by compare-and-set, and
 only then to the disks. After a crash between the two steps, the next call of `synchronise` completes the change. The
 disks are the authority if the property is older or belongs to another pool, as it does after a backup was restored.
+
+If the metadata is rolled back while the newest layout is only on disks that are away, the next change gives its version
+to a second layout. When such a *rival* turns up, a further version replaces both.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.healing import survey_state
 from bleepstore.healing.parallel import in_parallel
+from bleepstore.healing.survey_state import SurveyState
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.erasure.disk import LAYOUT, DiskUnavailable, PoolRefused
-from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout
+from bleepstore.storage.erasure.layout import DISKS_MAX, Layout, Member, UnreadableLayout
 from bleepstore.storage.erasure.pool import Pool
 
 NOTE: Final = "layout"
@@ -30,26 +35,36 @@ def change(metadata: MetadataStore, pool: Pool, edit: Callable[[Layout], Layout]
     `edit` is called again if another change comes first. It can raise to refuse the change, or return its argument to
     leave the layout as it is.
     """
-    _learn_from_all_disks(pool)
+    found = _learn_from_all_disks(pool)
     for _ in range(TRIES_MAX):
         layout, text = _newest(metadata, pool)
-        edited = edit(layout)
-        if edited == layout:
+        rivals = {each for each in (*found, pool.layout) if _is_rival(each, layout)}
+        edited = _with_disks_of(layout, rivals) if rivals else edit(layout)
+        if edited == layout and not rivals:
             return layout
         if fault := edited.fault():
             raise PoolRefused(f"the layout would be invalid: {fault}")
         # Blobs may have been stored by this version, even if it is replaced before any surveyor has seen it.
         survey_state.update(metadata, layout)
+        if rivals:
+            survey_state.update(metadata, layout, partial(SurveyState.including, rivals={layout, *rivals}))
         edited = replace(edited, version=layout.version + 1)
         if metadata.put_note(NOTE, edited.dump().decode(), text):
             pool.publish(edited)
-            return edited
+            if not rivals:
+                return edited
     raise SlowDown("Other processes keep changing the layout of the disks. Try again.")
 
 
 def synchronise(metadata: MetadataStore, pool: Pool) -> Layout:
     """Return the newest layout. If only the metadata or only the disks have it, first copy it to the other."""
-    return _newest(metadata, pool)[0]
+    layout = _newest(metadata, pool)[0]
+    return reconcile(metadata, pool) if _is_rival(pool.layout, layout) else layout
+
+
+def reconcile(metadata: MetadataStore, pool: Pool) -> Layout:
+    """Like `synchronise`, but ask the disks of all nodes, and replace two layouts that have the same version."""
+    return change(metadata, pool, lambda layout: layout)
 
 
 def replacing(layout: Layout, old: Member, new: Member) -> Layout:
@@ -66,8 +81,19 @@ def without(layout: Layout, gone: Collection[Member]) -> Layout:
     return replace(layout, disks=disks, sets=sets)
 
 
-def _learn_from_all_disks(pool: Pool) -> None:
-    """Fetch a newer layout from other nodes' disks, in case both this node and the metadata are out of date."""
+def _is_rival(one: Layout, other: Layout) -> bool:
+    return (one.pool, one.version) == (other.pool, other.version) and one != other
+
+
+def _with_disks_of(layout: Layout, rivals: Collection[Layout]) -> Layout:
+    """Add the disks that only the rivals list as draining disks, if the layout lists their nodes."""
+    ids, nodes = {each.id for each in layout.disks}, {each.id for each in layout.nodes} or {""}
+    others = {each.id: each for rival in rivals for each in rival.disks if each.id not in ids and each.node in nodes}
+    return replace(layout, disks=(*layout.disks, *others.values())[:DISKS_MAX])
+
+
+def _learn_from_all_disks(pool: Pool) -> list[Layout]:
+    """Return the layouts of all disks, and publish a newer one, in case this node and the metadata are out of date."""
 
     def read(member: Member) -> Layout | None:
         try:
@@ -76,9 +102,11 @@ def _learn_from_all_disks(pool: Pool) -> None:
             return None
 
     layout = pool.refresh()
-    for found in in_parallel(read, layout.disks, timeout_s=ANSWER_MAX_S).values():
-        if found is not None and found.pool == layout.pool and found.version > pool.layout.version:
+    layouts = list(filter(None, in_parallel(read, layout.disks, timeout_s=ANSWER_MAX_S).values()))
+    for found in layouts:
+        if found.pool == layout.pool and found.version > pool.layout.version:
             pool.publish(found)
+    return layouts
 
 
 def _newest(metadata: MetadataStore, pool: Pool) -> tuple[Layout, str]:
@@ -91,8 +119,8 @@ def _newest(metadata: MetadataStore, pool: Pool) -> tuple[Layout, str]:
             if noted.pool == layout.pool and noted.version > layout.version:
                 pool.publish(noted)
                 layout = noted
-            if noted == layout:
-                return layout, text
+            if noted == layout or _is_rival(noted, layout):
+                return noted, text
         if metadata.put_note(NOTE, layout.dump().decode(), text):
             return layout, layout.dump().decode()
     raise SlowDown("Other processes keep changing the layout of the disks. Try again.")

@@ -10,8 +10,8 @@ from bleepstore.core.gc.delete_guard import DeleteGuard
 from bleepstore.core.store import Store
 from bleepstore.domain.types import BlobRef
 from bleepstore.healing.blob import Files, Outcome, heal
-from bleepstore.healing.fenced_disks import FencedDisks
-from bleepstore.healing.layout_changes import synchronise
+from bleepstore.healing.fenced_disks import FencedDisks, StaleLayout
+from bleepstore.healing.layout_changes import reconcile, synchronise
 from bleepstore.healing.parallel import in_parallel
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from bleepstore.storage.base import MAIN
@@ -44,7 +44,10 @@ class Repairs:
 
     def disks(self) -> FencedDisks:
         """Begin a batch: find the newest layout, and bring it to every disk that answers."""
-        return FencedDisks(self._calls, synchronise(self.metadata, self.pool))
+        try:
+            return FencedDisks(self._calls, synchronise(self.metadata, self.pool))
+        except StaleLayout:
+            return FencedDisks(self._calls, reconcile(self.metadata, self.pool))
 
     def heal(self, disks: FencedDisks, blobs: Mapping[BlobRef, Files | None]) -> dict[BlobRef, Outcome]:
         """Heal several blobs in parallel. The values of `blobs` are the argument `listed` of `blob.heal`."""

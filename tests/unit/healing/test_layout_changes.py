@@ -8,10 +8,11 @@ from dataclasses import replace
 import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.healing import disk_changes, layout_changes, records
+from bleepstore.healing import disk_changes, layout_changes, records, survey_state
 from bleepstore.healing.layout_changes import change, synchronise
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.erasure.disk import PoolRefused
+from bleepstore.storage.erasure.layout import SETS
 from tests.unit.healing.rig import Process, killed_at, once_at
 
 
@@ -56,6 +57,39 @@ def test_the_disks_overrule_metadata_that_is_older_or_of_another_pool(new_rig) -
         restored.put_note(layout_changes.NOTE, noted.dump().decode(), None)
         assert synchronise(restored, rig.pool) == second
         assert restored.note(layout_changes.NOTE) == second.dump().decode()
+
+
+@pytest.mark.ci
+def test_two_layouts_that_got_one_version_after_a_rollback_are_merged(new_rig) -> None:
+    rig = new_rig(1, 1, 3)
+    rig.arrange(0, 1)
+    Process(rig).finish(Process(rig).survey)
+    backup = {name: rig.metadata.note(name) for name in (layout_changes.NOTE, survey_state.NOTE)}
+    added = rig.pool.prepare(rig.new_path())
+    rig.unplug(0)
+    rig.unplug(1)
+    change(rig.metadata, rig.pool, lambda layout: replace(layout, disks=(*layout.disks, added), sets=((2, 3),) * SETS))
+    ref = rig.put()
+    for name, text in backup.items():
+        assert rig.metadata.put_note(name, text, rig.metadata.note(name))
+    for action, number in ((rig.unplug, 2), (rig.unplug, 3), (rig.plug, 0), (rig.plug, 1)):
+        action(number)
+    healer = Process(rig)
+    assert change(rig.metadata, healer.pool, resized(0, 10)).version == rig.pool.layout.version
+    rig.plug(2)
+    rig.plug(3)
+    healer.finish(healer.watch)
+    assert rig.status().survey_sets_left == SETS
+    healer.finish()
+    assert (rig.is_in_place(ref), rig.conditions(), rig.pool.layout.disks[0].size_bytes) == (True, ["up"] * 2, 10)
+
+
+def test_a_process_gives_up_a_layout_whose_version_the_metadata_has_given_to_another(new_rig) -> None:
+    rig = new_rig(1, 1)
+    process, first = Process(rig), rig.pool.layout
+    process.pool.adopt(replace(resized(1, 11)(first), version=2))
+    second = change(rig.metadata, rig.pool, resized(0, 10))
+    assert synchronise(rig.metadata, process.pool) == process.pool.layout == replace(second, version=3)
 
 
 def test_a_record_of_a_newer_format_is_refused_and_a_damaged_one_is_ignored() -> None:
