@@ -22,7 +22,7 @@ from bleepstore.healing.scrub import Scrub
 from bleepstore.healing.survey import Survey
 from bleepstore.observe.metrics.worker_files import live_workers
 from bleepstore.storage.erasure.calls import DiskCalls
-from bleepstore.storage.erasure.pool import Pool
+from bleepstore.storage.erasure.pool import Pool, PoolMissing
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -103,6 +103,8 @@ class Task(Background):
                 return self._thread.offload(run, now)
             except StaleLayout:
                 return self._thread.offload(run, now)  # each batch begins by reading the newest layout
+            except PoolMissing:
+                return False  # no disk is mounted, which the health check reports
 
     def _take_lease(self, now: Moment) -> bool:
         return self._store.metadata.lease(self._lease, self._holder, now.steady_ms, LEASE_TTL_MS)
