@@ -186,7 +186,8 @@ def test_missing_disks_that_may_have_the_only_copies_stay_until_they_return_or_a
 
 
 @pytest.mark.ci
-def test_two_missing_disks_stay_because_a_write_may_have_reached_only_them(new_rig) -> None:
+@pytest.mark.parametrize("abandons", [False, True], ids=["both awaited", "one abandoned"])
+def test_two_missing_disks_stay_because_a_write_may_have_reached_only_them(new_rig, abandons) -> None:
     rig = new_rig(1, 2, 5)
     rig.arrange(0, 1, 2)
     healer = Process(rig)
@@ -198,7 +199,10 @@ def test_two_missing_disks_stay_because_a_write_may_have_reached_only_them(new_r
     rig.unplug(1)
     rig.arrange(3, 4, 2)
     healer.finish()
-    assert (len(rig.status().awaited), rig.status().is_healthy) == (2, False)
+    if abandons:
+        disk_changes.abandon(rig.metadata, rig.pool, str(rig.paths[1]))
+        healer.finish()
+    assert (len(rig.status().awaited), rig.status().is_healthy) == (1 if abandons else 2, False)
     rig.plug(0)
     healer.finish()
     assert (rig.is_in_place(ref), rig.conditions()) == (True, ["up"] * 3)

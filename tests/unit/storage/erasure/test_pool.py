@@ -15,11 +15,12 @@ import pytest
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.storage.erasure import placement, pool as pool_module
+from bleepstore.storage.erasure.breaker import FULL_S
 from bleepstore.storage.erasure.code import COPY, Code
 from bleepstore.storage.erasure.disk import DiskUnavailable, FragmentDamaged, PoolRefused
 from bleepstore.storage.erasure.layout import Node
 from bleepstore.storage.erasure.local_disk import HUNG_S
-from bleepstore.storage.erasure.pool import FULL_S, REFRESH_EVERY_S, PoolMissing
+from bleepstore.storage.erasure.pool import REFRESH_EVERY_S, PoolMissing
 from tests.contract.disk_contract import REF
 from tests.support.pools import Disks, flip_bit, put_fragment, snapshot
 from tests.support.waiting import PATIENCE_S, eventually
@@ -123,6 +124,23 @@ def test_a_disk_is_down_after_a_failure_until_it_answers_again(disks: Disks) -> 
     assert pool.is_up(member)
     pool.failed(member, TimeoutError())
     assert (pool.is_up(member), pool.probe(member), pool.is_up(member)) == (False, True, True)
+
+
+def test_a_disk_that_answers_but_keeps_failing_is_retried_less_and_less_often(disks: Disks) -> None:
+    pool, member = disks.pool, disks.member(0)
+
+    def outage_s() -> float:
+        pool.failed(member, DiskUnavailable("The storage is not available: Input/output error."))
+        began_s = disks.now_s
+        while pool.refresh() and not pool.is_up(member):
+            disks.now_s += 2
+        return disks.now_s - began_s
+
+    assert [outage_s() for _ in range(7)] == [0, 2, 4, 8, 16, 30, 30]
+    pool.failed(member, DiskUnavailable())
+    assert (pool.probe(member), pool.is_up(member)) == (True, True)  # a request that needs the disk does not wait
+    disks.now_s += 31
+    assert outage_s() == 0
 
 
 def test_a_hung_disk_blocks_neither_the_pool_nor_the_other_disks(disks: Disks, monkeypatch: pytest.MonkeyPatch) -> None:
