@@ -27,6 +27,7 @@ from bleepstore.cluster.state import Refusal
 from bleepstore.config.kinds import chosen
 from bleepstore.core.access_logs.spool import DIRECTORY_NAME as SPOOL
 from bleepstore.core.backup.restore import notes_for_full_restore
+from bleepstore.core.gc import quarantine
 from bleepstore.core.ownership import marker
 from bleepstore.metadata.sqlite import rqlite_format
 from bleepstore.metadata.sqlite.store import SqliteStore
@@ -141,7 +142,7 @@ class Conversion:
                 with SqliteStore.from_config(embedded_config(config)).copy(
                     f"{scratch}/copy.db", lambda _: None
                 ) as copy:
-                    path = rqlite_format.from_snapshot(copy.pieces(PIECE_BYTES), _notes_to_keep, scratch)
+                    path = rqlite_format.from_snapshot(copy.pieces(PIECE_BYTES), notes_to_keep, scratch)
                 self._report("loading the metadata into rqlite")
                 rqlite_of(config, node).boot(path)
         finally:
@@ -224,15 +225,19 @@ class Conversion:
         files.sync_directory(self._directory)
 
 
-def _notes_to_keep(notes: Mapping[str, str]) -> dict[str, str]:
-    """Drop the ownership records, because the cluster recognises its disks by their blobs. Raises: Refusal."""
+def notes_to_keep(notes: Mapping[str, str]) -> dict[str, str]:
+    """Drop the ownership records, because the cluster recognises its disks by their blobs. Raises: Refusal.
+
+    Unlike a restore, the conversion loses no row, so the quarantine of orphans and its suspension remain valid.
+    """
     record = marker.load(marker.OwnershipRecord, notes.get(marker.record_key(MAIN)) or '{"place":"","session":""}')
     if record.unsettled:
         raise Refusal(
             f"the store has suspended deletes ({record.unsettled}), and the cluster would not. Run "
             "`bleepstore fsck --adopt` with the embedded store's configuration first"
         )
-    return notes_for_full_restore(notes)
+    quarantines = {name: text for name, text in notes.items() if name.startswith(quarantine.NOTE)}
+    return notes_for_full_restore(notes) | quarantines
 
 
 def _rename(source: str, target: str) -> None:
