@@ -7,7 +7,8 @@ For each row, the trigger does the following:
 
  1. It runs the plan and the quota checks. It prefixes a reason for rejection with "!", so that no CHECK constraint
     aborts the group.
- 2. It records the plan row and that reason in the table `operations`.
+ 2. It records the plan row and that reason in the table `operations`. If the write has been committed before, this
+    aborts the group, whether or not its conditions still hold. The write then gets its first result.
  3. If the write is rejected, it gives back the sequence number and skips to the next row.
  4. It runs the remaining steps, and appends to the change log.
 
@@ -38,8 +39,8 @@ _CHECK: Final = re.compile(r"\s*UPDATE plan SET refusal = '(\w+)' WHERE ")
 _PREFIXED_CHECK: Final = rf"UPDATE plan SET refusal = '{REJECTED}\1' WHERE refusal IS NULL AND "  # noqa: S608
 _RECORD: Final = f"""
 INSERT INTO operations (op_id, committed_ms, found, answer)
-SELECT iif(refusal IS NULL, :op_id, :group_id || :op_id), :committed_ms, json_array(json_array({", ".join(COLUMNS)})),
-    refusal FROM plan
+SELECT iif(refusal IS NULL OR EXISTS (SELECT 1 FROM operations WHERE op_id = :op_id), :op_id, :group_id || :op_id),
+    :committed_ms, json_array(json_array({", ".join(COLUMNS)})), refusal FROM plan
 """  # noqa: S608 - constants
 _SKIP_IF_REJECTED: Final = (
     "UPDATE plan SET sequence = sequence - 1 WHERE refusal IS NOT NULL",

@@ -214,6 +214,15 @@ def test_a_repeated_or_invalid_write_does_not_fail_its_group(rig: Rig) -> None:
     assert [each.key for each in store.scan_versions(0, 10)] == ["repeated", "a", "b", "c", "e"]
 
 
+def test_a_repeated_conditional_write_gets_its_first_result(rig: Rig) -> None:
+    scene, store = rig.scene, rig.store
+    bucket = scene.bucket()
+    new, op = scene.new(bucket, "k"), scene.op()
+    assert store.publish(new, ABSENT, op) == store.publish(new, ABSENT, op)
+    removal, op = scene.removal(bucket, "k"), scene.op()
+    assert store.remove(removal, None, op) == store.remove(removal, None, op)
+
+
 def test_nothing_is_committed_if_a_statement_in_the_middle_cannot_be_compiled(rig: Rig) -> None:
     """C-04. Fails if the client uses /db/request, which skips such a statement."""
     scene, store = rig.scene, rig.store
