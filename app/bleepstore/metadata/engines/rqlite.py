@@ -65,10 +65,18 @@ class RqliteStore(RemoteSqlStore):
     is_remote = True
     backup_advice = "Use rqlite's own backups."
 
-    def __init__(self, client: RqliteClient, consistency: str = "linearizable", *, cache_max_bytes: int = 0) -> None:
+    def __init__(
+        self,
+        client: RqliteClient,
+        consistency: str = "linearizable",
+        *,
+        cache_max_bytes: int = 0,
+        config: Config | None = None,
+    ) -> None:
         """Use `client` to reach the cluster. `consistency` is the value of the setting `cluster.read_consistency`.
 
         If that is `bounded` or `eventual`, each process caches up to `cache_max_bytes` of buckets and small objects.
+        `copy` and `restore` need `config`, because they use connections of their own.
         """
         super().__init__()
         self._recent = RecentReads(cache_max_bytes) if consistency in _CACHED_LEVELS else None
@@ -79,15 +87,14 @@ class RqliteStore(RemoteSqlStore):
         )
         self.inline_max_bytes = INLINE_MAX_BYTES
         self._client = client
-        self._config: Config | None = None  # backups use their own connections
+        self._config = config
         self._trouble = ""
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
         client = client_of(config.metadata.raft)
-        store = cls(client, config.cluster.read_consistency, cache_max_bytes=config.storage.cache_max_bytes)
-        store._config = config
-        return store
+        consistency, cache_max_bytes = config.cluster.read_consistency, config.storage.cache_max_bytes
+        return cls(client, consistency, cache_max_bytes=cache_max_bytes, config=config)
 
     def copy(self, path: str, progress: Callable[[float], object]) -> MetadataCopy:
         if self._config is None:
