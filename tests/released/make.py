@@ -18,6 +18,7 @@ from tests.released.stores import DATABASE_DUMP, HERE, SUFFIX, StoreServer, data
 from tests.support.servers import boto_client
 
 CONTENT = ("bleepstore.yaml", "data", "dump.json", "identities.json", DATABASE_DUMP)
+LAST_DISK = "data/disk3"
 ANN = ("ann-key", "ann-secret-of-a-test")  # the configuration must define this user
 
 
@@ -32,12 +33,22 @@ def make(name: str, configuration: str) -> Path:
             server.start()
             fill(server.client(), boto_client(server.endpoint, *ANN))
             identities = {"keys": fill_identities(server), "dump": dump_identities(server)}
+            if name.endswith("-erasure"):
+                _store_degraded_blob(server)
             (place / "identities.json").write_text(json.dumps(identities, sort_keys=True))
             (place / "dump.json").write_text(json.dumps(dump(server.client()), sort_keys=True))
             server.kill9()
+            if name.endswith("-erasure"):
+                (place / "unmounted").rename(place / LAST_DISK)
             if database:
                 (place / DATABASE_DUMP).write_bytes(database.dump())
         return pack(name, place)
+
+
+def _store_degraded_blob(server: StoreServer) -> None:
+    """Take away a disk of a pool with the code 2+1, so that the next blob is stored as copies and waits for healing."""
+    (server.cwd / LAST_DISK).rename(server.cwd / "unmounted")
+    server.client().put_object(Bucket="plain", Key="degraded", Body=b"a degraded blob\n" * 10_000)
 
 
 def pack(name: str, place: Path) -> Path:

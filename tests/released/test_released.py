@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -17,11 +18,12 @@ from tests.released.dump import differences, dump
 from tests.released.identities import dump_identities, outcomes
 from tests.released.stores import NAMES, WITHOUT_IDENTITIES, StoreServer, database_of, restored, unpack
 from tests.support.databases import Redis
-from tests.support.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S, wait_until
 
 # Acceptable reasons for a command to refuse: the store uses the memory backend, or it has just been moved from another
 # machine.
 REFUSALS = ("are in the memory of the server process", "may still be running elsewhere")
+ERASURE = "schema8-v0.6-erasure"  # three disks with the code 2+1; the third was away when the last blob was written
 
 
 def _cases(names: list[str]) -> list[Any]:
@@ -47,9 +49,7 @@ def test_data_stored_by_a_released_version_is_served_unchanged(
     `test_dump_comparison_detects_a_missing_blob` shows that this comparison can fail.
     """
     with restored(name, tmp_path) as server:
-        before = json.loads((tmp_path / "dump.json").read_text())
-        for bucket in before.values():
-            bucket["versions"] = [each for each in bucket["versions"] if is_read(each["key"])]
+        before = _dumped(tmp_path, is_read)
         server.start().kill9()
         _command(server, "sweep")
         now = dump(server.start().client(), is_read=is_read)  # the second start reads what the first one converted
@@ -71,6 +71,32 @@ def test_keys_policies_and_quotas_of_a_released_store_still_apply(name: str, tmp
             "passes the quota in the role": "QuotaExceeded",
             "writes in the role": "ok",
         }
+
+
+@pytest.mark.parametrize(
+    "missing", [pytest.param(1, marks=pytest.mark.ci), *(pytest.param(each, marks=pytest.mark.full) for each in (2, 3))]
+)
+def test_a_released_pool_is_served_without_any_one_disk(missing: int, tmp_path: Path) -> None:
+    """The disk is missing from the first start, so the server can only use the fragments that the release wrote."""
+    with restored(ERASURE, tmp_path) as server:
+        shutil.rmtree(tmp_path / f"data/disk{missing}")
+        before = _dumped(tmp_path, _is_sampled)
+        assert differences(before, dump(server.start().client(), is_read=_is_sampled)) == []
+
+
+@pytest.mark.ci
+def test_the_pending_blob_of_a_released_pool_is_encoded(tmp_path: Path) -> None:
+    def holders(pattern: str) -> list[str]:
+        return sorted(path.relative_to(tmp_path).parts[1] for path in tmp_path.glob(f"data/disk?/{pattern}"))
+
+    with restored(ERASURE, tmp_path) as server:
+        (ref,) = {path.name for path in tmp_path.glob("data/disk?/pending/*/*")}
+        assert holders(f"fragments/copies/*/*/{ref}") == holders(f"pending/*/{ref}") == ["disk1", "disk2"]
+        server.start()
+        wait_until(lambda: not holders("pending/*/*") and not holders("fragments/copies/*/*/*"), "the healing")
+        assert holders(f"fragments/2+1/*/*/{ref}") == ["disk1", "disk2", "disk3"]
+        body = server.client().get_object(Bucket="plain", Key="degraded")["Body"].read()
+        assert body == b"a degraded blob\n" * 10_000
 
 
 def test_migration_computes_user_quota_usage_of_a_released_store(tmp_path: Path) -> None:
@@ -103,6 +129,14 @@ def test_dump_comparison_allows_new_fields_and_reports_lost_or_changed_fields() 
         "/a/keys/1: 'y' before, 'z' now",
         "/a/tags/k: lost",
     ]
+
+
+def _dumped(folder: Path, is_read: Callable[[str], bool]) -> dict[str, Any]:
+    """Return the dump of an unpacked store, with only the versions whose keys `is_read` selects."""
+    buckets = json.loads((folder / "dump.json").read_text())
+    for bucket in buckets.values():
+        bucket["versions"] = [each for each in bucket["versions"] if is_read(each["key"])]
+    return buckets
 
 
 def _command(server: StoreServer, name: str) -> None:
