@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
 
-from tests.support.cluster import RunningNode, free_range
+from tests.support.cluster import SAMPLE, RunningNode, free_range
 from tests.support.waiting import wait_until
 
 
@@ -109,6 +111,62 @@ def test_with_two_voters_missing_the_server_waits_and_creates_nothing(machine: M
     (tmp_path / "unmounted-disk2").rename(machine.disks[1])
     machine.wait_until_ready()
     machine.assert_intact()
+
+
+@pytest.mark.parametrize("machine", [3, 4], indirect=True)
+def test_the_last_voter_recovers_the_metadata_after_two_disks_are_lost(machine: Machine, tmp_path: Path) -> None:
+    """With three disks, the last voter must serve alone, because `disk replace` needs the metadata."""
+    recover = ("cluster", "recover", "--accept-data-loss")
+    assert "survives the loss of only one of them" in machine.run("disk", "status").stdout
+    assert "Stop the server first" in machine.run(*recover).stderr
+    machine.kill9()
+    assert "which is enough" in machine.run(*recover).stderr
+    for disk in machine.disks[:2]:
+        disk.rename(tmp_path / f"lost-{disk.name}")
+        disk.mkdir()
+    assert machine.run(*recover[:2]).returncode == 2
+    for _ in range(2):
+        done = machine.run(*recover)
+        assert done.returncode == 0, done.stderr
+    before = len(machine.log())
+    machine.start(wait=False)  # with a single disk, the server accepts no writes and is not ready
+    wait_until(lambda: "node.serving" in machine.log()[before:], "the server")
+    assert machine.client().get_object(Bucket="sample", Key="first")["Body"].read() == SAMPLE
+    for disk in machine.disks[:2]:
+        done = machine.run("disk", "replace", str(disk))
+        assert done.returncode == 0, done.stderr
+    wait_until(lambda: len(machine.voters()) == 3, "three voters")
+    machine.run("scrub")
+    machine.kill9()
+    shutil.rmtree(machine.disks[2])
+    machine.start().assert_intact()
+
+
+def test_lost_voters_that_return_after_a_recovery_stay_out(machine: Machine, tmp_path: Path) -> None:
+    """The returning disks have the newer roster, because they served for a while without the others."""
+    machine.kill9()
+
+    def keep_only(*numbers: int) -> None:
+        for number, disk in enumerate(machine.disks, 1):
+            away = tmp_path / f"away{number}"
+            with suppress(FileNotFoundError):
+                os.rename(*((away, disk) if number in numbers else (disk, away)))
+
+    keep_only(1, 2)
+    machine.start().restart().restart().kill9()
+    keep_only(3, 4)
+    assert machine.run("cluster", "recover", "--accept-data-loss").returncode == 0
+    machine.start().client().create_bucket(Bucket="recovered")
+    machine.kill9()
+    keep_only(1, 2, 3, 4)
+    machine.start().assert_intact()
+    machine.client().head_bucket(Bucket="recovered")
+
+
+def test_commands_say_why_they_cannot_reach_the_metadata(machine: Machine) -> None:
+    machine.kill9()
+    assert "the server must be running" in machine.run("scrub").stderr
+    assert "set it to raft" in machine.run("fsck", "--storage.backend", "erasure").stderr
 
 
 def test_a_voter_on_a_disk_restored_from_a_snapshot_is_replaced(machine: Machine, tmp_path: Path) -> None:

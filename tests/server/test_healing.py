@@ -108,6 +108,26 @@ def test_a_disk_is_added_and_another_is_drained_without_a_restart(start_server: 
 
 
 @pytest.mark.full
+def test_the_commands_name_disks_by_their_present_paths(start_server: StartServer, tmp_path: Path) -> None:
+    """An operator who is given the path at which a disk was once added would pull out the wrong one."""
+    disks = Disks(tmp_path, 5, is_created=False)
+    server = start_server(*flags(disks), "--storage.erasure.data", "2")
+    wait_until_healthy(server, 5)
+    server.terminate()
+    first, second = disks.paths[:2]
+    for source, target in ((first, tmp_path / "aside"), (second, first), (tmp_path / "aside", second)):
+        source.rename(target)
+    shown = {each["path"]: each["id"] for each in json.loads(run(server, "disk", "status", "--json"))["disks"]}
+    assert shown == {str(path): json.loads((path / "disk.json").read_bytes())["id"] for path in disks.paths}
+    second.rename(tmp_path / "aside")
+    output = run(server, "disk", "status", status=1)
+    assert "another one is mounted at this path" in output
+    assert "are on one file system" in output
+    (tmp_path / "aside").rename(second)
+    assert f"{first} will be drained" in run(server, "disk", "remove", first)
+
+
+@pytest.mark.full
 def test_the_commands_work_on_a_node_of_a_cluster(tmp_path: Path) -> None:
     with Cluster(tmp_path).running() as cluster:
         first, second, _ = cluster.nodes
@@ -154,7 +174,7 @@ def test_a_local_store_is_converted_through_a_backup(start_server: StartServer, 
     old.terminate()
     run(old, "backup", tmp_path / "backup")
     new = RunningServer(tmp_path / "new", flags(disks))
-    run(new, "restore", tmp_path / "backup")
+    assert "pool.warning" not in run(new, "restore", tmp_path / "backup")
     run(new, "scrub")
     disks.wipe(0)
     disks.wipe(1)

@@ -15,12 +15,13 @@ from typing import Any, Final
 from bleepstore import registry
 from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.cli import tables
-from bleepstore.cli.disk import summary
+from bleepstore.cli.disk import opened_pool, summary
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.progress import LINE_EVERY_S
 from bleepstore.cluster.conversion import Conversion, embedded_config
 from bleepstore.cluster.lost_quorum import make_only_voter
+from bleepstore.cluster.machine import Machine
 from bleepstore.cluster.membership import Membership
 from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.status import ClusterStatus, cluster_status, take_snapshots
@@ -43,11 +44,12 @@ FOLLOW: Final = "Its blobs are copied in the background. `bleepstore cluster sta
 
 def run(invocation: Invocation) -> int:
     """Run the subcommand that `options.action` names."""
-    if not invocation.config.is_cluster:
+    config, action = invocation.config, invocation.options.action
+    if not config.is_cluster and not (action == "recover" and config.manages_rqlite):
         raise ConfigError("cluster.peers: is not set. Run this command with the configuration of a cluster's node")
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
     try:
-        return _COMMANDS[invocation.options.action](invocation.config, invocation.options)
+        return _COMMANDS[action](config, invocation.options)
     except (Refusal, RemoteError, S3Error, DataLocked, OSError) as error:
         return print_error(error)
 
@@ -127,6 +129,8 @@ def _snapshot(config: Config, options: Namespace) -> int:
 
 def _recover(config: Config, options: Namespace) -> int:
     _require_raft(config)
+    if not config.is_cluster:
+        return _recover_machine(config, options)
     if not options.accepts_loss:
         raise ConfigError(
             "cluster recover discards the latest writes that this node did not receive, and the other nodes must never "
@@ -137,6 +141,26 @@ def _recover(config: Config, options: Namespace) -> int:
     print(
         f"{config.cluster.node_id} will be the only voter. Start it. Then start the other nodes with empty data "
         f"directories, and run `bleepstore cluster replace` for each: {others}. Finally run `bleepstore fsck`."
+    )
+    return OK
+
+
+def _recover_machine(config: Config, options: Namespace) -> int:
+    if not options.accepts_loss:
+        raise ConfigError(
+            "cluster recover discards the latest writes that the remaining voter did not receive. If the disks of the "
+            "other two voters are lost for good, add --accept-data-loss"
+        )
+    with opened_pool(config), _stopped_node(config):  # without a pool, Machine would create one
+        machine = Machine(config)
+        try:
+            machine.server.start()  # fails if a server with another data directory is running on these disks
+            directory = machine.make_only_voter()
+        finally:
+            machine.stop()
+    print(
+        f"{directory} will be the only voter. Start the server, and run `bleepstore disk replace` for each lost disk. "
+        "Finally run `bleepstore fsck`."
     )
     return OK
 

@@ -39,10 +39,10 @@ def add_commands(group: argparse.ArgumentParser, add: Callable[..., argparse.Arg
     )
     parser = command("snapshot", "Make every node compact its Raft log. This is not a backup.")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
-    parser = command("recover", "Make this stopped node the only voter, after most nodes have lost their data.")
+    parser = command("recover", "Make the surviving node or disk the only voter, after most voters are lost.")
     parser.add_argument(
         "--accept-data-loss",
         action="store_true",
         dest="accepts_loss",
-        help="confirm that the other nodes are lost for good, and with them the writes that only they had",
+        help="confirm that the other voters are lost for good, and with them the writes that only they had",
     )

@@ -19,7 +19,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing import disk_changes
 from bleepstore.healing.lost import LOST_MAX
-from bleepstore.healing.status import AWAITED_ADVICE, DiskStatus, PoolStatus, pool_status
+from bleepstore.healing.status import AWAITED_ADVICE, DiskStatus, PoolStatus, located, pool_status
 from bleepstore.storage.erasure.layout import SETS, Member
 from bleepstore.storage.erasure.pool import Pool
 
@@ -37,7 +37,10 @@ def status(invocation: Invocation) -> int:
         except (ConfigError, S3Error) as error:
             print(f"bleepstore: only the disks can be shown: {reason_of(error)}", file=sys.stderr)
             found = pool_status(pool, None)
+        _print_warnings(pool)
     print(json.dumps(found.to_json(), indent=2) if invocation.options.json else rendered(found))
+    if config.manages_rqlite and not config.is_cluster and not invocation.options.json:
+        print(f"The metadata is on {VOTERS} of the disks, and survives the loss of only one of them at a time.")
     return OK if found.is_healthy else PROBLEMS
 
 
@@ -67,7 +70,8 @@ def remove(invocation: Invocation) -> int:
         config = invocation.config
         voters = VOTERS if config.manages_rqlite and not config.is_cluster else 0
         member = disk_changes.remove(store.metadata, pool, invocation.options.path, voters=voters)
-        return f"{member.path} will be drained. Keep it mounted until it is gone from the list of disks.\n{FOLLOW}"
+        path = located(pool, member).path
+        return f"{path} will be drained. Keep it mounted until it is gone from the list of disks.\n{FOLLOW}"
 
     return _change(invocation.config, change)
 
@@ -76,7 +80,10 @@ def remove(invocation: Invocation) -> int:
 def opened_pool(config: Config) -> Iterator[Pool]:
     """Find the disks of an existing pool. Raises: ConfigError."""
     if config.storage.backend != "erasure":
-        raise ConfigError(f"storage.backend is {config.storage.backend}, but this command needs the erasure backend")
+        raise ConfigError(
+            f"storage.backend is {config.storage.backend}, but this command needs the erasure backend. Give it the "
+            "server's configuration, or the disks of `bleepstore server` in BLEEPSTORE_STORAGE_ERASURE_DISKS"
+        )
     with closing(Pool.from_config(config)) as pool:
         try:
             pool.refresh()
@@ -129,6 +136,10 @@ def _change(config: Config, change: Callable[[Store, Pool], str]) -> int:
 def _warn_about(config: Config, pool: Pool, new: Member) -> None:
     if new.path not in map(os.path.abspath, config.storage.erasure.disks):
         print(f"bleepstore: also add {new.path} to storage.erasure.disks; no restart is needed", file=sys.stderr)
+    _print_warnings(pool)
+
+
+def _print_warnings(pool: Pool) -> None:
     for warning in pool.warnings():
         print(f"bleepstore: {warning}", file=sys.stderr)
 

@@ -18,7 +18,7 @@ from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import NoSuchBucket, S3Error
-from bleepstore.metadata.base import STORE_NOTE
+from bleepstore.metadata.base import STORE_NOTE, MetadataUnavailable
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -220,6 +220,8 @@ def opened(config: Config) -> Iterator[Store]:
         )
     path = config.metadata.path
     if path and not os.path.exists(path):
+        if any(os.path.isdir(os.path.join(disk, "raft")) for disk in config.storage.erasure.disks):
+            raise ConfigError(f"metadata.engine: {path} does not exist, and the disks hold metadata; set it to raft")
         setting = METADATA_PATHS[config.metadata.engine]
         raise ConfigError(f"{setting}: {path} does not exist; specify the data directory with --data-dir")
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
@@ -241,7 +243,9 @@ def opened(config: Config) -> Iterator[Store]:
             store.metadata.note(STORE_NOTE)  # fails here if the database server is unavailable
             StoreClock(store).peek()
         except S3Error as error:
-            raise ConfigError(reason_of(error)) from error
+            is_on_disks = config.manages_rqlite and not config.is_cluster and isinstance(error, MetadataUnavailable)
+            advice = "; the metadata is on the disks, so the server must be running and ready" if is_on_disks else ""
+            raise ConfigError(reason_of(error) + advice) from error
         opened.enter_context(deferring_suspend(store.metadata))
         yield store
 

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 MAJORITY: Final = VOTERS // 2 + 1
 DISK_MAX_S: Final = 15.0  # a disk that takes longer to sync a small file counts as lost
+RECOVERY_VERSIONS: Final = 1_000_000  # a recovery outranks the rosters that only the lost disks have received
 
 _log = getLogger("bleepstore.cluster")
 
@@ -70,9 +71,13 @@ class Machine:
             roster = self._first_roster()
         homes = self._homes(roster)
         self._stop_others(roster, homes)
-        if len(homes) < MAJORITY:
+        if len(homes) < (needed := 1 if roster.has_one_voter else MAJORITY):
+            advice = (
+                ". If they are lost for good, stop the server and run `bleepstore cluster recover`" if homes else ""
+            )
             raise Waiting(
-                f"the metadata needs {MAJORITY} of its {VOTERS} voters, but the disks have {len(homes)}. Mount the others"
+                f"the metadata needs {needed} of its {VOTERS} voters, but the disks have {len(homes)}. "
+                f"Mount the others{advice}"
             )
         if not self._has_counted_start:
             roster = self._count_start(roster, homes)
@@ -83,6 +88,28 @@ class Machine:
         if not roster.is_formed:
             raise Waiting("waiting for the voters on the disks to join")
         self._replace_one(roster, homes, members)
+
+    def make_only_voter(self) -> str:
+        """Prepare the one remaining voter to lead alone at the next start, and return its directory.
+
+        The server must be stopped. After an interruption, the call can be repeated. Raises: Refusal, OSError.
+        """
+        roster = self._look()
+        homes = self._homes(roster) if roster else {}
+        if len(homes) >= MAJORITY:
+            raise Refusal(f"the disks have {len(homes)} of the {VOTERS} voters, which is enough. Start the server")
+        number = next((each for each in homes if roster and roster.seats[each].has_joined), None)
+        if roster is None or number is None:
+            raise Refusal("none of the mounted disks has a current voter. Mount the others, or restore a backup")
+        kept, home = roster.seats[number], homes[number]
+        seats = tuple(each if each == kept else _unused_seat() for each in roster.seats)
+        # The roster changes first, so that the lost voters cannot run beside the one that leads alone.
+        roster = self._publish(replace(roster, version=roster.version + RECOVERY_VERSIONS, seats=seats, is_formed=True))
+        if home.roster != roster:
+            raise Refusal(f"{home.directory} cannot be written. Make room on its disk, and run the command again")
+        directory = os.path.join(home.directory, kept.id)
+        rqlited.force_members(directory, {kept.id: self._addresses[number]})
+        return directory
 
     def stop(self) -> None:
         for process in self._processes.values():
@@ -138,7 +165,7 @@ class Machine:
         return self._publish(Roster(layout.pool, version, self._port, seats))
 
     def _new_seat(self, disk: VoterDisk) -> Seat:
-        seat = Seat(f"voter-{secrets.token_hex(4)}")
+        seat = _unused_seat()
         disk.wanted_stamp = (seat.id, 0)
         return seat
 
@@ -209,10 +236,16 @@ class Machine:
         """Give a spare disk the seat of a voter that is lost, or else of one whose disk is leaving the pool."""
         spare = next((each for each in self._active if each not in homes.values() and each.roster == roster), None)
         vacant = [number for number in range(VOTERS) if number not in homes]
+        unused = [number for number in vacant if not roster.seats[number].has_joined]  # two after a recovery
         leaving = [number for number, disk in homes.items() if disk not in self._active]
-        number = next(iter(vacant or leaving), None)
+        number = next(iter(unused or vacant or leaving), None)
         if spare is None or number is None:
             return
         responding = {each.id for each in members if each.is_reachable}
-        if all(seat.has_joined and seat.id in responding for other, seat in enumerate(roster.seats) if other != number):
+        others = [seat for other, seat in enumerate(roster.seats) if other not in (number, *unused)]
+        if all(seat.has_joined and seat.id in responding for seat in others):
             self._publish(roster.with_seat(number, self._new_seat(spare)))
+
+
+def _unused_seat() -> Seat:
+    return Seat(f"voter-{secrets.token_hex(4)}")

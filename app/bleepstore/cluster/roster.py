@@ -42,6 +42,11 @@ class Roster:
     seats: tuple[Seat, ...]
     is_formed: bool = False  # whether three voters have ever been members together
 
+    @property
+    def has_one_voter(self) -> bool:
+        """Whether `bleepstore cluster recover` has left a single voter, and no other has joined it yet."""
+        return self.is_formed and sum(each.has_joined for each in self.seats) == 1
+
     def changed(self, **changes: Any) -> Roster:
         return replace(self, version=self.version + 1, **changes)
 

@@ -30,7 +30,10 @@ AWAITED_ADVICE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class DiskStatus:
-    """One disk. A draining disk that does not answer has the condition `draining` and no `state`."""
+    """One disk. A draining disk that does not answer has the condition `draining` and no `state`.
+
+    If the disk is mounted on this machine, `member.path` is where it is mounted now.
+    """
 
     member: Member
     condition: Condition
@@ -134,14 +137,22 @@ def pool_status(pool: Pool, metadata: MetadataStore | None) -> PoolStatus:
     )
 
 
+def located(pool: Pool, member: Member) -> Member:
+    """Return a member with the path at which it is mounted now, if it is mounted on this machine."""
+    return next((replace(member, path=each.path) for each in pool.local_disks() if each.id == member.id), member)
+
+
 def _ask(pool: Pool, layout: Layout, member: Member) -> DiskStatus:
-    disk = pool.disk(member)
+    disk, here = pool.disk(member), located(pool, member)
     try:
         state = disk.state()
         pending = disk.pending() if state.pending else ()
-        return DiskStatus(member, "up", "", state, scrub_state.read(disk, layout.pool), pending)
+        return DiskStatus(here, "up", "", state, scrub_state.read(disk, layout.pool), pending)
     except DiskUnavailable as error:
-        return DiskStatus(member, "missing", error.message)
+        moved = {located(pool, each) for each in layout.disks} - {*layout.disks}
+        is_taken = any(each.id != here.id and (each.node, each.path) == (here.node, here.path) for each in moved)
+        caveat = " The disks have changed places, and another one is mounted at this path." if is_taken else ""
+        return DiskStatus(here, "missing", error.message + caveat)
 
 
 def _classified(disk: DiskStatus, is_draining: bool, is_rebuilding: bool) -> DiskStatus:

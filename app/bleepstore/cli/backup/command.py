@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import sys
 import tempfile
@@ -182,6 +183,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
     from bleepstore.core.backup.restore import Restore, find
     from bleepstore.server.recovery import run_recovery
 
+    logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
     directory = config.data_dir or "."
     if config.metadata.engine == "memory":
         raise ConfigError("metadata.engine: memory keeps no data on disk, so nothing can be restored to it")
@@ -216,7 +218,8 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         finally:
             display.end()
             _show(run.report.problems)
-    print(f"restore: {_described(manifest)} is in {'the cluster' if config.is_cluster else directory}")
+    where = "in the cluster" if config.is_cluster else "on the disks" if config.manages_rqlite else f"in {directory}"
+    print(f"restore: {_described(manifest)} is {where}")
     return 1 if run.report.problems else 0
 
 
