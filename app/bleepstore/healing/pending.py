@@ -93,7 +93,9 @@ class PendingBlobs:
         done = {ref for ref in outcomes if outcomes[ref] is Outcome.HEALTHY} | (orphans or set())
         self._forget(disks, done, known)
         # A blob also looks lost for a moment while the sweep deletes it, or while another healer moves it.
-        suspects = set() if orphans is None else {ref for ref in outcomes if outcomes[ref] is Outcome.LOST} - done
+        suspects = {ref for ref in outcomes if outcomes[ref] is Outcome.LOST} - done
+        if orphans is None:  # even metadata that is not trusted proves that an object needs a blob
+            suspects -= self._repairs.unreferenced(suspects)
         if new := suspects & self._suspects - {*known}:
             lost.update(self._repairs.metadata, disks.layout.pool, new, ())
             advice = "`bleepstore fsck` names the objects; restore them from a backup"

@@ -83,13 +83,14 @@ def test_a_blob_whose_publish_is_on_its_way_is_healed(new_rig) -> None:
     assert rig.is_in_place(ref)
 
 
-def test_metadata_that_the_sweep_distrusts_decides_nothing(new_rig) -> None:
+@pytest.mark.parametrize("is_published", [False, True])
+def test_metadata_that_the_sweep_distrusts_only_reports_the_loss_of_its_own_blobs(new_rig, is_published) -> None:
     class Closed:
         def rejection(self, backend: str) -> str:
             return "the metadata has been rolled back"
 
     rig = new_rig(2, 1)
-    ref = rig.put(is_published=False)
+    ref = rig.put(is_published=is_published)
     rig.lose(0, ref)
     rig.lose(1, ref)
     rig.disk(2).add_pending(ref)
@@ -97,4 +98,4 @@ def test_metadata_that_the_sweep_distrusts_decides_nothing(new_rig) -> None:
     for _ in range(2):
         Process(rig).finish(step)
         step.retry_now()
-    assert (rig.status().lost, rig.pending(ref)) == ((), 1)
+    assert (rig.status().lost, rig.pending(ref)) == ((ref,) if is_published else (), 1)
