@@ -75,10 +75,11 @@ class DiskWatch:
         status = pool_status(self._repairs.pool, self._repairs.metadata)
         if status.waiting or any(each.state is None and each.member.id not in state.absent for each in status.disks):
             return
+        awaited = {each.id for each in status.awaited}  # the status may show another path than the layout
         gone = [
             each
-            for each in {*leaving} - {*status.awaited}
-            if each.id in state.absent or self._is_unneeded(disks, each, status.lost or ())
+            for each in leaving
+            if each.id not in awaited and (each.id in state.absent or self._is_unneeded(disks, each, status.lost or ()))
         ]
         if gone:
             changed = layout_changes.change(
