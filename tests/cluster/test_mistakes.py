@@ -206,6 +206,8 @@ def test_cluster_settings_on_an_embedded_store_and_the_reverse(tmp_path: Path) -
     embedded = RunningServer(node.data_dir)
     embedded.start().terminate()
     assert "run `bleepstore cluster init`" in node.refusal()
+    (node.data_dir / "metadata.db.converted").touch()
+    assert "has been converted to a cluster. If the directory is not mounted" in node.refusal()
     shutil.rmtree(node.data_dir)
     with cluster.running():
         pass

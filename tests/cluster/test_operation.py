@@ -138,7 +138,7 @@ def test_every_report_follows_the_loss_of_one_node_and_of_the_quorum(
         (("replace", "node9"), "node9 is not a member. The members are node1, node2, node3"),
         (("leave", "node9"), "node9 is not a member"),
         (("leave", "node3"), "--reduce-redundancy"),
-        (("join", f"127.0.0.1:{free_port()}"), "Start the new node first"),
+        (("join", f"127.0.0.1:{free_port()}"), "must be its cluster.advertise_addr"),
         (("init",), "belongs to a cluster already"),
         (("recover", "--accept-data-loss"), "Stop the server first"),
     ],

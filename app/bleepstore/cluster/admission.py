@@ -56,7 +56,7 @@ def outsider_advice(own: Hello, layout: Layout, answers: Answers) -> str:
     """Return what an operator must do about a node that has found a cluster to which it does not belong."""
     listed = next((each for each in layout.nodes if each.id == own.node), None)
     if listed is None:
-        return f"this node is not a member of the cluster. To add it, run `bleepstore cluster join {own.address}` there"
+        return f"this node is not a member. To add it, run `bleepstore cluster join {own.address}` on a member"
     if any(each.incarnation == listed.incarnation for each in greetings(answers)):
         return f"two nodes have the id {own.node}: the cluster's is running at {listed.address}. {_OWN_ID}"
     return (

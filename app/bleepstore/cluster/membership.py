@@ -118,7 +118,10 @@ class Membership:
         try:
             greeting = hello.greet(self._config, address)
         except PeerUnavailable as error:
-            raise Refusal(f"{error.message.rstrip('.')}. Start the new node first, with the cluster's secret") from None
+            raise Refusal(
+                f"{error.message.rstrip('.')}. Start the new node first, with the cluster's secret. The address must "
+                "be its cluster.advertise_addr, not that of its S3 port"
+            ) from None
         if greeting.pool not in ("", layout.pool):
             raise Refusal(f"the node {greeting.node} at {address} belongs to another cluster")
         if greeting.address != address and hello.greet(self._config, greeting.address).run != greeting.run:

@@ -292,7 +292,10 @@ class ClusterNode:
                 raise Refusal(f"node {own.node} belongs to a cluster already ({own.reason or own.status})")
             for each in greetings(self._answers):
                 if each.pool and (names := neighbours.differences(own, each)):
-                    raise Refusal(f"node {own.node} differs from node {each.node} in {', '.join(names)}")
+                    raise Refusal(
+                        f"node {own.node} differs from node {each.node} in {', '.join(names)}. Give it the members' "
+                        "settings, restart it, and run the command again"
+                    )
                 if each.pool and (on_disks := self._pool.known_layout()) and on_disks.pool != each.pool:
                     raise Refusal(f"the disks of node {own.node} belong to another cluster, {on_disks.pool}")
             set_aside(self._directory)
@@ -325,6 +328,13 @@ def _own_state(config: Config) -> state.NodeState:
         )
     is_empty = found is None or not (found.pool or found.raft_counter or state.load_layout(directory))
     if is_empty and os.path.exists(path := config.metadata.sqlite.path):
+        from bleepstore.cluster.conversion import KEPT_SUFFIX  # a running node does not need this module
+
+        if os.path.exists(path + KEPT_SUFFIX):  # a refused start of the embedded store creates a database
+            raise Refusal(
+                f"{directory} is empty, although the store at {path} has been converted to a cluster. If the "
+                f"directory is not mounted, mount it. If it is lost, move {path} away, and replace this node"
+            )
         raise Refusal(
             f"{path} holds an embedded store, whose objects a new cluster would not have. To convert the store, run "
             "`bleepstore cluster init`. To start without it, move the file away"

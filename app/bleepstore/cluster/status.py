@@ -8,6 +8,7 @@ from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.cluster import connection, hello
+from bleepstore.cluster.neighbours import differences
 from bleepstore.cluster.nodes import Nodes, ask_nodes, rqlite_of
 from bleepstore.cluster.state import Refusal
 from bleepstore.domain.errors import ServiceUnavailable
@@ -46,6 +47,9 @@ class ClusterStatus:
         reports, found = self.nodes.reports, []
         if len(releases := {each.greeting.release for each in reports if each.greeting}) > 1:
             found.append(f"The nodes run different releases: {', '.join(sorted(releases))}.")
+        greetings = [each.greeting for each in reports if each.greeting]
+        if names := {name for each in greetings for name in differences(greetings[0], each)}:
+            found.append(f"The nodes differ in {', '.join(sorted(names))}. Give all nodes the same settings.")
         found += [
             f"The clock of {each.node.id} differs from this machine's by {abs(each.clock_offset_ms) // 1_000} seconds."
             for each in reports

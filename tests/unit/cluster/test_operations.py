@@ -88,6 +88,16 @@ def test_different_releases_and_a_wrong_clock_are_shown_but_do_not_stop_an_upgra
     ]
 
 
+def test_members_with_different_keys_are_shown_but_do_not_stop_a_rotation() -> None:
+    reports = tuple(
+        replace(each, greeting=replace(each.greeting, settings={"auth.access_key": "#1", "encryption.keys": keys}))
+        for each, keys in zip(nodes_of(THREE).reports, ("#2", "#2", "#3"), strict=True)
+    )
+    status = ClusterStatus(Nodes(reports, True), healed(THREE))
+    assert status.obstacles == []
+    assert status.warnings == ["The nodes differ in encryption.keys. Give all nodes the same settings."]
+
+
 @pytest.mark.parametrize(
     ("names", "down", "is_allowed"),
     [("ab", "", True), ("abc", "c", True), ("abc", "b", False), ("abcd", "b", True), ("abcde", "bc", False)],

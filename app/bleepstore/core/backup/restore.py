@@ -189,8 +189,11 @@ class Restore:
     def _check(self, *, has_objects: bool) -> None:
         manifest, backends = self._manifest, self._storage.members()
         if manifest.engine != _SNAPSHOT_ENGINES.get(self._metadata.name, self._metadata.name):
+            suitable = [manifest.engine, *(name for name, uses in _SNAPSHOT_ENGINES.items() if uses == manifest.engine)]
             raise BackupError(
-                f"The backup was made with the metadata engine {manifest.engine}: set metadata.engine to that."
+                f"The metadata engine {self._metadata.name} cannot restore this backup. Restore it with the engine "
+                f"{' or '.join(suitable)}. To change the engine afterwards, use `bleepstore export` and "
+                "`bleepstore import`."
             )
         if has_objects and not manifest.has_objects:
             raise BackupError(f"The snapshot {manifest.id} contains only metadata: restore it with --metadata-only.")

@@ -693,6 +693,13 @@ def test_a_backup_in_a_newer_format_is_rejected(site: Site) -> None:
         site.check()
 
 
+def test_restoring_with_another_engine_names_the_engines_that_can(site: Site, tmp_path: Path) -> None:
+    manifest, other = site.back_up(), World()
+    restore = Restore(other.metadata, other.storage, site.target(), manifest, str(tmp_path / "restore.json"), nothing)
+    with pytest.raises(BackupError, match=r"memory cannot restore this backup\. .* engine sqlite or raft"):
+        restore.run()
+
+
 def test_backing_up_in_memory_metadata_is_rejected_with_a_reason(tmp_path: Path) -> None:
     target = DirectoryRepository(str(tmp_path / "backups"), makes=True)
     with pytest.raises(ServiceUnavailable, match="memory cannot be copied"):
