@@ -1,6 +1,6 @@
 # Runs a cluster of three nodes on this machine, with S3 on the ports 9000, 9010 and 9020. See docs/install.md.
 #
-#   printf 'BLEEPSTORE_SECRET_KEY=%s\nBLEEPSTORE_CLUSTER_SECRET=%s\n' $(openssl rand -hex 20) $(openssl rand -hex 32) >> .env
+#   printf 'BLEEPSTORE_AUTH_SECRET_KEY=%s\nBLEEPSTORE_CLUSTER_SECRET=%s\n' $(openssl rand -hex 20) $(openssl rand -hex 32) >> .env
 #   docker build --target cluster -t bleepstore:cluster .
 #   docker compose -f docker-compose.cluster.yaml up --wait
 version: "3.8" # required by older versions of Compose
@@ -10,7 +10,7 @@ x-node: &node
   image: ${BLEEPSTORE_CLUSTER_IMAGE:-bleepstore:cluster}
   environment:
     BLEEPSTORE_AUTH_ACCESS_KEY: ${BLEEPSTORE_ACCESS_KEY:-bleepstore}
-    BLEEPSTORE_AUTH_SECRET_KEY: ${BLEEPSTORE_SECRET_KEY:?set BLEEPSTORE_SECRET_KEY to a text that nobody guesses}
+    BLEEPSTORE_AUTH_SECRET_KEY: ${BLEEPSTORE_AUTH_SECRET_KEY:?set BLEEPSTORE_AUTH_SECRET_KEY to a text that nobody guesses}
     BLEEPSTORE_CLUSTER_SECRET: ${BLEEPSTORE_CLUSTER_SECRET:?set BLEEPSTORE_CLUSTER_SECRET to the output of `openssl rand -hex 32`}
     BLEEPSTORE_CLUSTER_PEERS: node-1:9300,node-2:9300,node-3:9300
     BLEEPSTORE_SERVER_WORKERS: "1" # the default is one for each core, but these nodes share the cores

@@ -47,7 +47,8 @@ def test_s3_users_are_denied_every_admin_operation(admin: Admin, name: str) -> N
 def test_a_policy_allows_its_actions_and_no_others(admin: Admin, name: str) -> None:
     statuses = ask_all(admin, user_with(admin, name, "diagnostics"))
     allowed = {operation for operation, status in statuses.items() if status != 403}
-    assert allowed == {"GetStatus", "GetMetrics", "GetStorageStatus", "GetStorageStats"}
+    of_cluster = {"GetClusterStatus", "ListClusterNodes", "GetRaftStats"}
+    assert allowed == {"GetStatus", "GetMetrics", "GetStorageStatus", "GetStorageStats", *of_cluster}
 
 
 @pytest.mark.parametrize("policy", ["consoleAdmin", "AdministratorAccess"])

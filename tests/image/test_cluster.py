@@ -193,7 +193,7 @@ def compose(cluster_image: str, tmp_path: Path) -> Iterator[Compose]:
         }
     (tmp_path / "compose.yaml").write_text(yaml.safe_dump(document))
     (tmp_path / ".env").write_text(
-        f"BLEEPSTORE_CLUSTER_IMAGE={cluster_image}\nBLEEPSTORE_SECRET_KEY={SECRET_KEY}\n"
+        f"BLEEPSTORE_CLUSTER_IMAGE={cluster_image}\nBLEEPSTORE_AUTH_SECRET_KEY={SECRET_KEY}\n"
         f"BLEEPSTORE_CLUSTER_SECRET={secrets.token_hex(32)}\n"
     )
     project = f"bleepstore-cluster-{s3_ports['node-1']}"
@@ -233,7 +233,7 @@ def test_the_compose_file_survives_the_loss_of_a_node_and_of_all_containers(comp
 def test_the_compose_file_has_no_default_secret(tmp_path: Path) -> None:
     (empty := tmp_path / ".env").touch()
     command = [require("docker-compose"), "--env-file", str(empty), "-f", str(COMPOSE_FILE), "config"]
-    environ = {"PATH": os.environ["PATH"], "BLEEPSTORE_SECRET_KEY": SECRET_KEY}
+    environ = {"PATH": os.environ["PATH"], "BLEEPSTORE_AUTH_SECRET_KEY": SECRET_KEY}
     done = subprocess.run(command, env=environ, capture_output=True, text=True, check=False)
     assert done.returncode != 0
     assert "BLEEPSTORE_CLUSTER_SECRET" in done.stderr

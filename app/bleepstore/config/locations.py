@@ -32,7 +32,7 @@ def describe_locations(config: Config) -> dict[str, str]:
     """
     found = {"metadata": _metadata(config.metadata), "storage": _location(config.storage)}
     if config.is_cluster:  # the same on every node
-        found["storage"] = "the disks of the cluster's nodes"
+        found["storage"] = "the cluster's pool of disks"
     for backend in config.storage.backends:
         found[f"storage.{backend.name}"] = _location(config_of(config, backend).storage)
     return found

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bleepstore.core.store import Store
 from bleepstore.domain.types import Bucket, Lookup
-from bleepstore.metadata.consistency import NEEDS_CURRENT
+from bleepstore.metadata.features.consistency import NEEDS_CURRENT
 
 
 def bucket(store: Store, name: str) -> Bucket:

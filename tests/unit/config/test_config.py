@@ -205,8 +205,11 @@ def test_yaml_in_the_documentation_is_a_valid_configuration(tmp_path: Path) -> N
     ours = [block for block in blocks if not block.startswith(OTHERS)]
     assert len(ours) > 4
     (tmp_path / "master-keys").write_text(f"2026:{base64.b64encode(bytes(32)).decode()}\n")
+    (tmp_path / "cluster-secret").write_text("s" * 64)
     for block in ours:
-        text = block.replace("/etc/bleepstore/master-keys", str(tmp_path / "master-keys"))
+        text = block
+        for name in ("master-keys", "cluster-secret"):
+            text = text.replace(f"/etc/bleepstore/{name}", str(tmp_path / name))
         load_config({}, {}, file_with(tmp_path, text))
 
 

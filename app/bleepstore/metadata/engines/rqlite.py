@@ -20,10 +20,10 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.types import Bucket, Health, Lookup
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.batching import Batcher
-from bleepstore.metadata.consistency import NEEDS_CURRENT
 from bleepstore.metadata.engines.rqlite_cache import RecentReads
 from bleepstore.metadata.engines.rqlite_client import Query, RqliteClient, StatementFailed
 from bleepstore.metadata.engines.rqlite_keys import recover_keys
+from bleepstore.metadata.features.consistency import NEEDS_CURRENT
 from bleepstore.metadata.sql import triggers
 from bleepstore.metadata.sql.constraint_errors import rejection_in
 from bleepstore.metadata.sql.execution import Request

@@ -14,9 +14,9 @@ import pytest
 
 from bleepstore.domain.errors import NoSuchBucket, PreconditionFailed
 from bleepstore.domain.types import Condition, Versioning
-from bleepstore.metadata.consistency import NEEDS_CURRENT
 from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_cache import LIFETIME_S, RecentReads
+from bleepstore.metadata.features.consistency import NEEDS_CURRENT
 from bleepstore.metadata.sql.look_ups import Wanted
 from tests.conftest import StartServer
 from tests.contract.metadata.scene import Scene, inline
