@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, TypeAlias
 
@@ -46,7 +46,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     arguments = sys.argv[1:] if arguments is None else list(arguments)
     if arguments[:1] == ["minio"]:
         arguments = arguments[1:]  # a container may be given `minio server /data`, whatever its entrypoint is
-    parser = _parser(with_admin=arguments[:1] == ["admin"], with_cluster=arguments[:1] == ["cluster"])
+    parser = _parser(groups=arguments[:1])
     options, unknown = parser.parse_known_args(arguments)
     if unknown:
         parser.error(_unknown(unknown))
@@ -216,11 +216,11 @@ def config_show(invocation: Invocation) -> int:
 # -- The parser --------------------------------------------------------------------------------------------------
 
 
-def _parser(*, with_admin: bool = True, with_cluster: bool = True) -> argparse.ArgumentParser:
+def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk")) -> argparse.ArgumentParser:
     """Build the parser for all commands.
 
-    `with_admin=False` omits the many `admin` subcommands, because building their parsers slows down startup.
-    `with_cluster=False` does the same for `cluster`.
+    The subcommands of `admin`, `cluster` and `disk` are omitted unless `groups` has that name, because building their
+    parsers slows down startup.
     """
     settings, server_settings = _settings_parser(), _settings_parser(SHORT_FLAGS)
     # A new setting could change the meaning of an abbreviated flag, hence allow_abbrev=False everywhere.
@@ -266,9 +266,12 @@ def _parser(*, with_admin: bool = True, with_cluster: bool = True) -> argparse.A
         "scrub", scrub, "Verify and repair the disks of the erasure backend. Exits with 3 if data is lost."
     ).add_argument("--json", action="store_true", help="print the result as JSON")
     group = commands.add_parser("disk", help="Inspect and change the disks of the erasure backend.", allow_abbrev=False)
-    _add_disk(partial(add, command=disk, to=group.add_subparsers(metavar="COMMAND", required=True), prefix="disk "))
+    if "disk" in groups:
+        from bleepstore.cli import disk_options
+
+        disk_options.add_commands(group, partial(add, command=disk))
     group = commands.add_parser("cluster", help="Inspect and change a cluster. Run on a node.", allow_abbrev=False)
-    if with_cluster:
+    if "cluster" in groups:
         from bleepstore.cli import cluster_options
 
         cluster_options.add_commands(group, partial(add, command=cluster))
@@ -346,7 +349,7 @@ def _parser(*, with_admin: bool = True, with_cluster: bool = True) -> argparse.A
     group = commands.add_parser(
         "admin", help="Administer a running server: users, keys, buckets, …", allow_abbrev=False
     )
-    if with_admin:
+    if "admin" in groups:
         from bleepstore.cli.admin import command as admin
 
         admin.add_commands(group, add)
@@ -375,24 +378,6 @@ def _add_server(parser: _Parser) -> None:
         parser.add_argument(flag, action="store_true", help="accepted for compatibility; has no effect")
     parser.add_argument("--json", dest="server.log_format", action="store_const", const="json", help="log as JSON")
     parser.set_defaults(defaults=minio.DEFAULTS)
-
-
-def _add_disk(add: Callable[..., _Parser]) -> None:
-    status = add("status", text="Show each disk, and how many more can be lost. The exit code is 0 if all is well.")
-    status.add_argument("--json", action="store_true", help="print the status as JSON")
-    status.set_defaults(action="status")
-    for action, text, path in (
-        ("add", "Add a disk, and move a share of the data to it.", "an empty directory on the new disk"),
-        ("replace", "Rebuild a missing disk's data on a new disk.", "an empty directory on the new disk"),
-        ("remove", "Move a disk's data to the other disks, and then remove it.", "the disk's directory, or its id"),
-    ):
-        parser = add(action, text=text)
-        parser.usage = f"bleepstore disk {action} [OPTION …] PATH"
-        parser.add_argument("path", metavar="PATH", help=path)
-        parser.set_defaults(action=action)
-    parser.add_argument(
-        "--force", action="store_true", help="give up a missing, draining disk, and with it any data that needs it"
-    )
 
 
 class _ExplainSettings(argparse.Action):
