@@ -111,7 +111,10 @@ class RunningServer:
         """
         prefixes = (STORAGE_PREFIX, METADATA_PREFIX)
         chosen = {name: value for name, value in os.environ.items() if name.startswith(prefixes)}
-        return with_own_place(chosen, hashlib.md5(str(self.data_dir).encode(), usedforsecurity=False).hexdigest())
+        own = with_own_place(chosen, hashlib.md5(str(self.data_dir).encode(), usedforsecurity=False).hexdigest())
+        if "--storage.backend" in self.args or f"{STORAGE_PREFIX}BACKEND" in self.environ:
+            own.pop(f"{STORAGE_PREFIX}ERASURE_DISKS", None)  # a server rejects disks that it would not use
+        return own
 
     def start(self, *, wait: bool = True) -> RunningServer:
         """Start the server in its own process group, so that `kill9` reaches every process, and wait for it."""
