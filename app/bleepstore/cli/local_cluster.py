@@ -75,7 +75,10 @@ def _write_settings(directory: Path, port: int, cluster_port: int, rqlited: str)
             "# `make cluster` rewrites this file at every start.\n"
             f"server:\n  host: 127.0.0.1\n  port: {port + PORT_STEP * number}\n  workers: 1\n  admin_bind: auto\n"
             f"cluster:\n  node_id: {name}\n  bind_addr: {peers[number]}\n  peers: {json.dumps(peers)}\n"
-            f"  data_dir: ./{name}\n  secret_file: ./secret\n  rqlited: {json.dumps(rqlited)}\n",
+            f"  data_dir: ./{name}\n  secret_file: ./secret\n  rqlited: {json.dumps(rqlited)}\n"
+            "# These paths stay unused. With their defaults, the node would find the embedded store of `make run`.\n"
+            f"metadata:\n  sqlite:\n    path: ./{name}/embedded/metadata.db\n"
+            f"storage:\n  local:\n    root_dir: ./{name}/embedded/objects\n",
             encoding="utf-8",
         )
     return files

@@ -32,6 +32,7 @@ from bleepstore.config.paths import (
 from bleepstore.config.sources import FILE
 
 BACKENDS = "storage.backends"
+NODE_DIR = "cluster.data_dir"
 
 
 def with_data_paths(
@@ -51,6 +52,8 @@ def with_data_paths(
     paths = [each for each in _in_use(config, ours, backends) if is_relative(each.path)]
     directory = _base_directory(paths, search_dirs, data_dir, reads_data=reads_data)
     values: dict[str, object] = {name: joined(directory, path) for name, path in ours.items()}
+    if NODE_DIR in ours:  # no earlier version used it, so it must not follow their data to the working directory
+        values[NODE_DIR] = joined(_base_directory([], search_dirs, data_dir, reads_data=False), ours[NODE_DIR])
     if backends:
         values[BACKENDS] = tuple(_with_paths(each, directory, search_dirs) for each in backends)
     elsewhere = () if directory == search_dirs.home else tuple(each.below(directory) for each in paths)

@@ -34,6 +34,14 @@ def test_the_secret_and_the_disks_are_found_beside_the_file(tmp_path):
     assert config.storage.erasure.disks == (f"{tmp_path}/d1", f"{tmp_path}/d2")
 
 
+def test_an_embedded_store_in_the_working_directory_does_not_move_a_nodes_directory(tmp_path):
+    (tmp_path / "work/data").mkdir(parents=True)
+    (tmp_path / "work/data/metadata.db").touch()
+    file = tmp_path / "node.yaml"
+    file.write_text("cluster: {data_dir: node}")
+    assert load_config(NODE, {}, str(file), current=str(tmp_path / "work")).cluster.data_dir == f"{tmp_path}/node"
+
+
 def test_disks_alone_keep_the_metadata_too_but_the_backend_alone_leaves_it_in_sqlite():
     assert load_config({DISKS: "/d{1...4}"}, {}).manages_rqlite
     assert load_config({DISKS: "/d{1...4}", "storage.backend": "erasure"}, {}).metadata.engine == "sqlite"
