@@ -147,6 +147,22 @@ def test_a_directory_removed_just_before_the_rename_is_recreated(
     assert len(targets) == 4
 
 
+def test_a_directory_removed_just_after_it_was_found_is_recreated(
+    local: LocalStorage, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    mkdir, found = os.mkdir, list[str]()
+
+    def exists_once(path: str, *args: int) -> None:
+        if not found and "/blobs/" in str(path):
+            found.append(path)
+            raise FileExistsError(path)
+        mkdir(path, *args)
+
+    monkeypatch.setattr(os, "mkdir", exists_once)
+    assert read_all(local.read(put(local, SHORT))) == SHORT
+    assert found
+
+
 def test_a_removed_temporary_directory_is_recreated(local: LocalStorage, root: Path) -> None:
     with local.create() as writer:
         writer.write(LONG)

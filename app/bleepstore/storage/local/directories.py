@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import errno
 import os
+import stat
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
@@ -207,7 +208,8 @@ def _make(directory: str, owned_like: str | None = None) -> None:
     try:
         file_modes.make_directory(directory, owned_like)
     except FileExistsError:
-        if not os.path.isdir(directory):
+        # If another process has just removed the directory, `stat` raises FileNotFoundError, and `move_in` retries.
+        if not stat.S_ISDIR(os.stat(directory).st_mode):
             raise
 
 
