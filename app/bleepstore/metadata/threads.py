@@ -6,6 +6,7 @@ See invariant I8 in app/DESIGN.md.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from contextvars import copy_context
 from functools import partial, wraps
 from inspect import isfunction
 from typing import Any, Final, TypeVar
@@ -68,7 +69,7 @@ def in_threads(*, except_for: Collection[str] = ()) -> Callable[[S], S]:
 def _offloaded(threads: Threads, method: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(method)
     def offloaded(*args: Any, **named: Any) -> Any:
-        return threads.offload(partial(method, *args, **named))
+        return threads.offload(copy_context().run, partial(method, *args, **named))  # see features/consistency.py
 
     return offloaded
 

@@ -285,7 +285,7 @@ class Pipeline:
             if is_cross_origin
             else None
         )
-        token = NEEDS_CURRENT.set(incoming.method not in ("GET", "HEAD"))
+        token = NEEDS_CURRENT.set(api is not None or incoming.method not in ("GET", "HEAD"))
         try:
             try:
                 if self._limits is not None:

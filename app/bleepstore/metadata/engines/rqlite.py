@@ -194,7 +194,7 @@ class RqliteStore(RemoteSqlStore):
 
     def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | Exception]:
         last_write = 0 if self._recent is None else max(map(self._recent.last_write, wanted))
-        return look_up_all(partial(self.read, last_write=last_write), wanted)
+        return look_up_all(partial(self._read_at_level, last_write=last_write), wanted)
 
     def _after_write(self, request: Request) -> None:
         # A rejected write counts too, because its caller may have relied on a stale entry and will read again.
@@ -207,8 +207,13 @@ class RqliteStore(RemoteSqlStore):
     def query(self, sql: str, named: Params) -> list[Any]:
         return _rows(sql, self._client.query(*_bound(sql, named)))
 
-    def read(self, sql: str, named: Params, last_write: int = 0) -> list[Any]:
-        """Like the inherited method, but prefer the leader to a node that lacks the operation number `last_write`."""
+    def read(self, sql: str, named: Params) -> list[Any]:
+        if self._may_be_stale and NEEDS_CURRENT.get():
+            return self.query(sql, named)
+        return self._read_at_level(sql, named)
+
+    def _read_at_level(self, sql: str, named: Params, last_write: int = 0) -> list[Any]:
+        """Read at the configured level. Prefer the leader to a node that lacks the operation number `last_write`."""
         level = _LEADER_LEVELS.get(self._consistency)
         if level is not None:
             return _rows(sql, self._client.query(*_bound(sql, named), level))

@@ -120,9 +120,9 @@ class RemoteSqlStore(SqlStore):
         """Return the rows of a read-only statement. Raises: MetadataUnavailable."""
 
     def read(self, sql: str, named: Params) -> list[Any]:
-        """Run a read-only statement for an S3 client's request, and return its rows.
+        """Run a look-up or a listing, and return its rows.
 
-        Unlike `query`, this may return stale rows if the operator has configured the engine to allow that.
+        Unlike `query`, this may return stale rows to a caller that accepts them (features/consistency.py).
         """
         return self.query(sql, named)
 

@@ -11,6 +11,7 @@ import pytest
 from bleepstore.metadata.engines import rqlite_client
 from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_client import RqliteClient
+from bleepstore.metadata.features.consistency import NEEDS_CURRENT
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import lift, lift_common_timeouts, set_default
 from tests.contract.test_metadata_raft import empty
@@ -27,6 +28,14 @@ class Rig(NamedTuple):
     proxy: FaultProxy
     client: RqliteClient  # bypasses the proxy, as does every store from `another`
     another: Callable[..., RqliteStore]
+
+
+@pytest.fixture
+def as_a_get() -> Iterator[None]:
+    """Let the test's own thread read stale data, as an S3 client's GET may."""
+    token = NEEDS_CURRENT.set(False)
+    yield
+    NEEDS_CURRENT.reset(token)
 
 
 @pytest.fixture(scope="module")

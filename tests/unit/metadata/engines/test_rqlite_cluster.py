@@ -26,8 +26,9 @@ from tests.support.databases import Rqlite, RqliteCluster, wait_for_leader
 from tests.support.fault_proxy import FaultProxy
 from tests.support.ports import free_port
 from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, let_pass, wait_until
+from tests.unit.metadata.engines.rqlite_scenes import as_a_get  # noqa: F401 - a fixture
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.usefixtures("as_a_get")]
 
 KILLS = 3
 

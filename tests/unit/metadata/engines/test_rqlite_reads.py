@@ -6,26 +6,25 @@ from __future__ import annotations
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextvars import copy_context
+from contextvars import Context
 from functools import partial
 from typing import Any
 
 import pytest
 
 from bleepstore.domain.errors import NoSuchBucket, PreconditionFailed
-from bleepstore.domain.types import Condition, Versioning
+from bleepstore.domain.types import Condition, ListQuery, Versioning, VersionQuery
 from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_cache import LIFETIME_S, RecentReads
-from bleepstore.metadata.features.consistency import NEEDS_CURRENT
 from bleepstore.metadata.sql.look_ups import Wanted
 from tests.conftest import StartServer
 from tests.contract.metadata.scene import Scene, inline
 from tests.support.databases import Rqlite
 from tests.support.fault_proxy import Exchange, Fault, receive_all
 from tests.support.waiting import PATIENCE_S, eventually, wait_until
-from tests.unit.metadata.engines.rqlite_scenes import QUERY, Rig, node, rig  # noqa: F401 - fixtures
+from tests.unit.metadata.engines.rqlite_scenes import QUERY, Rig, as_a_get, node, rig  # noqa: F401 - fixtures
 
-pytestmark = pytest.mark.ci
+pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("as_a_get")]
 
 
 def body_of(store: RqliteStore, bucket: str) -> bytes | None:
@@ -121,7 +120,7 @@ def test_a_write_by_another_machine_is_seen_within_a_second(rig: Rig) -> None:
     assert (body_of(reader, bucket), reader.bucket(bucket).versioning) == (b"new", Versioning.ENABLED)
 
 
-def test_the_look_ups_of_a_write_bypass_the_cache(rig: Rig) -> None:
+def test_only_the_look_ups_of_a_get_use_the_cache(rig: Rig) -> None:
     bucket, store = rig.scene.bucket(), cached(rig, [0.0])
     rig.scene.put(bucket, "k", inline(b"old"))
 
@@ -131,10 +130,28 @@ def test_the_look_ups_of_a_write_bypass_the_cache(rig: Rig) -> None:
     before = seen()
     rig.scene.put(bucket, "k", inline(b"new"))
     rig.scene.enable(bucket)
-    writing = copy_context()
-    writing.run(NEEDS_CURRENT.set, True)
-    assert writing.run(seen) == (b"new", Versioning.ENABLED)
+    assert Context().run(seen) == (b"new", Versioning.ENABLED)
     assert seen() == before
+
+
+@pytest.mark.parametrize("consistency", ["eventual", "bounded", "session"])
+def test_background_work_reads_nothing_from_a_follower(rig: Rig, consistency: str) -> None:
+    """A stale lifecycle rule would delete objects, and an export from a stale listing would lack some."""
+    bucket, store = rig.scene.bucket(), rig.another(consistency, url=rig.proxy.url)
+    rig.scene.put(bucket, "k")
+    reads = (
+        partial(store.bucket, bucket),
+        partial(store.look_up, bucket, "k"),
+        partial(store.list_current, ListQuery(bucket)),
+        partial(store.list_versions, VersionQuery(bucket)),
+    )
+    stale_reads = partial(rig.proxy.count, contains="level=none")
+    for read in reads:
+        before = stale_reads()
+        Context().run(read)
+        assert stale_reads() == before
+        read()
+        assert stale_reads() > before
 
 
 @pytest.mark.full
@@ -159,6 +176,9 @@ def test_a_write_depends_on_nothing_that_a_follower_has_read(
     assert look_ups() == before
     assert client.get_object(Bucket="bucket", Key="copy")["Body"].read() == b"onetwo"
     assert look_ups() > before
+    before = look_ups()
+    assert client.list_objects_v2(Bucket="bucket")["KeyCount"] == 2
+    assert look_ups() >= before + 2, "the bucket and the listing are read in a native thread"
 
 
 def test_a_slow_read_is_not_cached_for_a_second_from_its_end(rig: Rig) -> None:
