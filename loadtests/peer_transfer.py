@@ -25,9 +25,9 @@ from bleepstore.config.model import Config
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import COPY
 from bleepstore.storage.erasure.disk import READ_BLOCKS_MAX, Disk
-from bleepstore.storage.erasure.disk_routes import add_routes
+from bleepstore.storage.erasure.disks.remote import RemoteDisk
+from bleepstore.storage.erasure.disks.routes import add_routes
 from bleepstore.storage.erasure.pool import Pool
-from bleepstore.storage.erasure.remote_disk import RemoteDisk
 from bleepstore.storage.peers.client import Identity, Peer
 from bleepstore.storage.peers.server import PeerServer
 

@@ -17,9 +17,9 @@ import pytest
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef
-from bleepstore.storage.erasure import local_disk
 from bleepstore.storage.erasure.code import COPY
 from bleepstore.storage.erasure.disk import LAYOUT, Disk, DiskUnavailable, FragmentDamaged
+from bleepstore.storage.erasure.disks import local
 from tests.contract.disk_contract import CODE, CONTENT, OTHER, REF, SET, DiskContract, read_whole
 from tests.support.components import require
 from tests.support.disks import mount_tmpfs, unmount
@@ -32,7 +32,7 @@ class TestLocalDisk(DiskContract):
         return disks.disk(0)
 
     def test_a_page_ends_after_all_fragments_of_a_blob(self, disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(local_disk, "PAGE_MAX", 2)
+        monkeypatch.setattr(local, "PAGE_MAX", 2)
         a, b, c, d = (BlobRef("4f" + digit * 30) for digit in "abcd")
         for ref, code in ((a, COPY), (b, CODE), (b, COPY), (c, CODE), (d, COPY)):
             put_fragment(disk, ref, b"x", code)
@@ -44,7 +44,7 @@ class TestLocalDisk(DiskContract):
     def test_a_page_is_full_even_if_a_file_is_deleted_during_the_listing(
         self, disk: Disk, disks: Disks, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(local_disk, "PAGE_MAX", 1)
+        monkeypatch.setattr(local, "PAGE_MAX", 1)
         put_fragment(disk, OTHER, b"x")
         disks.files(0, OTHER)[0].with_name(REF).symlink_to("deleted")  # it has a name, but `stat` does not find it
         assert [each.ref for each in disk.fragments(SET)] == [OTHER]

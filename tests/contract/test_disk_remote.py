@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from bleepstore.storage.erasure.disk import Disk
-from bleepstore.storage.erasure.remote_disk import RemoteDisk
+from bleepstore.storage.erasure.disks.remote import RemoteDisk
 from tests.contract.disk_contract import DiskContract
 from tests.support.peers import Listener, lift_peer_timeouts
 from tests.support.pools import Disks

@@ -10,9 +10,10 @@ from typing import Final
 
 from bleepstore.domain.digests import crc_function
 from bleepstore.domain.types import BlobRef
-from bleepstore.storage.erasure import fragment, placement, sealed
+from bleepstore.storage.erasure import placement, sealed
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disk import READ_BLOCKS_MAX, DiskUnavailable, Fragment, FragmentDamaged
+from bleepstore.storage.erasure.disks import fragment
 from bleepstore.storage.erasure.layout import SETS, Layout, Member, Node, UnreadableLayout
 
 REF: Final = BlobRef("4f" + "0c" * 15)

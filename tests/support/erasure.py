@@ -12,9 +12,10 @@ from typing import Any
 import pytest
 
 from bleepstore.domain.types import BlobRef
-from bleepstore.storage.erasure import backend, calls, local_disk, pool
+from bleepstore.storage.erasure import backend, calls, pool
 from bleepstore.storage.erasure.backend import ErasureStorage
 from bleepstore.storage.erasure.code import Code
+from bleepstore.storage.erasure.disks import local
 from bleepstore.storage.erasure.layout import Member, set_of
 from tests.contract.patience import lift
 from tests.support.pools import Disks
@@ -74,5 +75,5 @@ def lift_timeouts(patch: pytest.MonkeyPatch) -> None:
     """Lengthen the time after which a disk counts as hung, so that a stalled machine fails no test."""
     lift(patch, calls, "HUNG_S", "NEEDED_HUNG_S", "WAIT_MAX_S", "PROBE_WAIT_MAX_S")
     lift(patch, backend, "CHECK_WAIT_MAX_S")
-    lift(patch, local_disk, "HUNG_S")
+    lift(patch, local, "HUNG_S")
     lift(patch, pool, "HUNG_S", "REFRESH_WAIT_MAX_S", "WAIT_MAX_S")

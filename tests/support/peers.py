@@ -14,7 +14,7 @@ import pytest
 
 from bleepstore.config.cluster import Cluster
 from bleepstore.config.model import Config
-from bleepstore.storage.erasure import disk_routes, remote_disk
+from bleepstore.storage.erasure.disks import remote, routes
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers import client, handshake, server, wire
 from bleepstore.storage.peers.handshake import Identity
@@ -30,7 +30,7 @@ CALLER = Identity("two", "second", "pool")
 def lift_peer_timeouts(patch: pytest.MonkeyPatch) -> None:
     lift(patch, client, "SILENCE_MAX_S", "IDLE_MAX_S")
     lift(patch, server, "HANDSHAKE_MAX_S", "TRANSFER_MAX_S", "IDLE_MAX_S", "STOP_MAX_S", "LOG_EVERY_S")
-    lift(patch, remote_disk, "READ_MAX_S", "WORK_MAX_S")
+    lift(patch, remote, "READ_MAX_S", "WORK_MAX_S")
     set_default(patch, client.Peer.call, "timeout_s", NEVER_S)
 
 
@@ -65,7 +65,7 @@ class Listener(ExitStack):
         return peer
 
     def serve_disks(self, pool: Pool) -> None:
-        disk_routes.add_routes(self.server, pool)
+        routes.add_routes(self.server, pool)
 
     def connect(self) -> socket.socket:
         return self.enter_context(socket.create_connection(("127.0.0.1", self.port), PATIENCE_S))

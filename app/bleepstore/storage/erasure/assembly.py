@@ -11,8 +11,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
 from bleepstore.storage.erasure import placement
+from bleepstore.storage.erasure.disks.local import LocalDisk
 from bleepstore.storage.erasure.layout import Layout, Member
-from bleepstore.storage.erasure.local_disk import LocalDisk
 
 
 @dataclass(frozen=True, slots=True)

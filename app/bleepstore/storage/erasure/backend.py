@@ -15,8 +15,8 @@ from bleepstore.storage.erasure import codec, marker
 from bleepstore.storage.erasure.calls import Batch, DiskCalls, successes
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
 from bleepstore.storage.erasure.disk import LAYOUT, READ_BLOCKS_MAX, REFERENCE, Disk
+from bleepstore.storage.erasure.disks.local import LocalDisk
 from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
-from bleepstore.storage.erasure.local_disk import LocalDisk
 from bleepstore.storage.erasure.node_watch import NodeWatch
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.erasure.reader import BlobReader

@@ -8,12 +8,12 @@ from contextlib import suppress
 from dataclasses import replace
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
-from bleepstore.storage.erasure import disk_directory
 from bleepstore.storage.erasure.assembly import Finding
 from bleepstore.storage.erasure.background import Job
 from bleepstore.storage.erasure.disk import DiskUnavailable, PoolRefused
+from bleepstore.storage.erasure.disks import directory
+from bleepstore.storage.erasure.disks.local import LocalDisk
 from bleepstore.storage.erasure.layout import NewerLayout, UnreadableLayout
-from bleepstore.storage.erasure.local_disk import LocalDisk
 from bleepstore.storage.local import files
 
 
@@ -50,7 +50,7 @@ class MountPoint:
                 found = self._inspect()
         except SlowDown:
             return  # the process is short of descriptors or memory, which says nothing about the disk
-        except disk_directory.NewerDisk as error:
+        except directory.NewerDisk as error:
             found = Finding(self.path, mistake=error.message)
         except PoolRefused as error:
             found = Finding(self.path, warning=error.message)
@@ -66,12 +66,12 @@ class MountPoint:
         with suppress(FileNotFoundError):
             status = os.stat(self.path)
             inode = status.st_dev, status.st_ino
-        disk_id = disk_directory.read_id(self.path)
+        disk_id = directory.read_id(self.path)
         if self._disk and self._disk.id != disk_id:
             self._disk.close()
             self._disk = None
         if disk_id is None:
-            disk_directory.require_empty(self.path)
+            directory.require_empty(self.path)
             return Finding(self.path, inode=inode)
         disk = self._disk = self._disk or self._make_disk(self.path, disk_id)
         layout, warning = None, ""
@@ -85,5 +85,5 @@ class MountPoint:
             is_writable = disk.is_writable()
         except DiskUnavailable:
             is_writable = False
-        is_used = layout is not None or disk_directory.is_used(self.path)
+        is_used = layout is not None or directory.is_used(self.path)
         return Finding(self.path, disk, layout, inode, is_writable, is_used, warning)

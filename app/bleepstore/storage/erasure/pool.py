@@ -19,19 +19,20 @@ from typing import TYPE_CHECKING, Final, Self
 from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.storage.buffers import Buffers
-from bleepstore.storage.erasure import disk_directory, placement
+from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.assembly import Assembly, Finding, assemble, contradictions, overlaps, unlisted_paths
 from bleepstore.storage.erasure.background import Job, run_all
 from bleepstore.storage.erasure.breaker import Breaker
 from bleepstore.storage.erasure.disk import LAYOUT, Disk, MissingDisk, PoolRefused
+from bleepstore.storage.erasure.disks import directory
+from bleepstore.storage.erasure.disks.local import HUNG_S, LocalDisk
 from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout
-from bleepstore.storage.erasure.local_disk import HUNG_S, LocalDisk
 from bleepstore.storage.erasure.mount_point import MountPoint
 from bleepstore.util import file_modes
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
-    from bleepstore.storage.erasure.remote_disk import RemoteDisks
+    from bleepstore.storage.erasure.disks.remote import RemoteDisks
 
 LAYOUT_FILE: Final = "layout.json"  # in the data directory of a node, whose supervisor writes it
 REFRESH_EVERY_S: Final = 1.0  # how often a busy pool looks at its directories and probes the disks that have failed
@@ -91,7 +92,7 @@ class Pool:
     def from_config(cls, config: Config, *, local_only: bool = False) -> Self:
         storage, remote = config.storage, None
         if config.is_cluster and not local_only:
-            from bleepstore.storage.erasure.remote_disk import RemoteDisks  # imported late: one machine needs no TLS
+            from bleepstore.storage.erasure.disks.remote import RemoteDisks  # imported late: one machine needs no TLS
 
             remote = RemoteDisks(config)
         return cls(
@@ -251,7 +252,7 @@ class Pool:
             self._require_findable(path)
             self._watch({path})
         try:
-            disk_id = disk_directory.prepare(path, adopts_blobs=adopts_blobs)
+            disk_id = directory.prepare(path, adopts_blobs=adopts_blobs)
             status = os.statvfs(path)
         except OSError as error:
             raise _unusable(path, error) from error
@@ -280,7 +281,7 @@ class Pool:
         self._require_blank()
         first = self.prepare(min(self.paths)).path
         try:
-            with disk_directory.locked(os.path.join(first, disk_directory.PENDING)):
+            with directory.locked(os.path.join(first, directory.PENDING)):
                 if layout := self.known_layout():
                     return layout
                 members = [self.prepare(path) for path in self.paths]
@@ -325,7 +326,7 @@ class Pool:
 
     def _read_layout_file(self) -> None:
         with suppress(OSError, UnreadableLayout):  # the disks have the layout too
-            if self._layout_file and (content := disk_directory.read_small(self._layout_file)):
+            if self._layout_file and (content := directory.read_small(self._layout_file)):
                 before, self._from_file = self._from_file, Layout.load(content)
                 if before != self._from_file and self._assembly.layout is not None:
                     self._settle()

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given, strategies as st
 
 from bleepstore.domain.types import BlobRef
-from bleepstore.storage.erasure import fragment
 from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
 from bleepstore.storage.erasure.disk import DiskUnavailable, Fragment, FragmentDamaged
+from bleepstore.storage.erasure.disks import fragment
 from tests.fuzz.erasure import CODE, fragment_file, read_file
 
 BLOCKS = random.Random(0).randbytes(2 * BLOCK_BYTES)

@@ -18,8 +18,8 @@ from bleepstore.storage.erasure import placement, pool as pool_module
 from bleepstore.storage.erasure.breaker import FULL_S
 from bleepstore.storage.erasure.code import COPY, Code
 from bleepstore.storage.erasure.disk import DiskUnavailable, FragmentDamaged, PoolRefused
+from bleepstore.storage.erasure.disks.local import HUNG_S
 from bleepstore.storage.erasure.layout import Node
-from bleepstore.storage.erasure.local_disk import HUNG_S
 from bleepstore.storage.erasure.pool import REFRESH_EVERY_S, PoolMissing
 from tests.contract.disk_contract import REF
 from tests.support.pools import Disks, flip_bit, put_fragment, snapshot

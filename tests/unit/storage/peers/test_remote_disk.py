@@ -13,12 +13,12 @@ import pytest
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef
-from bleepstore.storage.erasure import disk_routes
 from bleepstore.storage.erasure.code import COPY
 from bleepstore.storage.erasure.disk import READ_BLOCKS_MAX, Disk, DiskUnavailable, FragmentWriter
-from bleepstore.storage.erasure.disk_directory import DOCUMENTS
+from bleepstore.storage.erasure.disks import routes
+from bleepstore.storage.erasure.disks.directory import DOCUMENTS
+from bleepstore.storage.erasure.disks.remote import PIECE_MIN_BYTES, RemoteDisk, RemoteDisks
 from bleepstore.storage.erasure.layout import Node
-from bleepstore.storage.erasure.remote_disk import PIECE_MIN_BYTES, RemoteDisk, RemoteDisks
 from bleepstore.storage.peers import server
 from bleepstore.storage.peers.wire import DATA_MAX_BYTES
 from tests.support.peers import SERVER, Listener, Relay, read_to_end
@@ -178,7 +178,7 @@ def test_an_unknown_disk_or_route_makes_the_disk_unavailable(plain: Listener, di
 
 
 def test_a_hanging_disk_cannot_take_every_connection(plain: Listener, disks: Disks, monkeypatch) -> None:
-    monkeypatch.setattr(disk_routes, "CALLS_PER_DISK_MAX", 1)
+    monkeypatch.setattr(routes, "CALLS_PER_DISK_MAX", 1)
     plain.serve_disks(disks.pool)
     hanging, healthy = (RemoteDisk(plain.peer(), disks.member(number).id) for number in range(2))
     pipe = disks.path(0) / DOCUMENTS / "pipe"

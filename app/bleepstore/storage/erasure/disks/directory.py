@@ -1,6 +1,6 @@
 """The directory of a disk: how it gets its identity, and how the server recognises it.
 
-    disk.json                   a sealed document (sealed.py): {"checksum": "…", "format": 1, "id": "5be2…"}
+    disk.json                   a sealed document (../sealed.py): {"checksum": "…", "format": 1, "id": "5be2…"}
     documents/layout            the layout, and other small documents
     fragments/4+2/4/f/4f0c…     a fragment (fragment.py); copies are in fragments/copies
     pending/4f/4f0c…            an empty file for each blob that needs healing

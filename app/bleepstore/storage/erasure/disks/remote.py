@@ -1,4 +1,4 @@
-"""A disk of another node. `disk_routes.py` is the other end."""
+"""A disk of another node. `routes.py` is the other end."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The files of one local disk: their paths, how they are replaced, and what their errors mean.
 
-disk_directory.py shows the tree.
+directory.py shows the tree.
 """
 
 from __future__ import annotations
@@ -15,10 +15,17 @@ from typing import Final
 from bleepstore.config.cluster import DATA_MAX, PARITY_MAX
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
-from bleepstore.storage.erasure import disk_directory
 from bleepstore.storage.erasure.code import COPY, Code
 from bleepstore.storage.erasure.disk import DOCUMENT_NAME, REFERENCE, DiskUnavailable, PoolRefused
-from bleepstore.storage.erasure.disk_directory import BLOBS, DOCUMENTS, FRAGMENTS, IDENTITY, PENDING
+from bleepstore.storage.erasure.disks.directory import (
+    BLOBS,
+    DOCUMENTS,
+    FRAGMENTS,
+    IDENTITY,
+    PENDING,
+    make_top_level,
+    read_id,
+)
 from bleepstore.storage.local import files
 from bleepstore.storage.local.directories import LocalDirectories
 
@@ -48,7 +55,7 @@ class DiskFiles(LocalDirectories):
             status = os.stat(f"{self.root}/{IDENTITY}")
             found = status.st_dev, status.st_ino, status.st_ctime_ns
             if found != self._verified:
-                if disk_directory.read_id(self.root) != self._id:
+                if read_id(self.root) != self._id:
                     return False
                 self._durable.clear()
                 self._verified = found
@@ -96,7 +103,7 @@ class DiskFiles(LocalDirectories):
     def restore_top_level(self) -> None:
         """Recreate the top-level directories that a clean-up job or a copy has left out. Raises: OSError."""
         self.require()
-        disk_directory.make_top_level(self.root)
+        make_top_level(self.root)
 
     def create_temporary(self) -> tuple[str, int]:
         """Like `create`, with a name of its own, because two threads may write the same fragment."""

@@ -1,4 +1,4 @@
-"""A disk of this machine. disk_directory.py shows its files.
+"""A disk of this machine. directory.py shows its files.
 
 Files are written as the `local` backend writes blobs: under tmp/, with direct I/O, then fsynced and renamed.
 """
@@ -18,7 +18,6 @@ from typing import Final
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.buffers import Buffers
-from bleepstore.storage.erasure import fragment
 from bleepstore.storage.erasure.code import COPY, Code
 from bleepstore.storage.erasure.disk import (
     DOCUMENT_MAX_BYTES,
@@ -35,8 +34,9 @@ from bleepstore.storage.erasure.disk import (
     FragmentWriter,
     Listed,
 )
-from bleepstore.storage.erasure.disk_directory import locked, read_small
-from bleepstore.storage.erasure.disk_files import DiskFiles, references
+from bleepstore.storage.erasure.disks import fragment
+from bleepstore.storage.erasure.disks.directory import locked, read_small
+from bleepstore.storage.erasure.disks.tree import DiskFiles, references
 from bleepstore.storage.erasure.layout import SETS, Layout, NewerLayout, UnreadableLayout
 from bleepstore.storage.local import files
 from bleepstore.storage.local.cached_open import open_cached

@@ -1,4 +1,4 @@
-"""The routes through which other nodes use this node's disks. `remote_disk.py` is the other end.
+"""The routes through which other nodes use this node's disks. `remote.py` is the other end.
 
 References and names become paths, so every argument is checked here, although the caller has authenticated itself.
 """
@@ -23,9 +23,9 @@ from bleepstore.storage.erasure.disk import (
     DiskUnavailable,
     FragmentWriter,
 )
+from bleepstore.storage.erasure.disks.remote import DISK_ERRORS
 from bleepstore.storage.erasure.layout import SETS
 from bleepstore.storage.erasure.pool import Pool
-from bleepstore.storage.erasure.remote_disk import DISK_ERRORS
 from bleepstore.storage.peers.server import PeerServer, Session
 from bleepstore.storage.peers.wire import Chunk, Fields
 
