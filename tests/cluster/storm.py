@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from itertools import cycle
 from typing import TypeVar
 
-from bleepstore.storage.erasure.fragment import content_bytes
+from bleepstore.storage.erasure.disks.fragment import content_bytes
 from tests.cluster import faults, hurried, ledger
 from tests.cluster.faults import Fault
 from tests.cluster.load import Load

@@ -51,7 +51,7 @@ def nothing_is_healed() -> None:
 
 
 def checksums_always_match() -> None:
-    from bleepstore.storage.erasure import fragment
+    from bleepstore.storage.erasure.disks import fragment
 
     class Equal(int):
         def __ne__(self, other: object) -> bool:
@@ -83,7 +83,7 @@ def reads_need_no_leader() -> None:
 
 
 def deletes_stay_on_this_node() -> None:
-    from bleepstore.storage.erasure.remote_disk import RemoteDisk
+    from bleepstore.storage.erasure.disks.remote import RemoteDisk
 
     patch(RemoteDisk, delete=lambda *_: None)
 

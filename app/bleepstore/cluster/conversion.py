@@ -32,7 +32,8 @@ from bleepstore.core.ownership import marker
 from bleepstore.metadata.sqlite import rqlite_format
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import MAIN, MARK_NAME
-from bleepstore.storage.erasure import codec, disk_directory, placement
+from bleepstore.storage.erasure import codec, placement
+from bleepstore.storage.erasure.disks.directory import BLOBS, TMP
 from bleepstore.storage.erasure.layout import Node
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.local import files
@@ -115,7 +116,7 @@ class Conversion:
                 f"the other nodes could not reach the backend {unshared[0]}. Move its buckets with "
                 "`bleepstore move-bucket`, and remove it from storage.backends"
             )
-        if not os.path.isdir(os.path.join(self._root, disk_directory.BLOBS)):
+        if not os.path.isdir(os.path.join(self._root, BLOBS)):
             raise Refusal(
                 f"{self._root} is not a directory of the `local` backend. Check storage.local.root_dir, and that its "
                 "disk is mounted"
@@ -173,8 +174,8 @@ class Conversion:
         """Check that the blobs can be renamed into the first disk. Two mounts of one device fail this, too."""
         if self._is_one_of(self._disks):
             return
-        source = os.path.join(self._root, disk_directory.BLOBS, state.CONVERTING)
-        target = os.path.join(self._disks[0], disk_directory.TMP, state.CONVERTING)
+        source = os.path.join(self._root, BLOBS, state.CONVERTING)
+        target = os.path.join(self._disks[0], TMP, state.CONVERTING)
         state.write(source, b"")
         try:
             os.rename(source, target)
@@ -203,7 +204,7 @@ class Conversion:
         path = os.path.join(self._root, MARK_NAME)
         # Releases that do not know the field `cluster` refuse the marker because of its format.
         retired = json.loads(state.read(path) or b"") | {"cluster": pool_id, "format": marker.FORMAT + 1}
-        files.unlink(temporary := os.path.join(self._root, disk_directory.TMP, MARK_NAME))
+        files.unlink(temporary := os.path.join(self._root, TMP, MARK_NAME))
         files.replace(path, json.dumps(retired, indent=1).encode(), temporary)
 
     def _take_over_files(self) -> None:
@@ -211,7 +212,7 @@ class Conversion:
         if layout is None:
             raise Refusal(f"{os.path.join(self._directory, state.LAYOUT_FILE)} is missing or damaged. Put it back")
         if not self._is_one_of(disks := [each.path for each in layout.disks]):
-            _rename(os.path.join(self._root, disk_directory.BLOBS), os.path.join(disks[0], disk_directory.BLOBS))
+            _rename(os.path.join(self._root, BLOBS), os.path.join(disks[0], BLOBS))
         old, new = (os.path.join(each, SPOOL) for each in (os.path.dirname(self._database), self._directory))
         if os.path.isdir(old) and os.path.realpath(old) != os.path.realpath(new):
             shutil.copytree(old, new, dirs_exist_ok=True)  # access log records that have not been delivered

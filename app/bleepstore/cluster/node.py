@@ -20,8 +20,9 @@ from bleepstore.cluster.state import Refusal, StateFile, Waiting
 from bleepstore.cluster.voter import REPLACE_ADVICE, Voter, set_aside
 from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import S3Error
-from bleepstore.storage.erasure import disk_routes, placement
+from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.disk import PoolRefused
+from bleepstore.storage.erasure.disks import routes
 from bleepstore.storage.erasure.layout import Layout, Member, Node, UnreadableLayout
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.local import files
@@ -67,7 +68,7 @@ class ClusterNode:
         self.server.route("node.hello", lambda _: asdict(self._hello()))
         self.server.route("node.layout", self._layout_route, (Refusal,))
         self.server.route("node.prepare", self._prepare_route, (Refusal,))
-        disk_routes.add_routes(self.server, self._pool)
+        routes.add_routes(self.server, self._pool)
 
     def step(self) -> None:
         """Greet the other nodes and act on their answers. Return if the S3 server may start.

@@ -17,7 +17,7 @@ from typing import Any, Final
 from bleepstore.cluster import rqlited, state
 from bleepstore.cluster.state import Refusal
 from bleepstore.storage.erasure.background import Job
-from bleepstore.storage.erasure.disk_directory import IDENTITY
+from bleepstore.storage.erasure.disks.directory import IDENTITY
 from bleepstore.storage.local import files
 from bleepstore.util import file_modes
 
