@@ -76,7 +76,7 @@ def metadata_store(name: str, config: Config) -> MetadataStore:
     """Build the metadata engine with this name, without opening it. Raises: ConfigError."""
     plugin = _load("metadata.engine", METADATA_GROUP, METADATA_STORES, name)
     if config.manages_rqlite:
-        from bleepstore.cluster.connection import connected
+        from bleepstore.managed_rqlite import connected
 
         config = connected(config)
     return cast("MetadataStore", plugin.from_config(config))  # type: ignore[attr-defined]  # checked by _load

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore import registry
-from bleepstore.cluster import connection, hello, state
+from bleepstore import managed_rqlite, registry
+from bleepstore.cluster import hello
 from bleepstore.healing import layout_changes
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.layout import Layout
@@ -87,11 +87,11 @@ def test_a_node_moves_to_another_address(formed: Cluster) -> None:
     third.start()
 
     def addresses() -> list[str]:
-        layout = state.load_layout(str(first.directory))
+        layout = managed_rqlite.load_layout(str(first.directory))
         return [each.address for each in layout.nodes] if layout else []
 
     wait_until(lambda: third.address in addresses(), "the layout to list the new address")
-    assert connection.raft_address(third.address) in [each.address for each in first.raft_members()]
+    assert managed_rqlite.raft_address(third.address) in [each.address for each in first.raft_members()]
     second.kill9()  # the quorums of Raft and of the disks need the moved node
     first.assert_intact()
 

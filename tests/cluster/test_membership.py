@@ -10,7 +10,7 @@ from typing import NamedTuple
 import pytest
 
 from bleepstore.cluster import hello
-from bleepstore.cluster.connection import raft_id
+from bleepstore.cluster.state import raft_id
 from tests.cluster.operating import Objects, assert_serves, copies_on, fails, fill, healthy, kill_at, status, succeeds
 from tests.support.cluster import Cluster, RunningNode, free_address
 from tests.support.databases import Postgres

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+from bleepstore import managed_rqlite
 from bleepstore.cluster import state
 from bleepstore.cluster.roster import Roster, Seat, VoterDisk
 from bleepstore.cluster.state import NodeState
@@ -33,7 +34,7 @@ def test_the_state_of_a_released_node_is_read() -> None:
 
 
 def test_the_layout_of_a_released_cluster_is_read() -> None:
-    layout = state.load_layout(str(SAMPLES))
+    layout = managed_rqlite.load_layout(str(SAMPLES))
     assert layout is not None
     assert (layout.pool, layout.version, layout.code) == (POOL, 1, Code(2, 1))
     assert layout.nodes == tuple(Node(f"node{each}", f"node{each}.example:9300", f"{each}a" * 16) for each in (1, 2, 3))

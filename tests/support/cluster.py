@@ -23,7 +23,8 @@ from typing import Any, Self
 
 from botocore.exceptions import ClientError
 
-from bleepstore.cluster import connection, hello, state
+from bleepstore import managed_rqlite
+from bleepstore.cluster import hello, state
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.rqlite_api import RaftMember, RqliteApi
 from bleepstore.config import Config, load_config
@@ -178,7 +179,7 @@ class RunningNode(RunningServer):
     def _rqlite(self) -> closing[RqliteApi]:
         config = self.config()
         password = credentials.password(config.cluster.secret)
-        return closing(RqliteApi(self.address, connection.certificates(config).ca, password))
+        return closing(RqliteApi(self.address, managed_rqlite.certificates(config).ca, password))
 
     def pids(self) -> list[int]:
         """Return the ids of all the node's processes."""
@@ -277,7 +278,7 @@ class Cluster:
         for _ in attempts(pause_s=0.1):
             awake = [node for node in self.nodes if node.pids() and _status(node.pid, "State")[:1] != "T"]
             for node in awake:
-                own = connection.raft_address(node.address)
+                own = managed_rqlite.raft_address(node.address)
                 if any(each.is_leader and each.address == own for each in node.raft_members()):
                     return node
         raise AssertionError("there is no leader")

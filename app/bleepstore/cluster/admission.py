@@ -9,10 +9,9 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster.connection import raft_id
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.neighbours import Answers, Rejection, differences, greetings
-from bleepstore.cluster.state import NodeState, Refusal, Waiting
+from bleepstore.cluster.state import NodeState, Refusal, Waiting, raft_id
 from bleepstore.storage.erasure.layout import Node
 
 if TYPE_CHECKING:

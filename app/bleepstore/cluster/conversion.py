@@ -21,6 +21,7 @@ from contextlib import closing
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from bleepstore import managed_rqlite
 from bleepstore.cluster import state, voter
 from bleepstore.cluster.nodes import rqlite_of
 from bleepstore.cluster.state import Refusal
@@ -75,7 +76,7 @@ class Conversion:
         if (journal := state.read(self._journal)) is not None and retired_for in ("", journal.decode()):
             return True
         if retired_for:
-            layout = state.load_layout(self._directory)
+            layout = managed_rqlite.load_layout(self._directory)
             if layout is None or layout.pool != retired_for:
                 raise Refusal(
                     f"{self._root} has been converted to the cluster {retired_for}, to which {self._directory} does "
@@ -208,9 +209,12 @@ class Conversion:
         files.replace(path, json.dumps(retired, indent=1).encode(), temporary)
 
     def _take_over_files(self) -> None:
-        layout = state.load_layout(self._directory)  # the settings may have changed since an interrupted attempt
+        # The disks come from the layout, because the settings may have changed since an interrupted attempt.
+        layout = managed_rqlite.load_layout(self._directory)
         if layout is None:
-            raise Refusal(f"{os.path.join(self._directory, state.LAYOUT_FILE)} is missing or damaged. Put it back")
+            raise Refusal(
+                f"{os.path.join(self._directory, managed_rqlite.LAYOUT_FILE)} is missing or damaged. Put it back"
+            )
         if not self._is_one_of(disks := [each.path for each in layout.disks]):
             _rename(os.path.join(self._root, BLOBS), os.path.join(disks[0], BLOBS))
         old, new = (os.path.join(each, SPOOL) for each in (os.path.dirname(self._database), self._directory))

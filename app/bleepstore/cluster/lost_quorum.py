@@ -6,10 +6,10 @@ import os
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from bleepstore import managed_rqlite
 from bleepstore.cluster import rqlited, state
-from bleepstore.cluster.connection import raft_id
 from bleepstore.cluster.nodes import ask_nodes
-from bleepstore.cluster.state import Refusal, StateFile
+from bleepstore.cluster.state import Refusal, StateFile, raft_id
 from bleepstore.cluster.voter import Voter
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ def make_only_voter(config: Config) -> list[str]:
     Changes that only the lost nodes had committed are gone. Raises: Refusal, OSError.
     """
     directory = config.cluster.data_dir
-    own, layout = state.load(directory), state.load_layout(directory)
+    own, layout = state.load(directory), managed_rqlite.load_layout(directory)
     if own is None or layout is None or not own.raft_address:
         raise Refusal(f"{directory} holds no metadata of a cluster. Run this command on a node that has its data")
     if own.is_outdated:

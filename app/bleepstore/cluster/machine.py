@@ -10,7 +10,8 @@ from dataclasses import replace
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import connection, hello, rqlited
+from bleepstore import managed_rqlite
+from bleepstore.cluster import hello, rqlited, state
 from bleepstore.cluster.roster import Roster, Seat, VoterDisk
 from bleepstore.cluster.rqlite_api import RaftMember
 from bleepstore.cluster.state import Refusal, Waiting
@@ -51,8 +52,9 @@ class Machine:
                 "file, set metadata.engine to sqlite. To start without it, move it away"
             )
         self._pool.create()
-        self._config = config = connection.on_loopback(config, creates_secret=True)
-        self._addresses = connection.seat_addresses(config)
+        state.ensure_secret(config.cluster.data_dir)
+        self._config = config = managed_rqlite.on_loopback(config)
+        self._addresses = managed_rqlite.seat_addresses(config)
         self._port = host_and_port(config.cluster.bind_addr)[1]
         if roster is not None and roster.port != self._port:
             raise Refusal(

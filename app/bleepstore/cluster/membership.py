@@ -11,9 +11,10 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import connection, hello
+from bleepstore import managed_rqlite
+from bleepstore.cluster import hello
 from bleepstore.cluster.nodes import NodeReport, Nodes
-from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.state import Refusal, raft_id
 from bleepstore.cluster.status import current_nodes
 from bleepstore.healing import layout_changes, survey_state
 from bleepstore.healing.status import AWAITED_ADVICE, PoolStatus, pool_status
@@ -145,13 +146,13 @@ class Membership:
         while True:
             try:
                 addresses = [node.address for node in self._pool.layout.nodes]
-                leader = RqliteAdmin.of_leader(connection.raft_settings(self._config, addresses))
+                leader = RqliteAdmin.of_leader(managed_rqlite.raft_settings(self._config, addresses))
                 stats = leader.stats()
                 # The layout is read second, so that it lists every node that has joined Raft legitimately.
-                listed = set(map(connection.raft_id, self._layout().nodes))
-                for raft_id in {*stats.voters, *stats.non_voters} - listed:
+                listed = set(map(raft_id, self._layout().nodes))
+                for former in {*stats.voters, *stats.non_voters} - listed:
                     has_found = True
-                    leader.remove(raft_id)
+                    leader.remove(former)
                 return has_found
             except MetadataUnavailable:  # the former member may have been the leader
                 if time.monotonic() > until_s:
@@ -250,7 +251,7 @@ def removed(layout: Layout, node_id: str) -> Layout:
 
 def require_quorum_without(nodes: Nodes, node: Node) -> None:
     """Raise Refusal unless a majority of the other voters is running."""
-    leaving = {connection.raft_id(node)}
+    leaving = {raft_id(node)}
     others, needed = set(nodes.following) - leaving, len(set(nodes.voters) - leaving) // 2 + 1
     if len(nodes.reports) == 1:
         raise Refusal(f"{node.id} is the only node, and holds the last copy of all data")

@@ -6,6 +6,7 @@ from contextlib import closing
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from bleepstore import managed_rqlite
 from bleepstore.cluster import state
 from bleepstore.healing import layout_changes
 from bleepstore.storage.erasure.layout import Layout
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
 
 def record_address(config: Config, metadata: MetadataStore) -> None:
     """Make the layout list `cluster.advertise_addr` for this node. The supervisor has checked that it is no copy."""
-    own, known = state.load(config.cluster.data_dir), state.load_layout(config.cluster.data_dir)
+    own, known = state.load(config.cluster.data_dir), managed_rqlite.load_layout(config.cluster.data_dir)
     if own is None or known is None:
         return
 

@@ -9,10 +9,10 @@ from collections.abc import Callable, Collection, Mapping
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster.connection import joined
 from bleepstore.cluster.hello import HELLO_MAX_S, Hello
 from bleepstore.config.kinds import host_and_port
 from bleepstore.domain.errors import S3Error
+from bleepstore.managed_rqlite import joined
 from bleepstore.storage.peers.client import Identity, Peer
 from bleepstore.storage.peers.errors import PeerRejected, RemoteError
 

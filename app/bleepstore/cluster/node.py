@@ -12,6 +12,7 @@ from dataclasses import asdict
 from logging import getLogger
 from typing import TYPE_CHECKING, Any, Final
 
+from bleepstore import managed_rqlite
 from bleepstore.cluster import admission, hello, neighbours, rqlited, state
 from bleepstore.cluster.gaps import Operation
 from bleepstore.cluster.hello import Hello
@@ -52,7 +53,7 @@ class ClusterNode:
         self._voter = Voter(config, self._file) if config.manages_rqlite else None
         self._pool = Pool.from_config(config, local_only=True)
         self._pool.open()
-        self._layout = state.load_layout(self._directory)
+        self._layout = managed_rqlite.load_layout(self._directory)
         self._found: Layout | None = None  # the layout of a cluster that does not list this node
         self._run = secrets.token_hex(8)
         self._started_s = time.monotonic()
@@ -327,7 +328,7 @@ def _own_state(config: Config) -> state.NodeState:
             f"{directory} belongs to node {found.node}, but cluster.node_id is {name}. If data directories were "
             f"swapped, swap them back. Otherwise set cluster.node_id to {found.node}, because a node cannot be renamed"
         )
-    is_empty = found is None or not (found.pool or found.raft_counter or state.load_layout(directory))
+    is_empty = found is None or not (found.pool or found.raft_counter or managed_rqlite.load_layout(directory))
     if is_empty and os.path.exists(path := config.metadata.sqlite.path):
         from bleepstore.cluster.conversion import KEPT_SUFFIX  # a running node does not need this module
 

@@ -7,9 +7,10 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Final
 
-from bleepstore import runtime
-from bleepstore.cluster import connection, hello
+from bleepstore import managed_rqlite, runtime
+from bleepstore.cluster import hello
 from bleepstore.cluster.hello import Hello
+from bleepstore.cluster.state import raft_id
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing.parallel import in_parallel
 from bleepstore.metadata.base import MetadataUnavailable
@@ -66,7 +67,7 @@ class Nodes:
     @cached_property
     def following(self) -> tuple[str, ...]:
         """The Raft ids of the voters that are the leader or are in contact with it."""
-        leader = connection.raft_id(self.leader.node) if self.leader else None
+        leader = raft_id(self.leader.node) if self.leader else None
         views = [each.raft for each in self.reports if each.raft]
         return tuple(view.id for view in views if view.id in self.voters and view.leader == leader)
 
@@ -95,7 +96,7 @@ class Nodes:
                 "release": each.greeting and each.greeting.release,
                 "uptime_s": each.greeting and each.greeting.uptime_s,
                 "raft_role": each.raft and each.raft.role,
-                "is_voter": connection.raft_id(each.node) in self.voters,
+                "is_voter": raft_id(each.node) in self.voters,
                 "lag_entries": self.lag(each),
                 "clock_offset_ms": each.clock_offset_ms,
             }
@@ -112,7 +113,7 @@ def ask_nodes(config: Config, layout: Layout) -> Nodes:
 
 
 def rqlite_of(config: Config, node: Node) -> RqliteAdmin:
-    settings = connection.raft_settings(config, [node.address])
+    settings = managed_rqlite.raft_settings(config, [node.address])
     return RqliteAdmin(settings, settings.urls[0])
 
 

@@ -8,7 +8,8 @@ from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import connection, hello
+from bleepstore import managed_rqlite
+from bleepstore.cluster import hello
 from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.status import current_nodes
 from bleepstore.domain.errors import ServiceUnavailable
@@ -28,7 +29,7 @@ def paused(config: Config) -> Iterator[None]:
 
     Raises: ServiceUnavailable, also if a node is not running.
     """
-    config = config if config.is_cluster else connection.on_loopback(config)
+    config = config if config.is_cluster else managed_rqlite.on_loopback(config)
     addresses = _addresses(config)
 
     def pause_quietly(seconds: float, address: str) -> None:

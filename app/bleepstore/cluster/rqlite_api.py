@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import base64
 import json
-import ssl
 from collections.abc import Sequence
-from http.client import HTTPException, HTTPSConnection
 from typing import Any, Final, NamedTuple
 
-from bleepstore.cluster.connection import USER, http_address
-from bleepstore.config.kinds import host_and_port
+from bleepstore.managed_rqlite import USER, http_url
+from bleepstore.storage.peers.credentials import SERVER_NAME
+from bleepstore.util.http_client import Connection, Dialer
 
 REPLY_MAX_S: Final = 5.0
 
@@ -31,13 +29,9 @@ class RqliteApi:
     """Calls rqlite on the node with the given address. For one thread. The methods raise OSError."""
 
     def __init__(self, address: str, ca_file: str, password: str) -> None:
-        # Only the cluster's nodes have a certificate from its authority, and all have the same name.
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname = False
-        context.load_verify_locations(ca_file)
-        self._connection = HTTPSConnection(*host_and_port(http_address(address)), timeout=REPLY_MAX_S, context=context)
-        token = base64.b64encode(f"{USER}:{password}".encode()).decode()
-        self._headers = {"Authorization": f"Basic {token}", "Content-Type": "application/json"}
+        self._url = http_url(address)
+        self._dialer = Dialer(USER, password, ca_file, SERVER_NAME)
+        self._connection: Connection | None = None
 
     def members(self) -> list[RaftMember]:
         """Return the members of the Raft cluster, as this node knows them."""
@@ -60,16 +54,19 @@ class RqliteApi:
         self._request("DELETE", "/remove", json.dumps({"id": raft_id}))
 
     def close(self) -> None:
-        self._connection.close()
+        if self._connection is not None:
+            self._connection.close()
+            self._connection = None
 
-    def _request(self, method: str, path: str, body: str | None = None) -> bytes:
+    def _request(self, method: str, path: str, body: str = "") -> bytes:
         try:
-            self._connection.request(method, path, body, self._headers)
-            response = self._connection.getresponse()
-            content = response.read()
-        except (OSError, HTTPException) as error:
+            self._connection = self._connection or self._dialer.connect(self._url, REPLY_MAX_S)
+            status, _, content = self._connection.exchange(f"{method} {path}", body.encode(), REPLY_MAX_S)
+        except OSError as error:
             self.close()
             raise OSError(f"rqlite does not respond: {error}") from error
-        if response.status != 200:
-            raise OSError(f"rqlite responds with {response.status}: {content[:200].decode(errors='replace').strip()}")
+        if not self._connection.is_reusable:
+            self.close()
+        if status != 200:
+            raise OSError(f"rqlite responds with {status}: {content[:200].decode(errors='replace').strip()}")
         return content

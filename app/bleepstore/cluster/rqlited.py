@@ -16,12 +16,13 @@ from contextlib import suppress
 from logging import DEBUG, WARNING, getLogger
 from typing import IO, TYPE_CHECKING, Final
 
-from bleepstore.cluster import connection, state
+from bleepstore.cluster import state
 from bleepstore.cluster.back_off import BackOff
 from bleepstore.cluster.gaps import GapCheck, Operation
 from bleepstore.cluster.lifetime import bound_to_caller
 from bleepstore.cluster.rqlite_api import RaftMember, RqliteApi
 from bleepstore.cluster.state import Refusal, Waiting
+from bleepstore.managed_rqlite import USER, certificates, http_address, raft_address
 from bleepstore.storage.peers import credentials
 
 if TYPE_CHECKING:
@@ -101,7 +102,7 @@ class Rqlited:
 
     def api_at(self, address: str) -> RqliteApi:
         password = credentials.password(self._config.cluster.secret)
-        return RqliteApi(address, connection.certificates(self._config).ca, password)
+        return RqliteApi(address, certificates(self._config).ca, password)
 
     def is_running(self) -> bool:
         """Return whether the process runs. If it has ended by itself, log why."""
@@ -194,16 +195,16 @@ class Rqlited:
         return shutil.disk_usage(self.directory).free
 
     def _common_flags(self) -> list[str]:
-        tls = connection.certificates(self._config)
+        tls = certificates(self._config)
         users = os.path.join(os.path.dirname(tls.ca), "rqlite-users.json")
         password = credentials.password(self._config.cluster.secret)
-        content = json.dumps([{"username": connection.USER, "password": password, "perms": ["all"]}]).encode()
+        content = json.dumps([{"username": USER, "password": password, "perms": ["all"]}]).encode()
         if state.read(users) != content:
             state.write(users, content)
         return [
-            "-http-addr", connection.http_address(self._bind), "-http-adv-addr", connection.http_address(self.address),
-            "-raft-addr", connection.raft_address(self._bind), "-raft-adv-addr", connection.raft_address(self.address),
-            "-http-cert", tls.cert, "-http-key", tls.key, "-auth", users, "-join-as", connection.USER,
+            "-http-addr", http_address(self._bind), "-http-adv-addr", http_address(self.address),
+            "-raft-addr", raft_address(self._bind), "-raft-adv-addr", raft_address(self.address),
+            "-http-cert", tls.cert, "-http-key", tls.key, "-auth", users, "-join-as", USER,
             "-node-cert", tls.cert, "-node-key", tls.key, "-node-ca-cert", tls.ca,
             "-node-verify-client", "-node-verify-server-name", credentials.SERVER_NAME,
             "-auto-optimize-int", "0h",  # ANALYZE would bypass the log, and give each node its own query plans
@@ -212,7 +213,7 @@ class Rqlited:
 
 def join_flags(addresses: Sequence[str], *, is_voter: bool = True) -> list[str]:
     """Return the flags with which rqlited joins through the nodes at these addresses, or exits after a few attempts."""
-    flags = ["-join", ",".join(map(connection.raft_address, addresses)), "-join-interval", "500ms"]
+    flags = ["-join", ",".join(map(raft_address, addresses)), "-join-interval", "500ms"]
     return [*flags, "-join-attempts", "20", *([] if is_voter else ["-raft-non-voter"])]
 
 
@@ -224,7 +225,7 @@ def has_log(directory: str) -> bool:
 
 def force_members(directory: str, voters: dict[str, str]) -> None:
     """Make rqlited take these ids and node addresses as its cluster at its next start, without asking the others."""
-    listed = [{"id": raft_id, "address": connection.raft_address(address)} for raft_id, address in voters.items()]
+    listed = [{"id": raft_id, "address": raft_address(address)} for raft_id, address in voters.items()]
     os.makedirs(os.path.join(directory, "raft"), exist_ok=True)
     state.write(os.path.join(directory, "raft", "peers.json"), json.dumps(listed).encode())
 

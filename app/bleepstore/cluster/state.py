@@ -3,6 +3,7 @@
 DATA_DIR/node.json     {"format": 1, and the fields of NodeState by name}
 DATA_DIR/layout.json   the newest layout that the node knows, in case its disks are lost
 DATA_DIR/raft/         rqlite's directory
+DATA_DIR/secret        only on a single machine: a generated secret for its voters
 """
 
 from __future__ import annotations
@@ -14,13 +15,13 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, fields, replace
 from typing import Any, Final
 
-from bleepstore.storage.erasure.layout import Layout, UnreadableLayout
+from bleepstore.managed_rqlite import LAYOUT_FILE, SECRET_FILE
+from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.local import files
 from bleepstore.util import file_modes
 
 FORMAT: Final = 1
 STATE_FILE: Final = "node.json"
-LAYOUT_FILE: Final = "layout.json"
 RAFT_DIRECTORY: Final = "raft"
 CONVERTING: Final = "converting"  # a file that exists while `bleepstore cluster init` is unfinished
 
@@ -72,6 +73,11 @@ def new(node_id: str) -> NodeState:
     return NodeState(node_id, secrets.token_hex(16))
 
 
+def raft_id(node: Node | NodeState) -> str:
+    """Return a node's id in Raft. It includes the incarnation, because a wiped voter has forgotten its votes."""
+    return f"{node.node if isinstance(node, NodeState) else node.id}-{node.incarnation[:8]}"
+
+
 def load(directory: str) -> NodeState | None:
     """Return the state in a data directory, or None if there is none. Raises: Refusal, OSError."""
     path = os.path.join(directory, STATE_FILE)
@@ -99,17 +105,14 @@ def save(directory: str, state: NodeState) -> None:
     write(os.path.join(directory, STATE_FILE), json.dumps({"format": FORMAT, **asdict(state)}, indent=1).encode())
 
 
-def load_layout(directory: str) -> Layout | None:
-    """Return the node's copy of the layout. Return None if it is missing or unreadable. Raises: OSError."""
-    text = read(os.path.join(directory, LAYOUT_FILE))
-    try:
-        return None if text is None else Layout.load(text)
-    except UnreadableLayout:
-        return None  # the disks and the other nodes have copies
-
-
 def save_layout(directory: str, layout: Layout) -> None:
     write(os.path.join(directory, LAYOUT_FILE), layout.dump())
+
+
+def ensure_secret(directory: str) -> None:
+    """Generate the secret of a single machine, unless it has one. Raises: OSError."""
+    if not read(path := os.path.join(directory, SECRET_FILE)):
+        write(path, secrets.token_hex(32).encode())
 
 
 def read(path: str) -> bytes | None:

@@ -7,10 +7,10 @@ from contextlib import closing, suppress
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from bleepstore.cluster import connection, hello
+from bleepstore.cluster import hello
 from bleepstore.cluster.neighbours import differences
 from bleepstore.cluster.nodes import Nodes, ask_nodes, rqlite_of
-from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.state import Refusal, raft_id
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.healing.status import PoolStatus, pool_status
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
@@ -83,7 +83,7 @@ class ClusterStatus:
             if each.state != hello.SERVING:
                 yield f"{each.node.id} is {each.state}" + (f": {each.reason.rstrip('.')}." if each.reason else ".")
             elif nodes.has_raft and nodes.leader is not None:
-                if each.raft is None or each.raft.leader != connection.raft_id(nodes.leader.node):
+                if each.raft is None or each.raft.leader != raft_id(nodes.leader.node):
                     yield f"The rqlite of {each.node.id} is not in contact with the leader."
                 elif (nodes.lag(each) or 0) > LAG_MAX_ENTRIES:
                     yield f"The metadata of {each.node.id} is {nodes.lag(each)} entries behind."

@@ -17,9 +17,9 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.cluster import rqlited, state
-from bleepstore.cluster.connection import raft_address, raft_id
 from bleepstore.cluster.gaps import Operation
-from bleepstore.cluster.state import Refusal, StateFile, Waiting
+from bleepstore.cluster.state import Refusal, StateFile, Waiting, raft_id
+from bleepstore.managed_rqlite import raft_address
 from bleepstore.storage.local import files
 from bleepstore.util import file_modes
 

@@ -5,18 +5,14 @@ Source: "Monitoring rqlite", "Backup and restore" and "Clustering", rqlite docum
 
 from __future__ import annotations
 
-import base64
 import json
-import os
-import ssl
-from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from collections.abc import Callable, Generator, Iterable
+from contextlib import closing
 from dataclasses import dataclass
-from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from typing import TYPE_CHECKING, Any, BinaryIO, Final
-from urllib.parse import urlsplit
 
 from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.util.http_client import Dialer
 
 if TYPE_CHECKING:
     from bleepstore.config.metadata import Raft
@@ -25,7 +21,6 @@ STATUS_MAX_S: Final = 3.0
 CHANGE_MAX_S: Final = 10.0
 TRANSFER_MAX_S: Final = 3_600.0  # rqlite is silent while it copies or checks a database
 LOAD_MAX_BYTES: Final = 1 << 30  # `load` passes the database through the Raft log as one entry
-CHUNK_BYTES: Final = 1 << 20
 REPLY_MAX_BYTES: Final = 1 << 20
 
 
@@ -58,7 +53,7 @@ class RqliteAdmin:
         reason = "no node knows a leader"
         for url in settings.urls:
             try:
-                members = cls(settings, url)._json("GET", "/nodes?ver=2&timeout=1s", None, STATUS_MAX_S)["nodes"]
+                members = cls(settings, url)._json("GET", "/nodes?ver=2&timeout=1s", b"", STATUS_MAX_S)["nodes"]
             except MetadataUnavailable as error:
                 reason = error.advice
                 continue
@@ -68,7 +63,7 @@ class RqliteAdmin:
         raise MetadataUnavailable(f"rqlite's leader cannot be found: {reason}")
 
     def stats(self) -> RaftStats:
-        found = self._json("GET", "/status", None, STATUS_MAX_S)
+        found = self._json("GET", "/status", b"", STATUS_MAX_S)
         try:
             store = found["store"]
             raft, members = store["raft"], store["nodes"] or ()
@@ -94,9 +89,9 @@ class RqliteAdmin:
 
     def download(self, file: BinaryIO, progress: Callable[[], object]) -> None:
         """Write a consistent copy of the node's database to `file`."""
-        with self._request("GET", "/db/backup", None, TRANSFER_MAX_S) as response:
-            while chunk := response.read(CHUNK_BYTES):
-                file.write(chunk)
+        with closing(self._request("GET", "/db/backup", b"", TRANSFER_MAX_S)) as pieces:
+            for piece in pieces:
+                file.write(piece)
                 progress()
 
     def boot(self, path: str) -> None:
@@ -109,45 +104,36 @@ class RqliteAdmin:
         with open(path, "rb") as file:
             self._json("POST", f"/db/load?timeout={TRANSFER_MAX_S:g}s", file, TRANSFER_MAX_S)
 
-    def _json(self, method: str, path: str, body: bytes | BinaryIO | None, timeout_s: float) -> Any:
-        with self._request(method, path, body, timeout_s) as response:
-            found = json.loads(response.read(REPLY_MAX_BYTES).strip() or "{}")
+    def _json(self, method: str, path: str, body: bytes | BinaryIO, timeout_s: float) -> Any:
+        try:
+            found = json.loads(_beginning(self._request(method, path, body, timeout_s)).strip() or "{}")
+        except ValueError as error:
+            raise MetadataUnavailable(f"rqlite at {self._url} does not respond with JSON: {error}") from error
         if errors := [each["error"] for each in (found, *found.get("results", ())) if "error" in each]:
             raise MetadataUnavailable(f"rqlite at {self._url}: {errors[0]}")
         return found
 
-    @contextmanager
     def _request(
-        self, method: str, path: str, body: bytes | BinaryIO | None, timeout_s: float
-    ) -> Iterator[HTTPResponse]:
-        settings, headers = self._settings, {}
-        if settings.username:
-            token = base64.b64encode(f"{settings.username}:{settings.password}".encode()).decode()
-            headers["Authorization"] = f"Basic {token}"
-        if not isinstance(body, bytes | None):
-            headers["Content-Type"] = "application/octet-stream"
-            headers["Content-Length"] = str(os.fstat(body.fileno()).st_size)
+        self, method: str, path: str, body: bytes | BinaryIO, timeout_s: float
+    ) -> Generator[bytes, None, None]:
+        """Yield the pieces of a successful response."""
+        settings = self._settings
         try:
-            with closing(self._connect()) as connection:
-                connection.sock.settimeout(timeout_s)
-                connection.request(method, path, body, headers)
-                response = connection.getresponse()
-                if response.status >= 300:
-                    text = response.read(200).decode(errors="replace").strip() or response.reason
+            dialer = Dialer(settings.username, settings.password, settings.ca_file, settings.tls_server_name)
+            with closing(dialer.connect(self._url, STATUS_MAX_S)) as connection:
+                status, pieces = connection.stream(f"{method} {path}", body, timeout_s)
+                if status >= 300:
+                    text = _beginning(pieces)[:200].decode(errors="replace").strip() or f"status {status}"
                     raise MetadataUnavailable(f"rqlite at {self._url} refuses {path.partition('?')[0]}: {text}")
-                yield response
-        except (OSError, HTTPException, ValueError) as error:
+                yield from pieces
+        except OSError as error:
             raise MetadataUnavailable(f"The call to rqlite at {self._url} failed: {error}") from error
 
-    def _connect(self) -> HTTPConnection:
-        settings, parts = self._settings, urlsplit(self._url)
-        is_secure, host = parts.scheme == "https", parts.hostname or ""
-        if settings.ca_file and not is_secure:
-            raise OSError("it does not use HTTPS, which metadata.raft.ca_file requires")
-        port = parts.port or (HTTPSConnection if is_secure else HTTPConnection).default_port
-        connection = HTTPConnection(host, port, STATUS_MAX_S, blocksize=CHUNK_BYTES)
-        connection.connect()
-        if is_secure:  # HTTPSConnection cannot expect another name than the host's
-            context = ssl.create_default_context(cafile=settings.ca_file or None)
-            connection.sock = context.wrap_socket(connection.sock, server_hostname=settings.tls_server_name or host)
-        return connection
+
+def _beginning(pieces: Iterable[bytes]) -> bytes:
+    """Join the pieces of a response until they exceed REPLY_MAX_BYTES."""
+    content = b""
+    for piece in pieces:
+        if len(content := content + piece) > REPLY_MAX_BYTES:
+            break
+    return content

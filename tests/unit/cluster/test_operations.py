@@ -8,10 +8,9 @@ from typing import Any
 import pytest
 
 from bleepstore.cluster import membership
-from bleepstore.cluster.connection import raft_id
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.nodes import NodeReport, Nodes
-from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.state import Refusal, raft_id
 from bleepstore.cluster.status import ClusterStatus
 from bleepstore.healing.status import DiskStatus, PoolStatus
 from bleepstore.healing.survey_state import Cursor, SurveyState

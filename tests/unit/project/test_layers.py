@@ -1,7 +1,7 @@
 """Which package may import which, and which third-party packages an embedded server may load.
 
-    util <- domain <- config, runtime <- observe, metadata, storage, keys, auth <- registry, core <- healing
-         <- cluster <- s3, console, cli <- iam, admin <- bootstrap <- server
+    util <- domain <- config, runtime <- observe, metadata, storage, keys, auth <- managed_rqlite
+         <- registry, core <- healing <- cluster <- s3, console, cli <- iam, admin <- bootstrap <- server
 
 A package may import those to its left, and never its siblings. The tests read every import statement, including those
 inside functions and under TYPE_CHECKING, because an import for a type is a dependency too.
@@ -27,6 +27,7 @@ LAYERS = (
     ("domain",),
     ("config", "runtime"),
     ("observe", "metadata", "storage", "keys", "auth"),
+    ("managed_rqlite",),
     ("registry", "core"),
     ("healing",),
     ("cluster",),
@@ -40,7 +41,6 @@ LEVELS = {name: level for level, names in enumerate(LAYERS) for name in names}
 
 # Permitted imports from a higher layer, with the reason for each.
 EXCEPTIONS = {
-    ("registry", "cluster"): "the addresses of the rqlite that `serve` runs; imported only if it runs one",
     ("cli", "server"): "commands start the server and take its locks; imported when they run",
     ("cli", "bootstrap"): "commands build a store from the configuration",
 }

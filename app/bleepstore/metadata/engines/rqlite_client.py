@@ -10,7 +10,6 @@ who leads. As soon as they name another node, it sends the request there.
 
 from __future__ import annotations
 
-import base64
 import json
 import math
 import time
@@ -21,7 +20,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
-from bleepstore.metadata.engines.rqlite_connection import Connection, NotSent, Response, Tls
+from bleepstore.util.http_client import Connection, Dialer, NotSent, Response
 
 REPLY_MAX_S: Final = 10.0  # timeout for a node that the other nodes still name as their leader
 CHECK_MAX_S: Final = 0.8  # per node
@@ -72,9 +71,7 @@ class StatementFailed(Exception):
 class RqliteClient:
     """A thread-safe client for an rqlite cluster. `urls` may list any number of its nodes.
 
-    The client follows the leader to addresses that are not in `urls`. If `ca_file` is set, it uses only HTTPS, and only
-    nodes with a certificate from that authority receive a request or the password. If `tls_server_name` is set, a
-    certificate must have that name instead of the node's host.
+    The client follows the leader to addresses that are not in `urls`. `Dialer` describes the other arguments.
 
     Raises: OSError if `ca_file` cannot be read or has no certificate.
     """
@@ -91,12 +88,7 @@ class RqliteClient:
         self._nodes = [url.rstrip("/") for url in urls]
         self._leader = self._nodes[0]  # where the next request goes
         self._confirmed = ""  # the last node that served a request as the leader or was named as the leader
-        self._headers = "Content-Type: application/json\r\n"
-        if username:
-            self._headers += f"Authorization: Basic {base64.b64encode(f'{username}:{password}'.encode()).decode()}\r\n"
-        self._needs_tls = bool(ca_file)
-        self._server_name = tls_server_name
-        self._tls = _tls(ca_file, tls_server_name) if ca_file else None
+        self._dialer = Dialer(username, password, ca_file, tls_server_name)
         self._idle: dict[str, list[Connection]] = {}
         self._silent_until_s: dict[str, float] = {}
         self._lock = Lock()
@@ -279,7 +271,7 @@ class RqliteClient:
         connection = None
         try:
             connection = self._borrow(node, min(wait_max_s, CONNECT_MAX_S))
-            reply = connection.exchange(f"{method} {path}", self._headers, body or b"", wait_max_s, on_silence)
+            reply = connection.exchange(f"{method} {path}", body or b"", wait_max_s, on_silence)
         except BaseException as error:
             if connection is not None:
                 connection.abort()
@@ -308,19 +300,7 @@ class RqliteClient:
             idle = self._idle.get(node)
             if idle:
                 return idle.pop()
-        if urlsplit(node).scheme == "https":
-            self._tls = self._tls or _tls("", self._server_name)
-            return Connection(node, self._tls, wait_max_s)
-        if self._needs_tls:
-            raise NotSent(f"{node} does not use HTTPS, which metadata.raft.ca_file requires")
-        return Connection(node, None, wait_max_s)
-
-
-def _tls(ca_file: str, server_name: str) -> Tls:
-    """Return settings that trust only the authority in `ca_file`, or the system's authorities if it is empty."""
-    import ssl
-
-    return Tls(ssl.create_default_context(cafile=ca_file or None), server_name)
+        return self._dialer.connect(node, wait_max_s)
 
 
 def _body(statements: Sequence[Query]) -> bytes:

@@ -1,23 +1,28 @@
-"""The addresses, names and credentials of the rqlite that `serve` runs."""
+"""The addresses and credentials of the rqlite that `serve` runs. The package `cluster` runs it.
+
+`registry` needs them to build the metadata engine of a node, so this module must not import `cluster`.
+"""
 
 from __future__ import annotations
 
 import os
-import secrets
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import state
 from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port
+from bleepstore.storage.erasure.layout import Layout, UnreadableLayout
 from bleepstore.storage.peers import credentials
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
     from bleepstore.config.metadata import Raft
-    from bleepstore.storage.erasure.layout import Node
 
 USER: Final = "bleepstore"
+# Two files in `cluster.data_dir`. cluster/state.py lists the others.
+LAYOUT_FILE: Final = "layout.json"
+SECRET_FILE: Final = "secret"
 
 
 def connected(config: Config) -> Config:
@@ -29,7 +34,7 @@ def connected(config: Config) -> Config:
         return config
     try:
         if config.is_cluster:
-            layout = state.load_layout(config.cluster.data_dir)
+            layout = load_layout(config.cluster.data_dir)
             others = [each.address for each in (layout.nodes if layout else ()) if each.id != config.cluster.node_id]
             raft = raft_settings(config, [config.cluster.advertise_addr, *others])
         else:
@@ -53,17 +58,16 @@ def raft_settings(config: Config, addresses: list[str]) -> Raft:
     )
 
 
-def on_loopback(config: Config, *, creates_secret: bool = False) -> Config:
+def on_loopback(config: Config) -> Config:
     """Return the cluster settings of a single machine whose disks hold the voters. Raises: OSError.
 
     The secret is the file `secret` in `cluster.data_dir`, or empty if there is none. It only guards the ports against
     other users of the machine, so it may be lost while the server is stopped.
     """
-    path = os.path.join(config.cluster.data_dir, "secret")
-    if creates_secret and not state.read(path):
-        state.write(path, secrets.token_hex(32).encode())
     address = joined("127.0.0.1", host_and_port(config.cluster.bind_addr)[1])
-    secret = (state.read(path) or b"").decode(errors="replace")
+    secret = ""
+    with suppress(FileNotFoundError), open(os.path.join(config.cluster.data_dir, SECRET_FILE), "rb") as file:
+        secret = file.read().decode(errors="replace")
     cluster = replace(config.cluster, node_id="local", bind_addr=address, advertise_addr=address, secret=secret)
     return replace(config, cluster=cluster)
 
@@ -77,9 +81,11 @@ def certificates(config: Config) -> credentials.CertificateFiles:
     return credentials.ensure_files(config.cluster.secret, os.path.join(config.cluster.data_dir, "tls"))
 
 
-def raft_id(node: Node | state.NodeState) -> str:
-    """Return a node's id in Raft. It includes the incarnation, because a wiped voter has forgotten its votes."""
-    return f"{node.node if isinstance(node, state.NodeState) else node.id}-{node.incarnation[:8]}"
+def load_layout(directory: str) -> Layout | None:
+    """Return the node's copy of the layout. Return None if it is missing or unreadable. Raises: OSError."""
+    with suppress(FileNotFoundError, UnreadableLayout), open(os.path.join(directory, LAYOUT_FILE), "rb") as file:
+        return Layout.load(file.read())
+    return None  # the disks and the other nodes have copies
 
 
 def http_url(address: str) -> str:
