@@ -18,6 +18,7 @@ from tests.released.dump import differences, dump
 from tests.released.identities import dump_identities
 from tests.released.stores import StoreServer, unpack
 from tests.support.cluster import Cluster, RunningNode
+from tests.support.databases import Postgres
 from tests.support.servers import RunningServer, ServerDied
 
 RELEASED = "schema8-v0.4-local"
@@ -51,7 +52,8 @@ def assert_has_the_released_data(server: RunningServer, folder: Path) -> None:
     before: dict[str, Any] = json.loads((folder / "dump.json").read_text())
     for bucket in before.values():
         bucket["versions"] = [each for each in bucket["versions"] if is_read(each["key"])]
-    assert differences(before, dump(server.client(), is_read=is_read)) == []
+    found = differences(before, dump(server.client(), is_read=is_read))
+    assert not found, "\n".join(found)
     assert differences(json.loads((folder / "identities.json").read_text())["dump"], dump_identities(server)) == []
 
 
@@ -65,7 +67,7 @@ def assert_refuses_to_start(server: RunningServer, reason: str) -> None:
 def test_an_embedded_store_becomes_a_cluster_that_survives_the_loss_of_its_first_node(
     embedded: StoreServer, cluster: Cluster, tmp_path: Path
 ) -> None:
-    """C-14. `test_dump_comparison_detects_a_missing_blob` shows that the comparison can fail."""
+    """C-14. It fails on the mutant `conversion_drops_old_versions`."""
     first, second, third = cluster.nodes
     assert "cluster init" in first.refusal()
     embedded.start()
@@ -154,6 +156,34 @@ def test_backups_move_between_embedded_stores_and_clusters(embedded: StoreServer
         cluster.start(third)
         succeeds(third, "fsck")
         succeeds(first, "restore", "--verify", str(tmp_path / "of-cluster"))
+        cluster.kill9()
+
+        plain.data_dir = tmp_path / "restored"
+        succeeds(plain, "restore", str(tmp_path / "of-cluster"))
+        succeeds(plain, "fsck")
+        server = RunningServer(plain.data_dir, environ=SETTINGS)
+        stack.callback(server.kill9)
+        assert_has_the_released_data(server.start(), tmp_path)
+        assert_serves(server, objects)
+
+
+def test_backups_move_between_embedded_stores_and_clusters_on_postgresql(embedded: StoreServer, tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        embedded.start().kill9()
+        plain = RunningNode(embedded.data_dir, environ=SETTINGS)
+        succeeds(plain, "backup", str(tmp_path / "of-embedded"))
+        database = stack.enter_context(Postgres.running(tmp_path))
+        cluster = stack.enter_context(Cluster(tmp_path, environ={**SETTINGS, **database.environ}).running())
+        first, second, third = cluster.nodes
+        restore = ("restore", str(tmp_path / "of-embedded"))
+        kill_at("Reader._blobs", first, *restore)  # some rows have been inserted by then
+        succeeds(first, *restore)  # this would be refused if any of them had been kept
+        healthy(first)
+        assert_has_the_released_data(third, tmp_path)
+        assert "has buckets or users already" in fails(second, *restore)
+        objects = fill(second, "afterwards")
+        succeeds(third, "fsck")
+        succeeds(second, "backup", str(tmp_path / "of-cluster"))
         cluster.kill9()
 
         plain.data_dir = tmp_path / "restored"

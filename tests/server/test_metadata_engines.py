@@ -179,7 +179,6 @@ def test_two_servers_share_metadata(start_server: StartServer, database: Databas
     [
         (Redis, "local", "copy the metadata directory"),
         (Redis, "redis", "files of Redis"),
-        (Postgres, "postgres", "pg_dump"),
     ],
     indirect=["database"],
 )

@@ -43,7 +43,7 @@ def add_commands(add: Add) -> None:
     parser.add_argument(
         "--skip-damaged", action="store_true", dest="skips_damaged", help="skip objects that cannot be read"
     )
-    parser = add("restore", restore, "Restore a backup into an empty data directory, or into a new cluster.")
+    parser = add("restore", restore, "Restore a backup into an empty data directory, database or cluster.")
     parser.usage = "bleepstore restore [OPTION …] PLACE"
     _add_repository_options(parser)
     parser.add_argument("--snapshot", metavar="ID", help="snapshot to restore; default: the newest")
@@ -199,8 +199,8 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         renew = stack.enter_context(locked_for_reading(target))
         manifest = find(target, options.snapshot)
         stack.callback(metadata.close)
-        if config.metadata.engine == "raft":  # before the nodes are paused, because this may be the wrong cluster
-            _require_unused_rqlite(config, metadata, manifest)
+        # This comes before the nodes are paused, because they may be those of the wrong cluster.
+        _require_unused_database(config, metadata, manifest)
         stack.enter_context(exclusive_use(config))
         _require_no_metadata(config)
         run = Restore(
@@ -218,7 +218,8 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         finally:
             display.end()
             _show(run.report.problems)
-    where = "in the cluster" if config.is_cluster else "on the disks" if config.manages_rqlite else f"in {directory}"
+    where = "in the database" if metadata.is_remote else f"in {directory}"
+    where = "in the cluster" if config.is_cluster else "on the disks" if config.manages_rqlite else where
     print(f"restore: {_described(manifest)} is {where}")
     return 1 if run.report.problems else 0
 
@@ -254,12 +255,18 @@ def _require_no_metadata(config: Config) -> None:
         )
 
 
-def _require_unused_rqlite(config: Config, metadata: MetadataStore, manifest: Manifest) -> None:
-    """Check, before hours of copying, that rqlite will accept the metadata. Raises: S3Error."""
-    from bleepstore.metadata.sqlite import rqlite_format
+def _require_unused_database(config: Config, metadata: MetadataStore, manifest: Manifest) -> None:
+    """Check, before hours of copying, that a database server will accept the metadata. Raises: S3Error."""
+    if config.metadata.engine == "raft":
+        from bleepstore.metadata.sqlite import rqlite_format
 
-    rqlite_format.require_loadable(manifest.metadata_bytes)
-    rqlite_format.require_unused(metadata, config)
+        rqlite_format.require_loadable(manifest.metadata_bytes)
+        rqlite_format.require_unused(metadata, config)
+    elif config.metadata.engine == "postgres":
+        from bleepstore.metadata.engines.postgres import PostgresStore
+
+        assert isinstance(metadata, PostgresStore)
+        metadata.require_unused()
 
 
 def _described(manifest: Manifest) -> str:

@@ -35,7 +35,8 @@ PINS: Final = "backup"
 SESSION: Final = "run"
 OWNERSHIP_RECORDS: Final = "place:"
 
-_SNAPSHOT_ENGINES: Final = {"raft": "sqlite"}  # engines that use the snapshots of another (`MetadataCopy.engine`)
+# The engines that use the snapshots of another (`MetadataCopy.engine`).
+_SNAPSHOT_ENGINES: Final = {"raft": "sqlite", "postgres": "sqlite"}
 
 
 def find(repository: Repository, snapshot: str | None) -> Manifest:

@@ -26,8 +26,8 @@ import hashlib
 import re
 import secrets
 import time
-from collections.abc import Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING, Any, Final, Self
 
 import psycopg
@@ -37,7 +37,14 @@ from psycopg.sql import SQL, Identifier, Literal
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Health
-from bleepstore.metadata.base import MetadataDenied, MetadataMissing, MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.base import (
+    EditNotes,
+    MetadataCopy,
+    MetadataDenied,
+    MetadataMissing,
+    MetadataUnavailable,
+    OutcomeUnknown,
+)
 from bleepstore.metadata.engines import postgres_statements as statements
 from bleepstore.metadata.engines.postgres_pool import NO_STANDBY, Connection, Pool
 from bleepstore.metadata.kv.grouping import GROUPED_METHODS, GroupingStore
@@ -93,9 +100,11 @@ class PostgresKeyspace(Keyspace):
         self._trouble = ""
         self._pool = Pool(url, connections_max, FREE_MAX_S)
         self._prober = Pool(url, 1, CHECK_MAX_S, CHECK_MAX_S)
-        self._get, self._get_many, self._scan = map(self._named, (statements.GET, statements.GET_MANY, statements.SCAN))
-        self._commit, self._register = map(self._named, (statements.COMMIT, statements.REGISTER))
-        self._give_up, self._counted = map(self._named, (statements.GIVE_UP, statements.COUNTED))
+        self._get, self._get_many, self._scan = map(
+            self.statement, (statements.GET, statements.GET_MANY, statements.SCAN)
+        )
+        self._commit, self._register = map(self.statement, (statements.COMMIT, statements.REGISTER))
+        self._give_up, self._counted = map(self.statement, (statements.GIVE_UP, statements.COUNTED))
 
     def prepare(self) -> None:
         """Check the database server, and create the schema, tables and commit function as needed.
@@ -111,11 +120,11 @@ class PostgresKeyspace(Keyspace):
                 with connection.raw.transaction():
                     self._lock_schema(connection)
                     if not connection.rows(b"SELECT 1 FROM pg_namespace WHERE nspname = %s", self._schema):
-                        connection.raw.execute(self._named("CREATE SCHEMA {schema}"))
+                        connection.raw.execute(self.statement("CREATE SCHEMA {schema}"))
                     if not connection.rows(statements.HAS_TABLES, self._schema):
-                        connection.raw.execute(self._named(statements.TABLES))
-                    connection.raw.execute(self._named(statements.EXPIRE_WRITERS))
-                    connection.raw.execute(self._named(statements.CHANGE + statements.CHANGE_AND_ADD))
+                        connection.raw.execute(self.statement(statements.TABLES))
+                    connection.raw.execute(self.statement(statements.EXPIRE_WRITERS))
+                    connection.raw.execute(self.statement(statements.CHANGE + statements.CHANGE_AND_ADD))
         except psycopg.Error as error:
             raise self._failed(error) from error
 
@@ -175,6 +184,20 @@ class PostgresKeyspace(Keyspace):
     def trouble(self) -> str:
         return self._trouble or (_STALLED if self._pool.is_stalled else "")
 
+    def statement(self, text: str) -> bytes:
+        """Return the statement with the schema name filled in."""
+        tokens = Literal(f"{Identifier(self._schema).as_string(None)}.tokens")
+        return SQL(text).format(schema=Identifier(self._schema), tokens=tokens).as_bytes(None)
+
+    @contextmanager
+    def own_connection(self, reply_max_s: int) -> Iterator[Connection]:
+        """Open a connection outside the pool, for a long transaction. Raises: MetadataUnavailable."""
+        try:
+            with closing(Connection(self._url, reply_max_s)) as connection:
+                yield connection
+        except psycopg.Error as error:
+            raise self._failed(error) from error
+
     def _probe(self) -> str:
         """Run the health check. Return why the database server cannot be used, or an empty string if it can.
 
@@ -212,7 +235,7 @@ class PostgresKeyspace(Keyspace):
         """Create `change_and_add`, which a database lacks if an earlier release prepared it or made its dump."""
         with self._pool.writing() as connection, connection.raw.transaction():
             self._lock_schema(connection)
-            connection.raw.execute(self._named(statements.CHANGE_AND_ADD))
+            connection.raw.execute(self.statement(statements.CHANGE_AND_ADD))
 
     def _lock_schema(self, connection: Connection) -> None:
         """Wait for other servers that are changing the schema. The lock is held until the transaction ends."""
@@ -295,11 +318,6 @@ class PostgresKeyspace(Keyspace):
             return MetadataDenied(self._trouble)
         return MetadataUnavailable(self._trouble)
 
-    def _named(self, text: str) -> bytes:
-        """Return the statement with the schema name filled in."""
-        tokens = Literal(f"{Identifier(self._schema).as_string(None)}.tokens")
-        return SQL(text).format(schema=Identifier(self._schema), tokens=tokens).as_bytes(None)
-
     def _lock(self, scope: bytes, key: bytes) -> int:
         """Return the id of a key's advisory lock. Different keys may share an id."""
         name = b"\0".join((self._schema.encode(), scope.hex().encode(), key))
@@ -341,7 +359,9 @@ def _is_lost(error: psycopg.Error) -> bool:
 
 @in_threads(except_for=GROUPED_METHODS)
 class PostgresStore(GroupingStore, ServerStore):
-    backup_advice = "Use pg_dump or the backups of your PostgreSQL: first the metadata, then the objects."
+    _keyspace: PostgresKeyspace
+    _data_dir: str | None = None
+    _default_buckets: Sequence[str] = ()
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
@@ -349,7 +369,25 @@ class PostgresStore(GroupingStore, ServerStore):
         keyspace = PostgresKeyspace(
             settings.url, settings.schema, settings.connections_max, requires_persistence=settings.require_persistence
         )
-        return cls(keyspace, inline_max_bytes=INLINE_MAX_BYTES)
+        store = cls(keyspace, inline_max_bytes=INLINE_MAX_BYTES)
+        store._data_dir, store._default_buckets = config.data_dir, [each.name for each in config.server.default_buckets]
+        return store
+
+    def copy(self, path: str, progress: Callable[[float], object]) -> MetadataCopy:
+        from bleepstore.metadata.engines import postgres_backup  # only backups need it
+
+        return postgres_backup.copy(self._keyspace, path, progress)
+
+    def restore(self, pieces: Iterable[bytes], edit_notes: EditNotes = dict) -> None:
+        from bleepstore.metadata.engines import postgres_backup
+
+        postgres_backup.restore(self._keyspace, pieces, edit_notes, self._data_dir, self._default_buckets)
+
+    def require_unused(self) -> None:
+        """Raise ServiceUnavailable if `restore` would refuse to replace this store's rows."""
+        from bleepstore.metadata.engines import postgres_backup
+
+        postgres_backup.require_unused(self._keyspace, self._default_buckets)
 
 
 __all__ = ["PostgresKeyspace", "PostgresStore"]

@@ -148,7 +148,7 @@ class Counters(KeyValueBase, MetadataStore):
                 tally.count_current(version, 1)
             previous = version.key
             for user_id, change in tally.changes.items():
-                row_key = _counter_key(user_id, tally.shard)
+                row_key = counter_key(user_id, tally.shard)
                 found[row_key] = total(found.get(row_key, NOTHING), change)
         return found
 
@@ -165,7 +165,7 @@ class Counters(KeyValueBase, MetadataStore):
 def counters_of(new: NewVersion) -> list[bytes]:
     """Return the row keys of the usage counters that a new version changes."""
     users = (EVERYBODY, quotas.counted(new.writer, new.owner_id))
-    return [_counter_key(user_id, Tally(new.key).shard) for user_id in users if user_id is not None]
+    return [counter_key(user_id, Tally(new.key).shard) for user_id in users if user_id is not None]
 
 
 def read_counters(tx: Transaction, user_id: str) -> Used:
@@ -173,7 +173,7 @@ def read_counters(tx: Transaction, user_id: str) -> Used:
 
     If another writer changes that usage before `tx` commits, the commit of `tx` fails.
     """
-    row_keys = [_counter_key(user_id, shard) for shard in range(SHARDS)]
+    row_keys = [counter_key(user_id, shard) for shard in range(SHARDS)]
     tx.read_ahead(*row_keys)
     return total(*(_load(tx.get(row_key)) for row_key in row_keys))
 
@@ -181,10 +181,10 @@ def read_counters(tx: Transaction, user_id: str) -> Used:
 def add_to_counters(tx: Transaction, tally: Tally) -> None:
     for user_id, change in tally.changes.items():
         if change != NOTHING:
-            tx.add(_counter_key(user_id, tally.shard), change)
+            tx.add(counter_key(user_id, tally.shard), change)
 
 
-def _counter_key(user_id: str, shard: int) -> bytes:
+def counter_key(user_id: str, shard: int) -> bytes:
     return layout.USED + layout.ended(user_id) + bytes([shard])
 
 

@@ -57,7 +57,7 @@ _REFUSAL: Final = f"""
 
 # Clients' idempotency tokens are stored as system properties. A property's name is this prefix, then the hour of the
 # rename, the bucket and the token. Expired tokens therefore sort first, and can be found without an extra index.
-_TOKENS: Final = "rename "
+TOKENS: Final = "rename "
 _TOKEN_IS_KNOWN: Final = (
     "WHEN :token IS NOT NULL AND EXISTS (SELECT 1 FROM notes WHERE name IN (:token, :token_before)) THEN 'repeated'"
 )
@@ -69,7 +69,7 @@ _STORE_TOKEN: Final = (
     Step(
         f"""
         DELETE FROM notes WHERE name IN (SELECT name FROM notes
-            WHERE name >= '{_TOKENS}' AND name < :oldest_token ORDER BY name LIMIT {_EXPIRED_TOKENS_MAX})
+            WHERE name >= '{TOKENS}' AND name < :oldest_token ORDER BY name LIMIT {_EXPIRED_TOKENS_MAX})
         """  # noqa: S608 - constants
     ),
 )
@@ -227,9 +227,9 @@ def _of_rename(rename: Rename) -> params.Named:
         "now_ms": rename.created_ms,
         "retention": object_lock.dump(rename.retention),
         "seen": rename.seen,
-        "token": None if token is None else _token_name(hour, rename.bucket, token.text),
-        "token_before": None if token is None else _token_name(hour - 1, rename.bucket, token.text),
-        "oldest_token": _token_name(hour - 1),
+        "token": None if token is None else token_name(hour, rename.bucket, token.text),
+        "token_before": None if token is None else token_name(hour - 1, rename.bucket, token.text),
+        "oldest_token": token_name(hour - 1),
         "request": None if token is None else token.request,
         # The replaced object's content always becomes garbage. If the renamed object shares those bytes, the sweep
         # detects the reference and keeps them.
@@ -240,5 +240,5 @@ def _of_rename(rename: Rename) -> params.Named:
     }
 
 
-def _token_name(hour: int, *names: str) -> str:
-    return " ".join((f"{_TOKENS}{hour:010d}", *names))
+def token_name(hour: int, *names: str) -> str:
+    return " ".join((f"{TOKENS}{hour:010d}", *names))
