@@ -88,6 +88,18 @@ def deletes_stay_on_this_node() -> None:
     patch(RemoteDisk, delete=lambda *_: None)
 
 
+def conversion_drops_old_versions() -> None:
+    from bleepstore.metadata.sqlite import rqlite_format
+
+    copy_rows = rqlite_format._copy_rows
+
+    def copy_current_rows(connection: Any) -> None:
+        copy_rows(connection)
+        connection.execute("DELETE FROM main.versions WHERE NOT is_current")
+
+    patch(rqlite_format, _copy_rows=copy_current_rows)
+
+
 if __name__ == "__main__":
     from bleepstore.cli import main
 

@@ -6,12 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster import faults, ledger
+from tests.cluster import faults, ledger, test_conversion
 from tests.cluster.load import Load
 from tests.cluster.registers import Registers
 from tests.cluster.storm import Storm, prepared
 from tests.cluster.test_outages import orphans_left_by_a_dead_node, outlast_a_minority
 from tests.mutants import serve_node
+from tests.released.stores import unpack
 from tests.support.cluster import Cluster
 from tests.support.namespaces import NetworkedCluster
 
@@ -77,3 +78,19 @@ def test_a_minority_that_serves_reads_is_detected(tmp_path: Path) -> None:
 def test_orphans_that_remain_on_other_nodes_are_detected(tmp_path: Path) -> None:
     """C-12. The check waits for as long as a sound cluster usually needs."""
     assert orphans_left_by_a_dead_node(mutated(Cluster(tmp_path), "deletes_stay_on_this_node"), timeout_s=30)
+
+
+def test_a_conversion_that_drops_versions_is_detected(tmp_path: Path) -> None:
+    """C-14"""
+    embedded = unpack(test_conversion.RELEASED, tmp_path)
+    environ = {**test_conversion.SETTINGS, serve_node.VARIABLE: "conversion_drops_old_versions"}
+    cluster = Cluster(tmp_path, environ=environ)
+    cluster.nodes[0].data_dir, cluster.nodes[0].module = embedded.data_dir, serve_node.__name__
+    try:
+        with pytest.raises(AssertionError, match=r"versions: \d+ entries before"):
+            test_conversion.test_an_embedded_store_becomes_a_cluster_that_survives_the_loss_of_its_first_node(
+                embedded, cluster, tmp_path
+            )
+    finally:
+        embedded.kill9()
+        cluster.kill9()
