@@ -9,9 +9,9 @@ from __future__ import annotations
 import os
 import tempfile
 from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 import apsw
 
@@ -23,9 +23,6 @@ from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.backup import Scan, from_sqlite, to_sqlite
 from bleepstore.metadata.sqlite import snapshot
 from bleepstore.metadata.sqlite.wal_check import open_without_log
-
-if TYPE_CHECKING:
-    from bleepstore.metadata.engines.postgres import PostgresKeyspace
 
 REPLY_MAX_S: Final = 600  # the commit of a restore may have to wait until a standby has all the rows
 BATCH_ROWS_MAX: Final = 5_000
@@ -42,7 +39,19 @@ SELECT *, (SELECT nextval({tokens})) FROM unnest(%b::bytea[], %b::bytea[], %b::b
 _AFTER_ALL_KEYS: Final = b"\xff"
 
 
-def copy(keyspace: PostgresKeyspace, path: str, progress: Callable[[float], object]) -> MetadataCopy:
+class Database(Protocol):
+    """The part of `PostgresKeyspace` that backups use."""
+
+    value_max_bytes: int
+
+    def prepare(self) -> None: ...
+
+    def statement(self, text: str) -> bytes: ...
+
+    def own_connection(self, reply_max_s: int) -> AbstractContextManager[Connection]: ...
+
+
+def copy(keyspace: Database, path: str, progress: Callable[[float], object]) -> MetadataCopy:
     """Write a snapshot to the new file `path`, as a database of the SQLite engine. Raises: ServiceUnavailable."""
     with _transaction(keyspace) as (connection, scan):
         connection.rows(_SNAPSHOT)
@@ -50,7 +59,7 @@ def copy(keyspace: PostgresKeyspace, path: str, progress: Callable[[float], obje
 
 
 def restore(
-    keyspace: PostgresKeyspace,
+    keyspace: Database,
     pieces: Iterable[bytes],
     edit_notes: EditNotes,
     scratch: str | None,
@@ -75,7 +84,7 @@ def restore(
             raise ServiceUnavailable(f"The metadata in {path} could not be read: {error}") from error
 
 
-def require_unused(keyspace: PostgresKeyspace, default_buckets: Collection[str]) -> None:
+def require_unused(keyspace: Database, default_buckets: Collection[str]) -> None:
     """Raise ServiceUnavailable if the store has anything that its servers do not create by themselves."""
     keyspace.prepare()
     with _transaction(keyspace) as (_, scan):
@@ -91,7 +100,7 @@ def _require_unused(scan: Scan, default_buckets: Collection[str]) -> None:
 
 
 @contextmanager
-def _transaction(keyspace: PostgresKeyspace) -> Iterator[tuple[Connection, Scan]]:
+def _transaction(keyspace: Database) -> Iterator[tuple[Connection, Scan]]:
     with keyspace.own_connection(REPLY_MAX_S) as connection, connection.raw.transaction():
         yield connection, partial(_scan, connection, keyspace.statement(statements.SCAN))
 
