@@ -1,0 +1,60 @@
+"""A cluster of the previous release is upgraded to this checkout, node by node, as docs/cluster.md describes."""
+
+from __future__ import annotations
+
+import io
+import subprocess
+import tarfile
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from tests import ROOT
+from tests.cluster import ledger
+from tests.cluster.load import Load
+from tests.cluster.operating import healthy, succeeds
+from tests.cluster.storm import REAL_TIMEOUTS
+from tests.released.stores import SAFELY
+from tests.support.cluster import Cluster
+from tests.support.components import MISSING, require
+
+pytestmark = pytest.mark.full
+
+PREVIOUS_RELEASE = "fbbac740"  # the commit of 0.6.0; change it after each release
+WRITES_EACH = 3
+
+
+def unpack_previous_release(folder: Path) -> Path:
+    """Return a directory with the previous release's package."""
+    done = subprocess.run([require("git"), "archive", PREVIOUS_RELEASE, "app"], cwd=ROOT, capture_output=True)
+    if done.returncode:
+        pytest.skip(f"{MISSING}the commit {PREVIOUS_RELEASE}. Get it by: git fetch --unshallow")
+    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
+        archive.extractall(folder, **SAFELY)
+    return folder / "app"
+
+
+def test_a_rolling_upgrade_loses_no_write(tmp_path: Path) -> None:
+    """tests/mutants/test_cluster_mutants.py shows that the ledger's checks can fail."""
+    cluster, previous = Cluster(tmp_path, environ=REAL_TIMEOUTS), unpack_previous_release(tmp_path / "previous")
+    for node in cluster.nodes:
+        node.cwd = previous  # `python -m` looks in the working directory first
+    with cluster.running(), ExitStack() as writing:
+        load = writing.enter_context(Load(cluster))
+        load.wait_for_writes(WRITES_EACH)
+        for node in cluster.nodes:
+            healthy(node)
+            assert node.terminate() == 0
+            load.wait_for_writes(WRITES_EACH, without=[node])
+            node.cwd = ROOT
+            cluster.start(node)
+            load.wait_for_writes(WRITES_EACH)
+            recent = load.ledger.acknowledged[-100:]
+            assert [ledger.complaints_of_reading([each], recent) for each in cluster.nodes] == [[], [], []]
+        writing.close()
+        assert any(previous.glob("bleepstore/cluster/__pycache__/*")), "the previous release did not run"
+        assert load.complaints() + load.ledger.complaints_of_listing(node) == []
+        assert ledger.complaints_of_reading(cluster.nodes, load.ledger.acknowledged) == []
+        healthy(node)
+        succeeds(node, "fsck")
