@@ -104,6 +104,7 @@ def test_every_report_follows_the_loss_of_one_node_and_of_the_quorum(
     found = status(third)  # a stopped node can tell, too
     assert (found["health"], found["can_lose_node"]) == ("degraded", False)
     assert [each["state"] for each in found["nodes"]] == ["serving", "serving", "down"]
+    assert [each["state"] for each in found["storage"]["disks"]][2] == "missing"
     assert found["storage"]["blobs_waiting"] == 8
     wait_until(lambda: first.probe(MAINTENANCE) == 412, "a refusal of maintenance")
     assert first.probe("/minio/health/cluster") == 200

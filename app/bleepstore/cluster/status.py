@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing, suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.cluster import hello
 from bleepstore.cluster.neighbours import differences
-from bleepstore.cluster.nodes import Nodes, ask_nodes, rqlite_of
+from bleepstore.cluster.nodes import DOWN, Nodes, ask_nodes, rqlite_of
 from bleepstore.cluster.state import Refusal, raft_id
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.healing.status import PoolStatus, pool_status
@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 
 LAG_MAX_ENTRIES: Final = 1_000  # the nodes are not asked at the same instant, so a busy follower seems a little behind
 CLOCK_OFFSET_MAX_MS: Final = 5_000
+
+_NODE_DOWN: Final = "Its node is down."
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,8 +117,29 @@ def cluster_status(config: Config, pool: Pool, metadata: MetadataStore) -> Clust
     nodes = current_nodes(config, pool)
     if nodes.has_quorum:
         with suppress(MetadataUnavailable):
-            return ClusterStatus(nodes, pool_status(pool, metadata))
-    return ClusterStatus(nodes, pool_status(pool, None))
+            return ClusterStatus(nodes, without_down_nodes(pool_status(pool, metadata), nodes))
+    return ClusterStatus(nodes, without_down_nodes(pool_status(pool, None), nodes))
+
+
+def without_down_nodes(status: PoolStatus, nodes: Nodes) -> PoolStatus:
+    """Count the disks of the nodes that are down as missing.
+
+    Such a disk can still answer, because a process reads the disks of its own machine without asking their node.
+    """
+    down = {each.node.id for each in nodes.reports if each.state == DOWN}
+    gone = {
+        each.member: replace(
+            each, condition="draining" if each.condition == "draining" else "missing", reason=_NODE_DOWN, state=None
+        )
+        for each in status.disks
+        if each.member.node in down and each.state is not None
+    }
+    return replace(
+        status,
+        disks=tuple(gone.get(each.member, each) for each in status.disks),
+        tolerated=status.tolerated and max(status.tolerated - len({each.node for each in gone}), 0),
+        tolerated_disks=status.tolerated_disks and max(status.tolerated_disks - len(gone), 0),
+    )
 
 
 def nodes_of(config: Config) -> Nodes:

@@ -7,17 +7,18 @@ from typing import Any
 
 import pytest
 
+from bleepstore.cli.cluster import rendered
 from bleepstore.cluster import membership
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.nodes import NodeReport, Nodes
 from bleepstore.cluster.state import Refusal, raft_id
-from bleepstore.cluster.status import ClusterStatus
+from bleepstore.cluster.status import ClusterStatus, without_down_nodes
 from bleepstore.healing.status import DiskStatus, PoolStatus
 from bleepstore.healing.survey_state import Cursor, SurveyState
 from bleepstore.metadata.rqlite_admin import RaftStats
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.code import Code
-from bleepstore.storage.erasure.disk import PoolRefused
+from bleepstore.storage.erasure.disk import DiskState, PoolRefused
 from bleepstore.storage.erasure.layout import Layout, Member, Node
 
 
@@ -73,6 +74,30 @@ THREE = layout_of("abc")
 )
 def test_each_obstacle_forbids_stopping_a_node(nodes: Nodes, pool: PoolStatus, obstacle: str) -> None:
     assert obstacle in " ".join(ClusterStatus(nodes, pool).obstacles)
+
+
+@pytest.mark.parametrize(
+    ("nodes", "sentence"),
+    [
+        (nodes_of(THREE), "1 more node, or 1 more disk can be lost"),
+        (nodes_of(THREE, down="c"), "0 more nodes, or 0 more disks can be lost"),
+        (nodes_of(layout_of("abcde")), "2 more nodes, or 2 more disks can be lost"),
+        (replace(nodes_of(THREE), has_raft=False), "2 more nodes, or 2 more disks can be lost"),
+    ],
+)
+def test_the_printed_tolerance_is_limited_by_the_quorum(nodes: Nodes, sentence: str) -> None:
+    status = ClusterStatus(nodes, healed(THREE))
+    assert sentence in rendered(status)
+    assert status.to_json()["storage"]["tolerated_nodes"] == 2
+
+
+def test_a_disk_that_answers_counts_as_missing_if_its_node_is_down() -> None:
+    state = DiskState._make(1 for _ in DiskState._fields)
+    status = healed(THREE, disks=tuple(DiskStatus(each, "up", "", state) for each in THREE.disks))
+    found = without_down_nodes(status, nodes_of(THREE, down="c"))
+    assert [each.condition for each in found.disks] == ["up", "up", "missing"]
+    assert (found.tolerated, found.tolerated_disks) == (1, 1)
+    assert without_down_nodes(found, nodes_of(THREE, down="c")) == found
 
 
 def test_different_releases_and_a_wrong_clock_are_shown_but_do_not_stop_an_upgrade() -> None:
