@@ -166,11 +166,12 @@ class RqliteClient:
         began_s = time.monotonic()
         until_s = min(began_s, self._down_since_s) + DEADLINE_S
         while True:
-            node, is_sent = self._leader, True
+            node, is_sent, has_timed_out = self._leader, True, False
             try:
                 reason, results = _results(self._post(node, path, body, until_s))
             except OSError as error:
                 reason, results, is_sent = str(error) or type(error).__name__, None, not isinstance(error, NotSent)
+                has_timed_out = isinstance(error, TimeoutError)
             except MetadataUnavailable as error:
                 if is_unknown:
                     raise OutcomeUnknown from error
@@ -183,7 +184,9 @@ class RqliteClient:
                 continue
             is_unknown = is_unknown or (is_sent and not any(each in reason for each in _NOT_WRITTEN))
             self._down_since_s = min(self._down_since_s, began_s)
-            has_leader = self._leader != node or self._find_leader()
+            # A search takes a second for each frozen node, so a request that has used up its time leaves it to the next.
+            is_spent = time.monotonic() > began_s + DEADLINE_S and (has_timed_out or not is_first)
+            has_leader = self._leader != node or (not is_spent and self._find_leader())
             # A leader gets a second attempt even after the deadline, because the outage may have ended long ago.
             if time.monotonic() > until_s and not (has_leader and is_first):
                 raise OutcomeUnknown if is_unknown else MetadataUnavailable(f"rqlite: {reason}")
@@ -207,13 +210,15 @@ class RqliteClient:
         leader may be the silent node itself: as a follower, it asked the frozen leader for an address to redirect to.
         """
         from_s, was_leader = time.monotonic() + SUSPECT_S, node == self._confirmed
+        has_leader = True
 
         def watch() -> None:
-            nonlocal was_leader
+            nonlocal was_leader, has_leader
             others = [each for each in self._in_order() if each != node]
             if time.monotonic() < from_s or not others:
                 return
-            leader = self._ask_for_leader(others)
+            leader = self._ask_for_leader(others) if has_leader or time.monotonic() <= until_s else ""
+            has_leader = bool(leader)
             if not leader:
                 was_leader = False
                 if time.monotonic() > until_s:
@@ -227,11 +232,11 @@ class RqliteClient:
     def _find_leader(self) -> bool:
         """Update the cached address of the leader, and return whether any node knows a leader.
 
-        If none does, move the cached address on to the next node in the configured list, as a guess.
+        If none does, move the cached address on to the next configured node that is not silent, as a guess.
         """
         leader, nodes = self._ask_for_leader(self._in_order()), self._nodes
         position = nodes.index(self._leader) if self._leader in nodes else -1
-        self._leader = leader or nodes[(position + 1) % len(nodes)]
+        self._leader = leader or min([*nodes[position + 1 :], *nodes[: position + 1]], key=self._is_silent)
         return bool(leader)
 
     def _ask_for_leader(self, nodes: Sequence[str]) -> str:
