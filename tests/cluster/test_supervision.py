@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.cluster import hello
+from tests.cluster.hung_disks import frozen_disk, running_on_own_disks
 from tests.guard.long_timeouts import real_timeouts
 from tests.support.cluster import Cluster, RunningNode, free_range, have_ended
 from tests.support.components import require_database
@@ -103,6 +104,22 @@ def test_sigterm_stops_gunicorn_first_and_hands_over_the_leadership(formed: Clus
     assert log.index("Shutting down: Master") < log.index("stepping down as Leader") < log.index("rqlited.stopped")
     wait_until(lambda: have_ended(pids), "all processes to end")
     formed.leader().assert_intact()
+
+
+def test_a_leader_is_suspended_while_its_block_device_hangs(tmp_path: Path) -> None:
+    """Nothing else ends the wait, because the other timeouts for disks are an hour."""
+    with running_on_own_disks(Cluster(tmp_path, environ=real_timeouts("cluster.disk_watch"))) as cluster:
+        leader = cluster.leader()
+        other = next(each for each in cluster.nodes if each is not leader)
+        other.store_sample()
+        counter = leader.state().counter
+        wait_until(lambda: leader.state().counter > counter + 1, "the supervisor to see all voters")
+        rqlited = leader.rqlited_pids()
+        with frozen_disk(leader):
+            other.client().put_object(Bucket="sample", Key="inline", Body=b"small")
+        wait_until(lambda: "rqlited.resumed" in leader.log(), "rqlited to continue")
+        leader.assert_intact()
+        assert leader.rqlited_pids() == rqlited
 
 
 def test_a_leader_whose_disk_hangs_is_killed(formed: Cluster) -> None:

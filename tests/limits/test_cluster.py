@@ -8,13 +8,15 @@ from itertools import pairwise
 from pathlib import Path
 
 from tests.cluster import faults
+from tests.cluster.hung_disks import frozen_disk, running_on_own_disks
 from tests.cluster.storm import Episode, Storm, prepared
-from tests.cluster.test_outages import outlast_a_minority, store_samples
+from tests.cluster.test_outages import outlast_a_minority, status, store_samples
 from tests.limits.conftest import Figure
 from tests.limits.laps import Laps
 from tests.support import footprint, process_tree
 from tests.support.cluster import Cluster
 from tests.support.namespaces import NetworkedCluster
+from tests.support.waiting import eventually
 
 WRITES_EACH, WRITES_MIN = 20, 20_000
 PLAN = (*faults.PROCESS_FAULTS, *faults.NETWORK_FAULTS, *faults.DISK_FAULTS)
@@ -59,9 +61,20 @@ def test_a_minority_refuses_soon_and_recovers_soon(figure: Figure, tmp_path: Pat
     """C-09"""
     laps = defaultdict[str, Laps](Laps)
     outlast_a_minority(Cluster(tmp_path), laps.__getitem__)
-    # The first request waits 4.5 s for an election, and then 0.8 s for each frozen node to name a leader.
-    figure("cluster without a majority: slowest response", max(laps["refusal"]), "s", at_most=7)
+    figure("cluster without a majority: slowest response", max(laps["refusal"]), "s", at_most=5)
     figure("cluster without a majority: recovery of all nodes", max(laps["recovery"]), "s", at_most=10)
+
+
+def test_a_leader_whose_disk_hangs_stalls_clients_briefly(figure: Figure, tmp_path: Path) -> None:
+    took = Laps()
+    with running_on_own_disks(prepared(Cluster(tmp_path))) as cluster:
+        leader = cluster.leader()
+        other = next(each for each in cluster.nodes if each is not leader)
+        store_samples(other)
+        time.sleep(2)  # the leader's supervisor has then seen all voters
+        with frozen_disk(leader), took:
+            assert eventually(lambda: status(other, "PUT", "/kept/later", b"small") == 200)
+    figure("cluster, leader's disk hung: stall of a client", took[0], "s", at_most=5)
 
 
 def test_memory_of_an_idle_node(figure: Figure, tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from contextlib import suppress
 from logging import DEBUG, WARNING, getLogger
 from typing import IO, TYPE_CHECKING, Final
 
-from bleepstore.cluster import state
+from bleepstore.cluster import disk_watch, state
 from bleepstore.cluster.back_off import BackOff
 from bleepstore.cluster.gaps import GapCheck, Operation
 from bleepstore.cluster.lifetime import bound_to_caller
@@ -95,6 +95,7 @@ class Rqlited:
         self._back_off = BackOff()
         self._failure = ""
         self._responded_s = 0.0
+        self._is_replaceable_leader = False  # whether the process leads, and the other voters could elect another
 
     @property
     def latest_operation(self) -> Operation:
@@ -133,6 +134,8 @@ class Rqlited:
         )  # fmt: skip
         assert process.stderr is not None
         self._relay.follow(process.stderr)
+        self._is_replaceable_leader = False
+        disk_watch.watch(process, self.directory, lambda: self._is_replaceable_leader)
         self._back_off.started()
         self._responded_s = time.monotonic()
         _log.info("rqlited.started", extra={"pid": process.pid, "raft_id": raft_id, "directory": self.directory})
@@ -150,6 +153,9 @@ class Rqlited:
                 self.kill(str(error))
             return []
         self._responded_s = time.monotonic()
+        leads = any(each.is_leader and each.address == raft_address(self.address) for each in members)
+        voters = [each for each in members if each.is_voter]
+        self._is_replaceable_leader = leads and sum(each.is_reachable for each in voters) - 1 > len(voters) // 2
         return members
 
     def guard(self, others: Sequence[Operation]) -> None:
