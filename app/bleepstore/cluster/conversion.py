@@ -2,7 +2,7 @@
 
 1. Write DATA_DIR/converting, which holds the new cluster's id and keeps the node from starting.
 2. Copy the metadata into rqlite, and publish a layout of this one node to its disks.
-3. Retire the embedded store, by marking its ownership marker. No release starts on such a marker.
+3. Retire the embedded store, by adding the cluster's id to its ownership marker. Every release refuses that marker.
 4. Rename the blobs' directory into the first disk, and rename the database.
 5. Remove DATA_DIR/converting.
 

@@ -35,7 +35,7 @@ MESSAGE_MAX_BYTES: Final = 64
 
 @dataclass(frozen=True, slots=True)
 class Supervision:
-    """The master's side of the conversation."""
+    """The messages that Gunicorn's master exchanges with the supervisor."""
 
     channel: socket.socket
     must_reload: bool  # the supervisor has received SIGHUP since it read the configuration

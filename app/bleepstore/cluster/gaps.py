@@ -1,6 +1,6 @@
 """Detects a voter whose database lacks commits that its Raft log has.
 
-If SQLite cannot write, for example on a full disk, rqlite skips the commit without a word and carries on (rqlite issue
+If SQLite cannot write, for example on a full disk, rqlite skips the commit silently and continues (rqlite issue
 634). That voter could later lead without acknowledged writes. Every commit adds a row with the next number to the table
 `operations`, so after a gap, the voter gives each operation a lower number than the other voters do.
 """

@@ -1,4 +1,4 @@
-"""What supervisors say to each other, and the calls that commands make to a supervisor.
+"""The calls that other supervisors and commands make to a supervisor.
 
     node.hello     {}         -> the fields of Hello
     node.layout    {}         -> {layout}: the text of `Layout.dump`

@@ -119,7 +119,7 @@ class Machine:
         self.server.stop()
 
     def _look(self) -> Roster | None:
-        """Read every disk, bring the roster to the pool's disks that lack it, and return the newest roster."""
+        """Read every disk, write the roster to the pool's disks that lack it, and return the newest roster."""
         layout = self._pool.known_layout()
         mounted = {each.id: each.path for each in self._pool.local_disks()}
         for path in (*self._pool.paths, *mounted.values()):
@@ -194,7 +194,7 @@ class Machine:
         self._lost = lost
 
     def _run(self, roster: Roster, homes: Mapping[int, VoterDisk]) -> list[RaftMember]:
-        """Start the voters that can start. Return the members as a voter sees them that knows the leader, if any."""
+        """Start the voters that can start. If one of them knows the leader, return its list of members."""
         members: list[RaftMember] = []
         guide, failure = "", None
         for number in sorted(homes, key=lambda each: not roster.seats[each].has_joined):

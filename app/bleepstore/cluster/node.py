@@ -1,4 +1,4 @@
-"""A node's life in its cluster: it forms or finds the cluster, is admitted, and follows the layout. See DESIGN.md."""
+"""The steps by which a node forms or finds its cluster, is admitted, and follows the layout. See DESIGN.md."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from bleepstore.version import __version__
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-TICK_S: Final = 5.0  # a copy of the data directory is recognised as old once the node has run this much longer
+TICK_S: Final = 5.0  # how often the counter advances, by which other nodes recognise an old data directory
 TICK_RETRY_S: Final = 60.0
 ACCEPT_RESTORED: Final = "accept-restored"  # an operator creates this file after restoring *all* nodes
 

@@ -32,9 +32,9 @@ MAJOR: Final = 8
 MINOR_MIN: Final = 43
 TESTED: Final = "8.43.4"
 VERSION_MAX_S: Final = 30.0
-STOP_MAX_S: Final = 10.0  # to hand over the leadership
+STOP_MAX_S: Final = 10.0  # how long rqlited may take to hand over the leadership and exit
 SILENCE_MAX_S: Final = 60.0  # a process that does not respond for this long is restarted
-REPEAT_AFTER_S: Final = 60.0  # for log lines that differ only in their numbers
+REPEAT_AFTER_S: Final = 60.0  # how often a warning is repeated if only its numbers differ
 FREE_MIN_BYTES: Final = 32 << 20  # with less, rqlited is stopped before it skips commits; it starts with twice this
 INCOMPLETE: Final = "incomplete"  # a file that marks a directory whose snapshot lacks commits
 LINE_MAX_BYTES: Final = 4_096
@@ -146,7 +146,7 @@ class Rqlited:
         try:
             members = self._api.members()
         except OSError as error:
-            # While rqlited opens a large database, it responds with errors, which have no cause.
+            # An error without a cause is a response from rqlited, which may still be opening a large database.
             if error.__cause__ is None:
                 self._responded_s = asked_s
             elif asked_s - self._responded_s > SILENCE_MAX_S:

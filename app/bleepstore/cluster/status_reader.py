@@ -1,4 +1,4 @@
-"""Gives a worker's requests the status of the cluster, without letting them overload the nodes."""
+"""Caches the status of the cluster in a worker, so that frequent requests cannot overload the nodes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The process that `serve` becomes when it has more to run than Gunicorn.
+"""The main process of `serve` when it runs rqlite or a peer server in addition to Gunicorn.
 
 The main thread handles signals and Gunicorn, and never waits for a disk or the network. A second thread, which may wait
 for both, runs the steps of the `Services` and owns their rqlited processes.
@@ -31,7 +31,7 @@ REMIND_EVERY_S: Final = 60.0
 SERVICES_STOP_MAX_S: Final = 30.0
 KILL_AFTER_S: Final = 5.0  # in addition to the time that Gunicorn gives its workers
 PAUSE_MAX_S: Final = 3_600.0
-EXIT_USAGE: Final = 2  # Gunicorn exits with this status for a mistake in the settings, which no retry can mend
+EXIT_USAGE: Final = 2  # Gunicorn exits with this status for a mistake in the settings, which a retry cannot fix
 
 _log = getLogger("bleepstore.cluster")
 
@@ -127,10 +127,10 @@ class Supervisor:
         try:
             while True:
                 verdict = self._step()
-                # On a busy node, a single check of rqlite may fail without meaning anything.
-                is_passing = previous is None and verdict is not None and verdict[0] == hello.WAITING
+                # On a busy node, one check of rqlite may time out. Only a second failure changes the status.
+                is_first_failure = previous is None and verdict is not None and verdict[0] == hello.WAITING
                 previous = verdict
-                if verdict != self._verdict and not is_passing:
+                if verdict != self._verdict and not is_first_failure:
                     self._verdict, quick_until_s = verdict, time.monotonic() + QUICK_FOR_S
                     self._wake()
                 is_quick = verdict is not None and time.monotonic() < quick_until_s
