@@ -84,6 +84,6 @@ def test_memory_of_an_idle_node(figure: Figure, tmp_path: Path) -> None:
         time.sleep(10)  # the background tasks have then loaded their modules
         used_bytes = max(footprint.own_bytes(node.pid) for node in cluster.nodes)
         private_bytes = max(process_tree.own_bytes(node.pid) for node in cluster.nodes)
-    figure("memory of an idle node with one worker and rqlited, private", private_bytes / 1e6, "MB", at_most=120)
-    # The target is 120 MB for this figure too. The limit only keeps the miss from growing.
-    figure("memory of that node, with the pages of its programs and libraries", used_bytes / 1e6, "MB", at_most=155)
+    figure("memory of an idle node with one worker and rqlited, private", private_bytes / 1e6, "MB", at_most=110)
+    # The target of 120 MB is missed. The limit only keeps the figure from growing.
+    figure("memory of that node, with the pages of its programs and libraries", used_bytes / 1e6, "MB", at_most=150)

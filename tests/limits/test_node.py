@@ -29,6 +29,6 @@ def test_three_nodes_start_quickly_and_idle_cheaply(tmp_path: Path, figure: Figu
         leader.assert_intact()
         before_s = cpu_s(leader.pid)
         let_pass(IDLE_S)
-        figure("CPU of an idle leader", 100 * (cpu_s(leader.pid) - before_s) / IDLE_S, "%", at_most=8)
+        figure("CPU of an idle leader", 100 * (cpu_s(leader.pid) - before_s) / IDLE_S, "%", at_most=7)
     finally:
         cluster.kill9()
