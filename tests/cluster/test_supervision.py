@@ -13,7 +13,7 @@ import pytest
 
 from bleepstore.cluster import hello
 from tests.cluster.hung_disks import frozen_disk, running_on_own_disks
-from tests.guard.long_timeouts import real_timeouts
+from tests.guard.long_timeouts import TIMEOUTS, real_timeouts
 from tests.support.cluster import Cluster, RunningNode, free_range, have_ended
 from tests.support.components import require_database
 from tests.support.process_tree import tree
@@ -108,7 +108,9 @@ def test_sigterm_stops_gunicorn_first_and_hands_over_the_leadership(formed: Clus
 
 def test_a_leader_is_suspended_while_its_block_device_hangs(tmp_path: Path) -> None:
     """Nothing else ends the wait, because the other timeouts for disks are an hour."""
-    with running_on_own_disks(Cluster(tmp_path, environ=real_timeouts("cluster.disk_watch"))) as cluster:
+    with running_on_own_disks(
+        Cluster(tmp_path, environ=real_timeouts(*TIMEOUTS.keys() & {"cluster.disk_watch"}))
+    ) as cluster:
         leader = cluster.leader()
         other = next(each for each in cluster.nodes if each is not leader)
         other.store_sample()
