@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import functools
 from collections import Counter
-from dataclasses import asdict, astuple, dataclass
+from dataclasses import asdict, astuple, dataclass, replace
 from typing import Final
 
 from bleepstore.config.cluster import DATA_MAX, PARITY_MAX
@@ -93,7 +93,8 @@ class Layout:
 
     def dump(self) -> bytes:
         """Return the layout as JSON. Each set is written as a string, with two hexadecimal digits for each disk."""
-        return sealed.dump(asdict(self) | {"sets": [bytes(each).hex() for each in self.sets]}, FORMAT)
+        fields = asdict(replace(self, sets=()))  # copying the sets number by number would take milliseconds
+        return sealed.dump(fields | {"sets": [bytes(each).hex() for each in self.sets]}, FORMAT)
 
     @classmethod
     def load(cls, text: bytes) -> Layout:

@@ -55,6 +55,8 @@ def test_any_data_positions_give_the_blob(code: Code, stripes: int, rest: int) -
     for positions in combinations(range(code.width), code.data):
         left = {position: fragments[position] for position in positions}
         assert codec.decode(code, left, len(blob)) == blob
+        for lost in {*range(code.width)} - {*positions} if code.data > 1 else ():
+            assert codec.rebuild(code, left, lost) == fragments[lost]
 
 
 @pytest.mark.parametrize("blocks", [{0: b"ab"}, {0: b"ab", 2: b"a"}], ids=["too few", "unequal"])
