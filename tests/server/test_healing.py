@@ -3,9 +3,15 @@
 from __future__ import annotations
 
 import json
+import os
+import re
+import signal
+import socket
+import sqlite3
 import subprocess
 import sys
 import urllib.request
+from contextlib import closing
 from pathlib import Path
 from random import Random
 
@@ -179,3 +185,30 @@ def test_a_local_store_is_converted_through_a_backup(start_server: StartServer, 
     disks.wipe(0)
     disks.wipe(1)
     assert_serves(start_server(*flags(disks), data_dir=new.data_dir), objects)
+
+
+@pytest.mark.full
+def test_scrub_exits_with_1_if_the_metadata_is_unreachable(tmp_path: Path) -> None:
+    with Disks(tmp_path, 2) as disks, socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        url = f"http://127.0.0.1:{refusing.getsockname()[1]}"
+        server = RunningServer(
+            tmp_path / "data", [*flags(disks), "--metadata.engine", "raft", "--metadata.raft.urls", url]
+        )
+        assert "bleepstore: scrub: " in run(server, "scrub", status=1)
+
+
+@pytest.mark.full
+def test_the_successor_of_a_killed_worker_renews_its_heal_lease(start_server: StartServer, tmp_path: Path) -> None:
+    """Under another name, the successor would have to wait until the lease has expired."""
+
+    def lease() -> tuple[str, int] | None:
+        with closing(sqlite3.connect(f"file:{server.data_dir}/metadata.db?mode=ro", uri=True)) as database:
+            return database.execute("SELECT holder, expires_ms FROM leases WHERE name = 'heal:'").fetchone()
+
+    server = start_server(*flags(Disks(tmp_path, 2, is_created=False)), workers=1)
+    assert eventually(lease)
+    before = lease()
+    os.kill(int(re.findall(r"Booting worker with pid: (\d+)", server.log())[-1]), signal.SIGKILL)
+    assert eventually(lambda: lease() != before)
+    assert lease()[0] == before[0]

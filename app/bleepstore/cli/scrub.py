@@ -11,16 +11,27 @@ from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.progress import Display, size
 from bleepstore.cli.store import opened
+from bleepstore.config import ConfigError
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing.full_scrub import FullScrub
 from bleepstore.healing.repairs import HealReport
 from bleepstore.healing.status import pool_status
+from bleepstore.metadata.base import MetadataUnavailable
 
 DATA_LOST = 3
 
 
 def scrub(invocation: Invocation) -> int:
     """Return 0 if all blobs have their full redundancy, DATA_LOST if some cannot be repaired, and otherwise 1."""
+    try:
+        return _scrub(invocation)
+    except ConfigError as error:
+        if not isinstance(error.__cause__, MetadataUnavailable):
+            raise
+        return print_error(error, "scrub")  # the configuration may be right, and a later run may succeed
+
+
+def _scrub(invocation: Invocation) -> int:
     with opened_pool(invocation.config) as pool, opened(invocation.config) as store, Display() as display:
         work = FullScrub(store, pool, partial(_show, display))
         try:

@@ -35,7 +35,7 @@ SCRUB_LOOK_EVERY_S: Final = 60.0
 def start(config: Config, store: Store, holder: str, counters: Metrics | None) -> None:
     """Start the background tasks in this worker. `holder` identifies the worker in their leases."""
     pool = Pool.from_config(config)
-    # With metrics, each worker has an index that outlives it. A successor then takes over without waiting for expiry.
+    # With metrics, a worker inherits the index of the one that it replaces, and so takes over its leases at once.
     for each in live_workers():
         if each.pid == os.getpid():
             holder = f"{pool.node}/worker-{each.worker_index}"
