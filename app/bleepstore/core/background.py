@@ -17,6 +17,7 @@ from bleepstore.core.clock.store_clock import Moment, StoreClock
 from bleepstore.core.gc.sweep_steps import Step, StepObserver
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
+from bleepstore.metadata.base import MetadataUnavailable
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
@@ -95,7 +96,10 @@ class Background:
             # Keep the loop alive, so that the work resumes once the fault is gone.
             wait_s = step.postpone(now_s)
             fields = {"step": step.name, "error": type(error).__name__, "retry_s": wait_s, "failures": step.failures}
-            self._log.warning(f"{self._name}.failed", extra=fields, exc_info=True)
+            # An outage of the metadata is not a fault in the code, so its traceback would tell the operator nothing.
+            if isinstance(error, MetadataUnavailable):
+                fields["reason"] = error.advice or error.message
+            self._log.warning(f"{self._name}.failed", extra=fields, exc_info="reason" not in fields)
             if self._watch is not None:
                 self._watch.failed()
             return False

@@ -6,7 +6,9 @@ import logging
 
 import pytest
 
+from bleepstore.domain.errors import InternalError
 from bleepstore.healing.healer import Task
+from bleepstore.metadata.base import MetadataUnavailable
 from tests.unit.healing.rig import Process
 
 
@@ -37,3 +39,18 @@ def test_a_task_waits_quietly_while_all_disks_are_unmounted(new_rig, caplog, kno
     rig.plug(1)
     run_for(11)
     assert rig.is_in_place(ref)
+
+
+@pytest.mark.parametrize("error", [MetadataUnavailable("It has no leader."), InternalError()], ids=["outage", "bug"])
+def test_an_outage_of_the_metadata_is_logged_without_a_traceback(new_rig, caplog, error) -> None:
+    def step(_: object) -> bool:
+        raise error
+
+    rig = new_rig(1, 1)
+    clocks = {"monotonic": lambda: rig.world.seconds, "sleep": rig.world.unwatched}
+    task = Task("heal", "heal:", rig.world.store, "me", Process(rig).report, None, **clocks)
+    task.add("pending", step, 5)
+    with caplog.at_level(logging.WARNING, "bleepstore.heal"):
+        task.run_forever(stop=lambda: "heal.failed" in caplog.messages)
+    (record,) = (each for each in caplog.records if each.message == "heal.failed")
+    assert bool(record.exc_info) == isinstance(error, InternalError)
