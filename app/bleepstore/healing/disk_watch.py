@@ -18,8 +18,8 @@ from bleepstore.healing import layout_changes, records, survey_state
 from bleepstore.healing.fenced_disks import FencedDisks
 from bleepstore.healing.repairs import BATCH_BLOBS_MAX, Repairs
 from bleepstore.healing.status import pool_status
-from bleepstore.healing.survey import is_full
 from bleepstore.healing.survey_state import SurveyState
+from bleepstore.storage.erasure.disk import is_full
 from bleepstore.storage.erasure.layout import SETS, Member
 
 DOCUMENT: Final = "tick"
@@ -52,7 +52,7 @@ class DiskWatch:
         # The survey is restarted before the counters are overwritten, so that a crash cannot hide a rollback.
         state = survey_state.update(metadata, disks.layout, lambda state: _observed(state, found, changed))
         for member in disks.layout.disks:
-            fields = {"node": member.node, "path": member.path}
+            fields = {"node": member.node, "path": self._repairs.pool.path_of(member)}
             if member.id in state.absent and member.id not in before.absent:
                 _log.warning("survey.disk_missing", extra=fields)
             elif member.id in found and member.id in {*before.absent, *changed}:
@@ -82,13 +82,14 @@ class DiskWatch:
             if each.id not in awaited and (each.id in state.absent or self._is_unneeded(disks, each, status.lost or ()))
         ]
         if gone:
+            paths = {each: self._repairs.pool.path_of(each) for each in gone}  # the pool forgets a removed disk
             changed = layout_changes.change(
                 self._repairs.metadata,
                 self._repairs.pool,
                 lambda newest: layout_changes.without(layout, gone) if newest == layout else newest,
             )
             for member in {*gone} - {*changed.disks}:
-                _log.info("survey.disk_removed", extra={"node": member.node, "path": member.path})
+                _log.info("survey.disk_removed", extra={"node": member.node, "path": paths[member]})
 
     def _is_unneeded(self, disks: FencedDisks, member: Member, lost: Collection[BlobRef]) -> bool:
         """Return whether a drained disk has only orphans. The survey has moved those that can be read."""

@@ -14,7 +14,7 @@ from bleepstore.healing import lost
 from bleepstore.healing.blob import Outcome
 from bleepstore.healing.fenced_disks import FencedDisks
 from bleepstore.healing.repairs import BATCH_BLOBS_MAX, Repairs
-from bleepstore.storage.erasure.disk import PAGE_MAX, Disk
+from bleepstore.storage.erasure.disk import Disk, is_full
 from bleepstore.storage.erasure.layout import SETS, set_of
 
 RETRY_MS: Final = 30_000
@@ -73,7 +73,7 @@ class PendingBlobs:
         usable: list[int] | None = None
         while True:
             pages = disks.ask(local, partial(_page, after)).values()
-            end = min((page[-1] for page in pages if len(page) >= PAGE_MAX), default="g")
+            end = min((page[-1] for page in pages if is_full(page)), default="g")
             refs = sorted({ref for page in (*pages, known) for ref in page if after < ref <= end})
             if not refs:
                 return

@@ -14,10 +14,17 @@ from bleepstore.healing.fenced_disks import FencedDisks
 from bleepstore.healing.parallel import in_parallel
 from bleepstore.healing.repairs import Repairs
 from bleepstore.healing.scrub_state import ScrubState
-from bleepstore.healing.survey import is_full
 from bleepstore.healing.survey_state import SurveyState
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY
-from bleepstore.storage.erasure.disk import READ_BLOCKS_MAX, Disk, Fragment, FragmentDamaged, FragmentMissing, Listed
+from bleepstore.storage.erasure.disk import (
+    READ_BLOCKS_MAX,
+    Disk,
+    Fragment,
+    FragmentDamaged,
+    FragmentMissing,
+    Listed,
+    is_full,
+)
 from bleepstore.storage.erasure.layout import SETS, Member, set_of
 
 DAY_MS: Final = 86_400_000

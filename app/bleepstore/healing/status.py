@@ -139,7 +139,7 @@ def pool_status(pool: Pool, metadata: MetadataStore | None) -> PoolStatus:
 
 def located(pool: Pool, member: Member) -> Member:
     """Return a member with the path at which it is mounted now, if it is mounted on this machine."""
-    return next((replace(member, path=each.path) for each in pool.local_disks() if each.id == member.id), member)
+    return replace(member, path=pool.path_of(member))
 
 
 def _ask(pool: Pool, layout: Layout, member: Member) -> DiskStatus:

@@ -15,7 +15,7 @@ from bleepstore.healing import survey_state
 from bleepstore.healing.fenced_disks import FencedDisks
 from bleepstore.healing.repairs import BATCH_BLOBS_MAX, Repairs
 from bleepstore.healing.survey_state import Cursor, SurveyState
-from bleepstore.storage.erasure.disk import PAGE_MAX, Listed
+from bleepstore.storage.erasure.disk import Listed, is_full
 from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
 
 BATCH_BYTES_MAX: Final = 1 << 30  # the size of one fragment of each blob, added up
@@ -126,11 +126,6 @@ def _compare(disks: FencedDisks, cursor: Cursor) -> _Page:
     differences = sorted(_differences(disks, cursor.set_number, blobs), key=lambda each: each[0], reverse=True)
     next_set = Cursor((cursor.set_number + 1) % SETS, "", cursor.sets_left - 1)
     return _Page(differences, next_set if last is None else cursor._replace(after=last), sum(map(len, pages.values())))
-
-
-def is_full(page: Sequence[Listed]) -> bool:
-    """Return whether more blobs may follow a result of `Disk.fragments`."""
-    return len(page) >= PAGE_MAX
 
 
 def _differences(

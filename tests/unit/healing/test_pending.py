@@ -9,6 +9,7 @@ import pytest
 from bleepstore.healing import pending
 from bleepstore.healing.pending import PendingBlobs
 from bleepstore.healing.repairs import Repairs
+from bleepstore.storage.erasure import disk as disk_interface
 from bleepstore.storage.erasure.calls import DiskCalls
 from bleepstore.storage.erasure.disks import local
 from tests.unit.healing.rig import Process
@@ -24,7 +25,7 @@ def lost_blob(rig):
 
 def test_blobs_written_during_an_outage_wait_for_the_disk_and_are_then_encoded(new_rig, monkeypatch) -> None:
     monkeypatch.setattr(pending, "BATCH_BLOBS_MAX", 3)
-    for module in (pending, local):
+    for module in (disk_interface, local):
         monkeypatch.setattr(module, "PAGE_MAX", 2)
     rig = new_rig(2, 1)
     healer = Process(rig)

@@ -9,6 +9,7 @@ import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.healing import disk_changes, disk_watch, survey
+from bleepstore.storage.erasure import disk as disk_interface
 from bleepstore.storage.erasure.disks import local
 from tests.unit.healing.rig import Process, killed_at
 
@@ -54,7 +55,7 @@ def test_adding_and_draining_move_the_blobs_and_never_lower_the_tolerance(new_ri
 
 def test_the_survey_resumes_at_its_cursor_in_another_process(new_rig, monkeypatch) -> None:
     monkeypatch.setattr(survey, "BATCH_BLOBS_MAX", 5)
-    for module in (survey, local):
+    for module in (disk_interface, local):
         monkeypatch.setattr(module, "PAGE_MAX", 4)
     rig = new_rig(1, 1)
     refs = sorted(rig.put(set_number=5) for _ in range(10))

@@ -37,6 +37,11 @@ class Assembly:
     mistakes: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
 
+    def lacks_new_disk(self, previous: Assembly, node: str) -> bool:
+        """Return whether the layout has gained a disk of this machine that has not been found yet."""
+        added = {*self.layout.disks} - {*previous.layout.disks} if self.layout and previous.layout else set()
+        return any(member.node == node and member.id not in self.usable for member in added)
+
 
 def assemble(findings: Sequence[Finding], node: str, previous: Assembly, offered: Sequence[Layout | None]) -> Assembly:
     """Combine the findings and the layouts from other sources.

@@ -84,7 +84,8 @@ class DiskCalls:
             if isinstance(error, DiskUnavailable | SlowDown):
                 self.pool.failed(member, error)
             elif not isinstance(error, FragmentMissing | FragmentDamaged):
-                _log.error("disk.call_failed", extra={"disk": member.path, "node": member.node}, exc_info=True)
+                fields = {"disk": self.pool.path_of(member), "node": member.node}
+                _log.error("disk.call_failed", extra=fields, exc_info=True)
             return error
 
     def _probe(self, member: Member, _: Disk) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Sequence, Sized
 from typing import Final, NamedTuple, NoReturn
 
 from bleepstore.domain.errors import ServiceUnavailable
@@ -67,6 +67,11 @@ class DiskState(NamedTuple):
 
 
 PENDING_COUNT_MAX: Final = 100_000
+
+
+def is_full(page: Sized) -> bool:
+    """Return whether more blobs may follow a result of `Disk.fragments` or `Disk.pending`."""
+    return len(page) >= PAGE_MAX
 
 
 class FragmentWriter(ABC):

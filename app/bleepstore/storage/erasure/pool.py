@@ -28,7 +28,6 @@ from bleepstore.storage.erasure.disks import directory
 from bleepstore.storage.erasure.disks.local import HUNG_S, LocalDisk
 from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout
 from bleepstore.storage.erasure.mount_point import MountPoint
-from bleepstore.util import file_modes
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -85,6 +84,8 @@ class Pool:
         self._lock = threading.Lock()  # never held during I/O
         self._assembly = Assembly()
         self._is_open = False
+        self._logged: list[str] = []
+        self._second_look = Job(self._look_again)
         self._refreshed_s = monotonic()
         self._breaker = Breaker(self.probe, monotonic)
 
@@ -113,7 +114,7 @@ class Pool:
         self._inspect(WAIT_MAX_S, is_strict=True)
         if not self._is_open:
             self._is_open = True
-            _log_warnings(self.warnings())
+            self._log_new_warnings()
 
     def close(self) -> None:
         self._is_open = False
@@ -182,8 +183,7 @@ class Pool:
 
     def warnings(self) -> list[str]:
         """Return what the operator should know about the local directories, as of the last refresh."""
-        assembly = self._assembly
-        return assembly.mistakes + assembly.warnings
+        return (assembly := self._assembly).mistakes + assembly.warnings
 
     # -- disks ---------------------------------------------------------------------------------------------------
 
@@ -202,6 +202,10 @@ class Pool:
         if disk_id not in self._assembly.usable:
             self._inspect(REFRESH_WAIT_MAX_S)
         return self._local(disk_id) or MissingDisk(disk_id)
+
+    def path_of(self, member: Member) -> str:
+        """Return where a disk is mounted on this machine, or else the path at which it was added. Never blocks."""
+        return self._assembly.usable.get(member.id, member).path
 
     def is_up(self, member: Member) -> bool:
         """Return whether a disk is worth calling. Never blocks."""
@@ -255,7 +259,7 @@ class Pool:
             disk_id = directory.prepare(path, adopts_blobs=adopts_blobs)
             status = os.statvfs(path)
         except OSError as error:
-            raise _unusable(path, error) from error
+            raise directory.unusable(path, error) from error
         self._inspect(WAIT_MAX_S, is_strict=True)
         found = self._assembly.usable.get(disk_id)
         if found is None or (found.is_used and self._assembly.layout is None):
@@ -288,7 +292,7 @@ class Pool:
                 if self.publish(placement.first_layout(secrets.token_hex(16), code, members)) < len(members):
                     _log_warnings(["the new pool's layout could not be written to every disk"])
         except OSError as error:
-            raise _unusable(first, error) from error
+            raise directory.unusable(first, error) from error
         return self.layout
 
     def _require_findable(self, path: str) -> None:
@@ -347,11 +351,21 @@ class Pool:
             if mistakes and (is_strict or previous.layout is None):
                 raise PoolRefused(mistakes[0])
             self._assembly = assembly
+            if self._is_open and assembly.lacks_new_disk(previous, self.node):
+                self._second_look.request()  # the last look at the disk's directory may be older than the layout
         if assembly.layout:
             self._watch(unlisted_paths(assembly.layout, self.node, self.paths))
-        if self._is_open:
-            known = previous.mistakes + previous.warnings
-            _log_warnings([each for each in assembly.mistakes + assembly.warnings if each not in known])
+        if self._is_open and not self._second_look.is_running:
+            self._log_new_warnings()
+
+    def _look_again(self) -> None:
+        self._inspect(REFRESH_WAIT_MAX_S)
+        self._log_new_warnings()
+
+    def _log_new_warnings(self) -> None:
+        with self._lock:
+            known, self._logged = self._logged, (current := self.warnings())
+        _log_warnings([each for each in current if each not in known])
 
     def _require_same_pool(self, layout: Layout) -> None:
         known = self.known_layout()
@@ -374,10 +388,6 @@ class Pool:
         if self._remote and layout and any(node.id == member.node for node in layout.nodes):
             return self._remote.disk(layout, member)
         return MissingDisk(member.id)
-
-
-def _unusable(path: str, error: OSError) -> PoolRefused:
-    return PoolRefused(f"{path} cannot become a disk: {file_modes.with_user_advice(error.strerror or str(error))}")
 
 
 def _log_warnings(warnings: Sequence[str]) -> None:

@@ -236,9 +236,8 @@ class BlobReader(Iterator[bytes]):
             self._sources.remove(source)
         elif source.member not in self._faults.damaged:
             self._faults.damaged.append(source.member)
-            _log.warning(
-                "fragment.damaged", extra={"blob": self._ref, "disk": source.member.path, "node": source.member.node}
-            )
+            path = self._calls.pool.path_of(source.member)
+            _log.warning("fragment.damaged", extra={"blob": self._ref, "disk": path, "node": source.member.node})
 
     def _set_size(self, blob_bytes: int) -> None:
         self.blob_bytes = blob_bytes

@@ -12,7 +12,7 @@ from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import BlobInfo
 from bleepstore.storage.erasure import calls as limits
 from bleepstore.storage.erasure.calls import Batch, DiskCalls
-from bleepstore.storage.erasure.disk import PAGE_MAX, Disk, Listed
+from bleepstore.storage.erasure.disk import Disk, Listed, is_full
 from bleepstore.storage.erasure.layout import SETS, Layout, Member
 from bleepstore.storage.erasure.locate import locate
 
@@ -55,7 +55,7 @@ def _merged(
         page = first_pages.pop(member)
         while not isinstance(page, Exception):
             yield from ((entry, member) for entry in page)
-            if len(page) < PAGE_MAX:
+            if not is_full(page):
                 return
             page = _pages(calls, [member], set_number, page[-1].ref)[member]
         silent.add(member)

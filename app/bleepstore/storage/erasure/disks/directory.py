@@ -105,6 +105,11 @@ def prepare(root: str, *, adopts_blobs: bool = False) -> str:
         return disk_id
 
 
+def unusable(root: str, error: OSError) -> PoolRefused:
+    """Return the refusal for a directory that could not be prepared."""
+    return PoolRefused(f"{root} cannot become a disk: {file_modes.with_user_advice(error.strerror or str(error))}")
+
+
 @contextmanager
 def locked(directory: str) -> Iterator[None]:
     """Exclude other threads and processes that lock the same directory. The lock needs no file. Raises: OSError."""
