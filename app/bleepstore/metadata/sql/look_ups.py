@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
-from functools import cache
-from typing import Any, NamedTuple
+from itertools import product
+from typing import Any, Final, NamedTuple
 
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.domain.types import Bucket, Lookup
@@ -28,9 +28,9 @@ def look_up_all(read: Callable[[str, Params], list[Any]], wanted: Sequence[Wante
     distinct = list(dict.fromkeys(wanted))
     # A bucket's documents can be large, so only one row for each bucket includes them.
     carriers = {each.bucket: each for each in distinct}
-    sql = _statement(
+    sql = _STATEMENTS[
         any(each.key is not None for each in distinct), any(each.version_id is not None for each in distinct)
-    )
+    ]
     found = read(sql, {"wanted": json.dumps([(*each, carriers[each.bucket] is each) for each in distinct])})
     buckets = {distinct[row[0]].bucket: _bucket(row[1]) for row in found if row[1] is not None}
     results: dict[Wanted, Lookup | Exception] = {}
@@ -49,7 +49,6 @@ def _bucket(text: str) -> Bucket:
     return rows.bucket(columns, documents)
 
 
-@cache
 def _statement(has_keys: bool, has_version_ids: bool) -> str:
     """Return the shortest statement that serves a batch, because the server compiles it for every batch.
 
@@ -76,3 +75,6 @@ def _statement(has_keys: bool, has_version_ids: bool) -> str:
         LEFT JOIN inline_data AS data ON value->>3 AND data.sequence = version.sequence
         """.split()
     )
+
+
+_STATEMENTS: Final = {needs: _statement(*needs) for needs in product((False, True), repeat=2)}

@@ -28,6 +28,8 @@ Row = tuple[bytes, bytes, bytes]  # scope, key and value
 # The SQL engines do not record which bucket a blob in the garbage came from. It goes to a deleted bucket of its own.
 _NO_BUCKET: Final = 0
 
+_BUCKETS: Final = f"SELECT {BUCKET_COLUMNS} FROM buckets AS bucket"  # noqa: S608 - constants
+_UPLOADS: Final = f"SELECT bucket_id, state, {UPLOAD_COLUMNS} FROM uploads AS upload"  # noqa: S608 - constants
 _VERSIONS: Final = f"""
 SELECT bucket_id, key, bytes, {VERSION_COLUMNS} FROM versions AS version LEFT JOIN inline_data USING (sequence)
 ORDER BY version.sequence
@@ -74,10 +76,7 @@ class Reader:
 
     def rows(self) -> Iterator[Row]:
         """Yield every row of the store once, in any order. Raises: apsw.Error."""
-        buckets = {
-            row[0]: self._bucket(row)
-            for row in self._read(f"SELECT {BUCKET_COLUMNS} FROM buckets AS bucket")  # noqa: S608
-        }
+        buckets = {row[0]: self._bucket(row) for row in self._read(_BUCKETS)}
         yield from self._store({bucket.name: bucket.id for bucket in buckets.values()})
         yield from self._versions()
         yield from self._uploads()
@@ -157,7 +156,7 @@ class Reader:
             yield scope, layout.ANNOTATED + sequence, dump([count, 0])
 
     def _uploads(self) -> Iterator[Row]:
-        for old_id, state, *row in self._read(f"SELECT bucket_id, state, {UPLOAD_COLUMNS} FROM uploads AS upload"):  # noqa: S608
+        for old_id, state, *row in self._read(_UPLOADS):
             is_aborted = state not in (UploadState.OPEN.value, UploadState.COMPLETED.value)
             upload = columns.upload("", [*row[:5], UploadState.OPEN.value, *row[6:]] if is_aborted else row)
             home, upload_id = self._id(old_id), upload.upload_id
