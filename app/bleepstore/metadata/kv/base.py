@@ -13,7 +13,7 @@ from random import random
 from typing import NamedTuple, TypeVar
 
 from bleepstore import runtime
-from bleepstore.domain.errors import NoSuchBucket, SlowDown
+from bleepstore.domain.errors import NoSuchBucket, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.base import BlobCondemned
 from bleepstore.metadata.kv import layout
@@ -35,7 +35,7 @@ from bleepstore.metadata.kv.rows import (
 
 ATTEMPTS_MAX = 100  # attempts at one change before the client gets SlowDown
 PAUSE_MIN_S, PAUSE_MAX_S = 0.0005, 0.5  # Bounds of the pause between two attempts. The pause grows with each attempt.
-SEQUENCE_BLOCK = 256
+SEQUENCE_BLOCK_MIN, SEQUENCE_BLOCK = 8, 256
 # How long a process may use a reserved block of sequence numbers when other processes share the database. This must be
 # shorter than a day as lifecycle rules count it, even in tests, which shorten that day.
 SEQUENCES_S = 0.5
@@ -56,6 +56,7 @@ class _Block(NamedTuple):
     end: int
     until_s: float
     owner: tuple[str, int]
+    size: int  # as reserved
 
 
 class KeyValueBase:
@@ -76,6 +77,7 @@ class KeyValueBase:
         self._clock_ms = clock_ms
         self._sleep = sleep
         self._blocks: dict[int, _Block] = {}  # by bucket id
+        self._block_sizes: dict[int, int] = {}  # of the next block, if the last one was not used up
         self._blocks_lock = threading.Lock()
         self._known_ids: dict[str, int] = {}  # cache: bucket name -> bucket id
         self._identities_generation = 0
@@ -199,7 +201,7 @@ class KeyValueBase:
         Blocks expire, so two numbers can be out of order only if they are issued close together: within SEQUENCES_S
         seconds, plus the time taken by database commits. Lifecycle rules rely on this limit (see lifecycle.py).
 
-        Raises: SlowDown.
+        Raises: SlowDown, ServiceUnavailable.
         """
         # If another thread of this process wins the race to reserve a block, the retry takes a number from that block.
         return self._take(bucket, above) or self._retried(
@@ -217,22 +219,34 @@ class KeyValueBase:
         with self._blocks_lock:
             block = self._blocks.pop(bucket.id, None)
             if block and above < block.first < block.end and now_s <= block.until_s and block.owner == owner:
-                self._blocks[bucket.id] = _Block(block.first + 1, block.end, block.until_s, owner)
+                self._blocks[bucket.id] = _Block(block.first + 1, block.end, block.until_s, owner, block.size)
                 return block.first
+            if block and block.first < block.end:  # the rest is wasted, and a bucket's numbers are limited
+                used = block.size - (block.end - block.first)
+                self._block_sizes[bucket.id] = min(max(2 * used, SEQUENCE_BLOCK_MIN), SEQUENCE_BLOCK)
         return None
 
     def _reserve(self, bucket: Bucket, above: int) -> int:
         """Reserve a new block of sequence numbers for this process, and return the block's first number.
 
-        The remaining numbers are kept for `_take`, and expire after SEQUENCES_S seconds. Raises: Conflict.
+        The remaining numbers are kept for `_take`, and expire after SEQUENCES_S seconds.
+
+        Raises: Conflict; ServiceUnavailable if the bucket has no numbers left.
         """
         tx = self._in(layout.bucket_scope(bucket.id))
         value = tx.get(layout.NEXT_SEQUENCE)
         first: int = max(load(value) if value else (bucket.id << layout.SEQUENCE_BITS) + 1, above + 1)
-        tx.put(layout.NEXT_SEQUENCE, dump(first + SEQUENCE_BLOCK))
+        size = self._block_sizes.get(bucket.id, SEQUENCE_BLOCK)
+        if layout.bucket_of(first + size) != bucket.id:
+            raise ServiceUnavailable(
+                f"The bucket {bucket.name} has used all of its sequence numbers, and accepts no more changes. "
+                "Copy its objects to a new bucket."
+            )
+        tx.put(layout.NEXT_SEQUENCE, dump(first + size))
         tx.commit()
+        self._block_sizes.pop(bucket.id, None)
         until_s = time.monotonic() + SEQUENCES_S
-        block = _Block(first + 1, first + SEQUENCE_BLOCK, until_s, (bucket.name, bucket.created_ms))
+        block = _Block(first + 1, first + size, until_s, (bucket.name, bucket.created_ms), size)
         with self._blocks_lock:  # if two threads have each reserved a block, keep the higher one
             self._blocks[bucket.id] = max(block, self._blocks.get(bucket.id, block))
         return first  # not checked for expiry, so the caller gets a number however long the reservation took

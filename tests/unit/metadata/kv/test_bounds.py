@@ -9,11 +9,11 @@ import pytest
 
 from bleepstore.core.clock.ticks import Ticks
 from bleepstore.core.ownership.marker_store import MarkerStore
-from bleepstore.domain.errors import SlowDown
+from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.metadata.base import RACES_MAX, MetadataStore
 from bleepstore.metadata.engines.memory import MemoryKeyspace
 from bleepstore.metadata.kv import base as plumbing, layout
-from bleepstore.metadata.kv.base import SEQUENCES_S
+from bleepstore.metadata.kv.base import SEQUENCE_BLOCK_MIN, SEQUENCES_S
 from bleepstore.metadata.kv.keyspace import Batch, Entry
 from bleepstore.metadata.kv.store import KeyValueStore
 from tests.contract.metadata.annotations import annotate, put
@@ -73,6 +73,32 @@ def test_an_expired_block_of_sequence_numbers_is_discarded(distant: Distant) -> 
     overtaking = other.put(bucket, "second", inline(b""))
     distant.now_s += SEQUENCES_S * 1.01
     assert one.put(bucket, "third", inline(b"")).sequence > overtaking.sequence
+
+
+def test_a_process_that_seldom_writes_wastes_few_sequence_numbers(distant: Distant) -> None:
+    scene = process(distant)
+    bucket, sequences = scene.bucket(), []
+    for number in range(4):
+        sequences.append(scene.put(bucket, f"k{number}", inline(b"")).sequence)
+        distant.now_s += SEQUENCES_S * 1.01
+    assert sequences[3] - sequences[1] == 2 * SEQUENCE_BLOCK_MIN
+    before = distant.reservations
+    for number in range(200):
+        scene.put(bucket, f"burst{number}", inline(b""))
+    assert distant.reservations == before + 2
+
+
+def test_a_bucket_never_takes_the_sequence_numbers_of_the_next_one(distant: Distant) -> None:
+    scene = process(distant)
+    bucket = scene.bucket()
+    id_ = layout.bucket_of(scene.put(bucket, "k", inline(b"")).sequence)
+    batch = Batch()
+    batch.writes[layout.NEXT_SEQUENCE] = b"%d" % (((id_ + 1) << layout.SEQUENCE_BITS) - 1)
+    distant.commit(layout.bucket_scope(id_), batch)
+    distant.now_s += SEQUENCES_S * 1.01
+    with pytest.raises(ServiceUnavailable, match="has used all of its sequence numbers"):
+        scene.put(bucket, "other", inline(b""))
+    assert scene.current(bucket, "k") is not None
 
 
 def test_a_thread_that_loses_the_reservation_race_uses_the_winners_block(distant: Distant) -> None:
