@@ -21,7 +21,7 @@ from tests.support.components import MISSING, require
 
 pytestmark = pytest.mark.full
 
-PREVIOUS_RELEASE = "fbbac740"  # the commit of 0.6.0; change it after each release
+PREVIOUS_RELEASE = "fbbac740"  # the commit of 0.6.0
 WRITES_EACH = 3
 
 
