@@ -20,6 +20,7 @@ from tests.released.stores import StoreServer, unpack
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.databases import Postgres
 from tests.support.servers import RunningServer, ServerDied
+from tests.support.waiting import wait_until
 
 RELEASED = "schema8-v0.4-local"
 SETTINGS = {
@@ -142,7 +143,10 @@ def test_backups_move_between_embedded_stores_and_clusters(embedded: StoreServer
         first, second, third = cluster.nodes
         restore = ("restore", str(tmp_path / "of-embedded"))
         kill_at("SnapshotReader.restore_metadata", first, *restore)
-        succeeds(first, *restore)
+        assert "without --metadata-only" in fails(second, *restore, "--metadata-only")  # this also ends the pause
+        wait_until(lambda: "A restore into this store has not finished" in third.log(), "the node to refuse")
+        assert not third.is_ready()
+        succeeds(second, *restore)
         healthy(first)
         assert_has_the_released_data(third, tmp_path)
         assert "has buckets or users already" in fails(second, *restore)
@@ -177,7 +181,7 @@ def test_backups_move_between_embedded_stores_and_clusters_on_postgresql(embedde
         first, second, third = cluster.nodes
         restore = ("restore", str(tmp_path / "of-embedded"))
         kill_at("Reader._blobs", first, *restore)  # some rows have been inserted by then
-        succeeds(first, *restore)  # this would be refused if any of them had been kept
+        succeeds(second, *restore)  # this would be refused if any of them had been kept
         healthy(first)
         assert_has_the_released_data(third, tmp_path)
         assert "has buckets or users already" in fails(second, *restore)

@@ -43,7 +43,7 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
     If the store has a data directory, the caller must hold its exclusive lock. `master_pid` is given when this runs in
     a child of the server's master process.
 
-    Raises: PlaceForeign if the main backend belongs to another store; ServiceUnavailable if a `bleepstore import` is
+    Raises: PlaceForeign if the main backend belongs to another store; ServiceUnavailable if an import or a restore is
     unfinished.
     """
     _refuse_data_of_node(config)
@@ -52,6 +52,10 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
     store.metadata.open()
     try:
         require_finished(store.metadata)
+        if store.metadata.is_remote:
+            from bleepstore.core.backup.restore_marker import require_no_restore
+
+            require_no_restore(store.metadata)
         if config.is_cluster:
             from bleepstore.cluster.moving import record_address
 

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
 
 NICE = 10  # lowers the CPU priority, so that a server on this machine takes precedence
-RESTORE_STATE_FILE = "restore.json"  # exists next to the metadata while a restore is in progress
+RESTORE_STATE_FILE = "restore.json"  # see core/backup/restore_marker.py
 
 
 def add_commands(add: Add) -> None:

@@ -3,7 +3,7 @@
 The blobs are restored first, and the size and digest of each are checked. The metadata is restored last, in one step,
 so a server cannot serve a half-restored store. An interrupted restore resumes when it is run again.
 
-While a restore is unfinished, a marker file (`RestoreMarker`) names its snapshot. If a storage backend already contains
+While a restore is unfinished, a marker (restore_marker.py) names its snapshot. If a storage backend already contains
 blobs and the marker exists, the blobs come from an interrupted restore. Without the marker, they belong to an existing
 store, and the restore is rejected.
 """
@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import os
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Final
@@ -21,12 +20,12 @@ from bleepstore.core.backup import blob_copy, format as backup_format
 from bleepstore.core.backup.blob_copy import Damaged
 from bleepstore.core.backup.format import Manifest, RequiredBlob
 from bleepstore.core.backup.repository import BackupError, Repository, RepositoryError
+from bleepstore.core.backup.restore_marker import NOTE as RESTORING, RestoreMarker
 from bleepstore.core.backup.workers import PROBLEMS_MAX, BackupReport, Progress, Workers
 from bleepstore.core.gc.quarantine import NOTE as ORPHANS
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import EditNotes, MetadataStore
 from bleepstore.storage.base import MAIN, ObjectStorage
-from bleepstore.util import file_modes
 
 # System properties that apply only to the server that was backed up: its GC pins, session and ownership records. A
 # restore also drops the quarantine lists (ORPHANS). Rows written after the backup may have referred to the listed
@@ -148,8 +147,7 @@ class Restore:
     """Restores a store from a snapshot.
 
     The metadata store and the object storage that are passed to the constructor must not be open yet. `marker_path` is
-    a path next to the metadata. The restore keeps a file there while it runs (`RestoreMarker`), so that it can be
-    resumed after an interruption.
+    a path next to the metadata, for the file of a `RestoreMarker`.
     """
 
     def __init__(
@@ -164,7 +162,7 @@ class Restore:
         self._metadata = metadata
         self._storage = storage
         self._manifest = manifest
-        self._marker = RestoreMarker(marker_path, manifest.id)
+        self._marker = RestoreMarker(metadata, marker_path, manifest.id)
         self._reader = SnapshotReader(repository, manifest, progress)
         self.report = self._reader.report
 
@@ -182,6 +180,8 @@ class Restore:
                 self._reader.restore_objects(storage, resumes=resumes, skips_damaged=skips_damaged)
             finally:
                 storage.close()
+        else:
+            self._marker.require_absent()
         self._reader.restore_metadata(
             self._metadata, notes_for_full_restore if has_objects else notes_for_metadata_restore
         )
@@ -227,7 +227,7 @@ def notes_for_full_restore(notes: Mapping[str, str]) -> dict[str, str]:
     return {
         name: text
         for name, text in notes.items()
-        if name not in (PINS, SESSION) and not name.startswith((OWNERSHIP_RECORDS, ORPHANS))
+        if name not in (PINS, SESSION, RESTORING) and not name.startswith((OWNERSHIP_RECORDS, ORPHANS))
     }
 
 
@@ -241,7 +241,9 @@ def notes_for_metadata_restore(notes: Mapping[str, str]) -> dict[str, str]:
     that an unknown server has used the location, and suspends deletes there until the operator decides how to proceed.
     This happens even if the backup is very recent.
     """
-    kept = {name: text for name, text in notes.items() if name != PINS and not name.startswith(ORPHANS)}
+    kept = {
+        name: text for name, text in notes.items() if name not in (PINS, RESTORING) and not name.startswith(ORPHANS)
+    }
     # In an ownership record, the session ids identify the run of the server that last used the location.
     return kept | {name: _without_session(text) for name, text in kept.items() if name.startswith(OWNERSHIP_RECORDS)}
 
@@ -251,43 +253,6 @@ def _without_session(text: str) -> str:
         return json.dumps(json.loads(text) | {"session": "", "previous": ""}, indent=1)
     except (ValueError, TypeError):
         return text
-
-
-class RestoreMarker:
-    """A file that exists during a restore and names the snapshot being restored."""
-
-    def __init__(self, path: str, snapshot: str) -> None:
-        self._path = path
-        self._snapshot = snapshot
-
-    def is_there(self) -> bool:
-        """Return whether the marker file exists, which means that a restore of this snapshot was interrupted.
-
-        Raises: BackupError if the file names a different snapshot.
-        """
-        try:
-            with open(self._path, encoding="utf-8") as file:
-                found = str(json.load(file)["snapshot"])
-        except FileNotFoundError:
-            return False
-        except (OSError, ValueError, KeyError, TypeError) as error:
-            raise BackupError(f"{self._path} cannot be read: {error}") from error
-        if found != self._snapshot:
-            raise BackupError(
-                f"A restore of the snapshot {found} was interrupted here. Resume it with --snapshot {found}, or empty "
-                f"the storage backends and delete {self._path}."
-            )
-        return True
-
-    def write(self) -> None:
-        with open(file_modes.open_file(self._path, os.O_WRONLY | os.O_TRUNC), "w", encoding="utf-8") as file:
-            json.dump({"snapshot": self._snapshot}, file)
-            file.flush()
-            os.fsync(file.fileno())
-
-    def remove(self) -> None:
-        if os.path.exists(self._path):
-            os.unlink(self._path)
 
 
 __all__ = ["SnapshotReader", "Restore", "find"]

@@ -313,6 +313,7 @@ class PostgresKeyspace(Keyspace):
     def _failed(self, error: Exception) -> MetadataUnavailable:
         self._trouble = f"PostgreSQL: {str(error).strip()}"
         if isinstance(error, psycopg.errors.UndefinedTable):
+            self._trouble = f"PostgreSQL: {error.diag.message_primary}. Check metadata.postgres.schema."
             return MetadataMissing(self._trouble)
         if isinstance(error, psycopg.errors.InsufficientPrivilege) or _LOGIN_DENIED.search(self._trouble):
             return MetadataDenied(self._trouble)

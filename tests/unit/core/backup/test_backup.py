@@ -635,6 +635,8 @@ def test_an_interrupted_restore_can_be_resumed(site: Site, monkeypatch: pytest.M
     site.back_up()
     with pytest.raises(BackupError, match=f"Resume it with --snapshot {manifest.id}"):
         site.restore("restored")
+    with pytest.raises(BackupError, match="without --metadata-only"):
+        site.restore("restored", manifest.id, has_objects=False)
     there = {path.name for path in (site.root / "restored").glob("objects/blobs/*/*/*")}
     assert there
     site.restore("restored", manifest.id)
