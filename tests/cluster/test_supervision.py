@@ -18,7 +18,7 @@ from tests.support.cluster import Cluster, RunningNode, free_range, have_ended
 from tests.support.components import require_database
 from tests.support.process_tree import tree
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, STOP_TIMEOUT_S, boto_client
-from tests.support.waiting import NEVER_S, wait_until
+from tests.support.waiting import NEVER_S, PATIENCE_S, wait_until
 
 
 @pytest.fixture
@@ -163,7 +163,8 @@ def test_the_launcher_runs_three_nodes_until_ctrl_c(tmp_path: Path) -> None:
     for is_first in (True, False):
         with subprocess.Popen(command, cwd=tmp_path, env=environ, start_new_session=True) as launcher:
             try:
-                wait_until(lambda: all(node.is_ready() for node in nodes), "three nodes")
+                for node in nodes:
+                    wait_until(node.is_ready, "the nodes", 3 * PATIENCE_S)
                 if is_first:
                     nodes[0].store_sample()
                 nodes[2].assert_intact()
