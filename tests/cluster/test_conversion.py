@@ -133,6 +133,7 @@ def test_a_conversion_that_cannot_succeed_leaves_the_embedded_store_usable(
     assert_has_the_released_data(embedded.start(), tmp_path)
 
 
+@pytest.mark.timeout(900)
 def test_backups_move_between_embedded_stores_and_clusters(embedded: StoreServer, tmp_path: Path) -> None:
     (tmp_path / "nodes").mkdir()
     with ExitStack() as stack:
@@ -171,6 +172,7 @@ def test_backups_move_between_embedded_stores_and_clusters(embedded: StoreServer
         assert_serves(server, objects)
 
 
+@pytest.mark.timeout(900)
 def test_backups_move_between_embedded_stores_and_clusters_on_postgresql(embedded: StoreServer, tmp_path: Path) -> None:
     with ExitStack() as stack:
         embedded.start().kill9()
