@@ -7,6 +7,7 @@ MINIO_BIN, GARAGE_BIN and VERSITYGW_BIN name the programs. If a variable is not 
 from __future__ import annotations
 
 import contextlib
+import itertools
 import mmap
 import os
 import re
@@ -151,8 +152,8 @@ def garage_nodes(directories: Sequence[Path], program: str) -> Iterator[list[Ser
             command = [program, "-c", str(config), "server"]
             pids.append(stack.enter_context(_process(command, directory, {"RUST_LOG": "garage=warn"}, port)))
         nodes = [garage_says("node", "id", "-q", directory=directory).strip() for directory in directories]
-        for node in nodes[1:]:
-            garage_says("node", "connect", node)
+        for (directory, _), (_, node) in itertools.combinations(zip(directories, nodes, strict=True), 2):
+            garage_says("node", "connect", node, directory=directory)
         for number, node in enumerate(nodes):
             garage_says("layout", "assign", "-z", f"dc{number + 1}", "-c", "50G", node.partition("@")[0])
         garage_says("layout", "apply", "--version", "1")
