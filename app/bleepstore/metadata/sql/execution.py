@@ -9,7 +9,8 @@ import apsw
 
 from bleepstore.domain import quotas
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
-from bleepstore.domain.types import Condition, NewVersion, Published, Removal, Removed
+from bleepstore.domain.types import Condition, NewVersion, Published, Removal, Removed, Version, VersionChange
+from bleepstore.domain.types.objects import ReplicationChange
 from bleepstore.metadata.sql import objects, params as values
 from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, rejection_in, s3_error
 from bleepstore.metadata.sql.generations import counter_of, counter_of_key
@@ -17,7 +18,7 @@ from bleepstore.metadata.sql.mutation import LOG_CHANGE, Mutation, Outcome, Plan
 
 
 class SimpleWrites(Protocol):
-    """An optional, faster way for an engine to execute *simple writes*: unconditional, unversioned puts and deletes.
+    """An optional, faster way for an engine to execute *simple writes*, the most common unconditional writes.
 
     The embedded SQLite engine implements this interface (`SimpleWriter`).
 
@@ -28,6 +29,10 @@ class SimpleWrites(Protocol):
     def publish(self, new: NewVersion, columns: tuple[Any, ...], op_id: str) -> Published | Exception | None: ...
 
     def remove(self, removal: Removal, op_id: str) -> Removed | Exception | None: ...
+
+    def set_replication(
+        self, bucket_name: str, key: str, version_id: str, change: ReplicationChange
+    ) -> Version | None: ...
 
 
 class Request:
@@ -53,7 +58,7 @@ class Request:
         return self._params
 
     def execute_simple(self, writer: SimpleWrites) -> object | None:
-        """Try to execute the request with `writer`, which handles only unconditional, unversioned puts and deletes.
+        """Try to execute the request with `writer`, which handles only simple writes.
 
         Return the write's result, or None if `writer` cannot handle the request. An S3 error is returned, not raised.
         If this method does raise, the caller must not commit the transaction.
@@ -100,7 +105,7 @@ class PublishRequest(Request):
     """A request to commit a new version of an object.
 
     Executing the request normally produces an `Outcome`. It produces a `Published` instead if the engine uses its
-    faster `SimpleWrites` interface, which handles unconditional, unversioned puts.
+    faster `SimpleWrites` interface.
     """
 
     __slots__ = ("_columns", "_condition", "_new")
@@ -118,13 +123,14 @@ class PublishRequest(Request):
         self._new = new
         self._condition = condition
         # Compute the columns in the caller's thread, so that the writer holds the write lock only briefly.
-        is_simple = condition is None and content.manifest is None and new.lock is None and not new.is_replica
+        is_simple = condition is None and (content.is_inline or content.blob is not None) and new.lock is None
         self._columns = values.columns_of(new) if is_simple else None
 
     @property
     def is_simple_by_root(self) -> bool:
-        """Whether root writes inline bytes or one blob, without a condition and without Object Lock."""
-        return self._columns is not None and quotas.counted(self._new.writer, self._new.owner_id) is None
+        """Whether root writes inline bytes or one blob, without a condition or Object Lock, and not as a replica."""
+        new = self._new
+        return self._columns is not None and not new.is_replica and quotas.counted(new.writer, new.owner_id) is None
 
     def execute_simple(self, writer: SimpleWrites) -> object | None:
         return None if self._columns is None else writer.publish(self._new, self._columns, self.op_id)
@@ -140,7 +146,7 @@ class RemoveRequest(Request):
     """A request to remove an object or a version.
 
     Executing the request normally produces an `Outcome`. It produces a `Removed` instead if the engine uses its faster
-    `SimpleWrites` interface, which handles unconditional, unversioned deletes.
+    `SimpleWrites` interface.
     """
 
     __slots__ = ("_condition", "_removal")
@@ -159,6 +165,27 @@ class RemoveRequest(Request):
 
     def _named(self) -> values.Named:
         return values.of_removal(self._removal, self._condition)
+
+
+class UpdateRequest(Request):
+    """A request to change a version's metadata. It produces an `Outcome`, or a `Version` if it is a simple write."""
+
+    __slots__ = ("_bucket", "_change", "_key", "_version_id")
+
+    def __init__(self, bucket: str, key: str, version_id: str | None, change: VersionChange, op_id: str) -> None:
+        mutation = objects.UPDATE_REPLICATION if change.is_bookkeeping else objects.UPDATE_VERSION
+        super().__init__(mutation, values.of_change(bucket, key, version_id, change), op_id)
+        self._bucket = bucket
+        self._key = key
+        self._version_id = version_id
+        self._change = change
+
+    def execute_simple(self, writer: SimpleWrites) -> object | None:
+        change = self._change
+        is_simple = self.mutation is objects.UPDATE_REPLICATION and change.sequence is None
+        if not is_simple or change.replication is None or self._version_id is None:
+            return None
+        return writer.set_replication(self._bucket, self._key, self._version_id, change.replication)
 
 
 def execute(connection: apsw.Connection, request: Request, is_logging: bool, now_ms: int) -> Outcome | Exception:

@@ -7,8 +7,7 @@ Most writes do not need these steps. The typical case is the root user, who has 
 none either. A mutation's first statement sets the column `plan.is_counted` to 1 if the steps are needed, and to NULL if
 they can be skipped.
 
-SQLite's fast path for unconditional, unversioned writes (metadata/sqlite/simple_writes.py) calls domain/quotas.py
-instead of using these steps.
+SQLite's simple writes (metadata/sqlite/simple_writes.py) call domain/quotas.py instead of using these steps.
 """
 
 from __future__ import annotations

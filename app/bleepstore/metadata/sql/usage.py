@@ -4,8 +4,8 @@ The table `bucket_usage` has one row per bucket. Its column `objects` counts the
 versions except delete markers, and `size_bytes` is the total size of those versions.
 
 A write that adds or removes versions runs this module's statements before it changes the `versions` table. The
-exception is SQLite's faster path for unconditional, unversioned writes (metadata/sqlite/simple_writes.py). That path
-adds up its changes and updates each bucket's counters once per transaction.
+exceptions are SQLite's simple writes (metadata/sqlite/simple_writes.py). They add up their changes, and update each
+bucket's counters once per transaction.
 
 A write's first statement fills in a one-row table named `plan`, which identifies the versions that the write affects.
 For example, the column `doomed` holds the sequence number of the version to delete, or NULL if there is none.
@@ -77,8 +77,8 @@ BEGIN: Final = Step(
 )
 END: Final = Step("DELETE FROM bucket_usage WHERE bucket_id = (SELECT bucket_id FROM plan)")
 
-# Counts unversioned objects, for which the numbers of objects and of versions change by the same amount.
-COUNT_UNVERSIONED: Final = """
+# Counts simple writes, for which the numbers of objects and of versions change by the same amount.
+COUNT_SIMPLE: Final = """
 UPDATE bucket_usage SET objects = objects + ?2, versions = versions + ?2, size_bytes = size_bytes + ?3 WHERE bucket_id = ?1
 """
 

@@ -26,9 +26,9 @@ from bleepstore.domain.types import (
     Versioning,
 )
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.sql import buckets, move, objects, params, rows, uploads
+from bleepstore.metadata.sql import buckets, move, params, rows, uploads
 from bleepstore.metadata.sql.constraint_errors import REPEATED
-from bleepstore.metadata.sql.execution import Batch, PublishRequest, RemoveRequest, Request
+from bleepstore.metadata.sql.execution import Batch, PublishRequest, RemoveRequest, Request, UpdateRequest
 from bleepstore.metadata.sql.mutation import Mutation, Outcome, PlanRow
 from bleepstore.util.lazy_import import LazyModule
 
@@ -103,9 +103,8 @@ class SqlWrites(MetadataStore):
     def update_version(
         self, bucket: str, key: str, version_id: str | None, change: VersionChange, op_id: str
     ) -> Version:
-        mutation = objects.UPDATE_REPLICATION if change.is_bookkeeping else objects.UPDATE_VERSION
-        outcome = self.write(mutation, params.of_change(bucket, key, version_id, change), op_id)
-        return rows.version(bucket, key, outcome.rows[0])
+        outcome: Version | Outcome = self.submit(UpdateRequest(bucket, key, version_id, change, op_id))
+        return outcome if isinstance(outcome, Version) else rows.version(bucket, key, outcome.rows[0])
 
     appends = True
 

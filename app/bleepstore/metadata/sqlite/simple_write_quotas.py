@@ -1,4 +1,4 @@
-"""Enforces bucket and user quotas on SQLite's fast path for unconditional, unversioned writes (simple_writes.py).
+"""Enforces bucket and user quotas on SQLite's simple writes (simple_writes.py).
 
 During a transaction, the usage of each bucket and user is tracked in memory and compared with the quota.
 """

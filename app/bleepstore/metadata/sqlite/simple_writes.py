@@ -1,14 +1,15 @@
-"""Simple writes: a faster way to run the most common writes, which are unconditional and unversioned.
+"""Simple writes: a faster way to run the most common unconditional writes.
 
-There are two kinds of simple write:
+There are three kinds of simple write:
 
-    publish    put an object (inline bytes or one blob) into a bucket whose versioning is not enabled
-    remove     delete an object from a bucket that never had versioning
+    publish            put an object or a replica (inline bytes or one blob)
+    remove             delete an object from a bucket that never had versioning
+    set_replication    change the replication state of a current object
 
-A write qualifies only if its object key has no rows, or has just a current object with the version id "null" and no
-Object Lock. Both kinds delete the old row, and a publish inserts the new one.
+A publish or a remove qualifies if its object key has no rows. Unless versioning is enabled or the object is a replica,
+the key may also have just a current object with the version id "null" and no Object Lock. That row is then deleted.
 
-All other writes use the general-purpose SQL in metadata/sql/objects.py, which defines the correct behaviour. A simple
+All other writes use the general-purpose SQL in metadata/sql/, which defines the correct behaviour. A simple
 write has the same effect, but uses fewer and shorter statements and binds their values by position. It runs inside a
 write transaction, so the rows that it reads cannot be changed by others before the commit.
 
@@ -24,10 +25,13 @@ from typing import Any, Final
 import apsw
 
 from bleepstore.domain import quotas
-from bleepstore.domain.types import NULL_VERSION, NewVersion, Published, Removal, Removed, Versioning
+from bleepstore.domain.config.names import LIFECYCLE
+from bleepstore.domain.types import NULL_VERSION, NewVersion, Published, Removal, Removed, Version, Versioning
+from bleepstore.domain.types.objects import ReplicationChange
+from bleepstore.metadata.sql import rows
 from bleepstore.metadata.sql.constraint_errors import s3_error
-from bleepstore.metadata.sql.schema import COUNTED_WRITER, HIDDEN
-from bleepstore.metadata.sql.usage import COUNT_UNVERSIONED, COUNT_USER
+from bleepstore.metadata.sql.schema import COUNTED_WRITER, HIDDEN, LISTED
+from bleepstore.metadata.sql.usage import COUNT_SIMPLE, COUNT_USER
 from bleepstore.metadata.sqlite.simple_write_quotas import Account, limit_bucket, user_account
 
 Bound = tuple[Any, ...]
@@ -43,6 +47,12 @@ row.sequence, row.version_id, row.modified_ms, row.is_inline, row.blob, row.uplo
 FROM (SELECT 1) LEFT JOIN versions AS row
 ON row.bucket_id = ?1 AND row.key = ?2 AND row.is_current AND NOT row.is_marker
 """  # noqa: S608 - constants
+_CURRENT: Final = f"""
+SELECT {rows.VERSION_COLUMNS} FROM versions AS version WHERE bucket_id = ?1 AND key = ?2 AND {LISTED} AND version_id = ?3
+"""  # noqa: S608 - constants
+_HAS_LIFECYCLE: Final = f"SELECT 1 FROM bucket_documents WHERE bucket_id = ?1 AND kind = '{LIFECYCLE}'"  # noqa: S608
+_RECHECK: Final = "INSERT INTO reminders (bucket_id, due_ms, key) VALUES (?1, 0, ?2) ON CONFLICT DO NOTHING"
+_SET_ATTRIBUTES: Final = "UPDATE versions SET attributes = ?2 WHERE sequence = ?1"
 _CONDEMNED: Final = "SELECT 1 FROM condemned WHERE blob = ?1"
 _DROP_BYTES: Final = "DELETE FROM inline_data WHERE sequence = ?1"
 _DROP_ROW: Final = "DELETE FROM versions WHERE sequence = ?1"
@@ -50,26 +60,27 @@ _GARBAGE: Final = "INSERT INTO garbage (id, kind, ref, created_ms) VALUES (?1, ?
 _INSERT: Final = """
 INSERT INTO versions (sequence, bucket_id, modified_ms, key, owner_id, size_bytes, etag, is_inline, blob, attributes, tags,
 acl, encryption, writer, checksum_algorithm, checksum_value, checksum_type, version_id, is_current, is_marker)
-VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17, 'null', 1, 0)
+VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17, ?18, 1, 0)
 """
 _INSERT_BYTES: Final = "INSERT INTO inline_data (sequence, bytes) VALUES (?1, ?2)"
-_LOG: Final = "INSERT INTO changes (sequence, op_id, kind, bucket, key, version_id, committed_ms) VALUES (?1, ?2, ?3, ?4, ?5, 'null', ?6)"
+_LOG: Final = "INSERT INTO changes (sequence, op_id, kind, bucket, key, version_id, committed_ms) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)"
 _SAVE_SEQUENCE: Final = "UPDATE plan SET sequence = ?1"
 
 
 class _Bucket(Account):
     """A bucket that the transaction writes to, with the unsaved changes to its object count and total size."""
 
-    __slots__ = ("id", "versioning")
+    __slots__ = ("has_lifecycle", "id", "versioning")
 
     def __init__(self, id_: int, versioning: Versioning) -> None:
         super().__init__()
         self.id = id_
         self.versioning = versioning
+        self.has_lifecycle: bool | None = None  # read when it is first needed
 
 
 class SimpleWriter:
-    """Executes the simple writes (unconditional, unversioned puts and deletes) of one transaction.
+    """Executes the simple writes of one transaction.
 
     Each write advances the store's sequence number and changes the usage counters. This class accumulates those updates
     in memory, until the method `settle` writes them to the database.
@@ -93,7 +104,7 @@ class SimpleWriter:
             self._settled = self._sequence
             for bucket in self._buckets.values():
                 if bucket.objects or bucket.size_bytes:
-                    self._execute(COUNT_UNVERSIONED, (bucket.id, bucket.objects, bucket.size_bytes))
+                    self._execute(COUNT_SIMPLE, (bucket.id, bucket.objects, bucket.size_bytes))
             for user_id, user in self._users.items():
                 if user.objects or user.size_bytes:
                     self._execute(COUNT_USER, (user_id, user.objects, user.size_bytes))
@@ -111,7 +122,7 @@ class SimpleWriter:
         self._clear_accounts()
 
     def publish(self, new: NewVersion, columns: Bound, op_id: str) -> Published | Exception | None:
-        """Try to put an object with the shorter SQL for unconditional, unversioned writes.
+        """Try to put an object as a simple write.
 
         Return the result on success, an S3 error if the write is rejected, or None if the write needs the
         general-purpose SQL. In the last two cases, nothing has changed. If this method raises an exception instead, the
@@ -123,13 +134,18 @@ class SimpleWriter:
         if bucket is None:
             return s3_error("no_such_bucket")
         bucket_id, versioning = bucket.id, bucket.versioning
-        if versioning is Versioning.ENABLED:
+        is_versioned = versioning is Versioning.ENABLED
+        if new.is_replica and not is_versioned:
             return None
         execute, key, content = self._execute, new.key, new.content
         has_hidden, old_sequence, version_id, modified_ms, is_inline, blob, upload_id, old_bytes, lock, old_writer = (
             execute(_ROW, (bucket_id, key)).get
         )
-        if has_hidden or lock is not None or (old_sequence is not None and version_id != NULL_VERSION):
+        if (
+            has_hidden
+            or lock is not None
+            or (old_sequence is not None and (is_versioned or version_id != NULL_VERSION))
+        ):
             return None
         if content.blob is not None and execute(_CONDEMNED, (content.blob,)).get is not None:
             return s3_error("blob_condemned")
@@ -154,16 +170,19 @@ class SimpleWriter:
             if ref is not None and ref != content.blob:
                 execute(_GARBAGE, (sequence * 2, "manifest" if blob is None else "blob", ref, now_ms))
             self._drop(old_sequence, is_inline)
-        execute(_INSERT, (sequence, bucket_id, modified_ms, *columns))
+        version_id = new.version_id if is_versioned else NULL_VERSION
+        execute(_INSERT, (sequence, bucket_id, modified_ms, *columns, version_id))
+        if new.is_replica:
+            self._schedule_recheck(bucket, key)
         if content.inline is not None:
             execute(_INSERT_BYTES, (sequence, content.inline))
         if self._is_logging:
-            execute(_LOG, (sequence, op_id, "publish", new.bucket, key, self._now_ms))
+            execute(_LOG, (sequence, op_id, "publish", new.bucket, key, version_id, self._now_ms))
         self._sequence = sequence
-        return Published(NULL_VERSION, sequence, modified_ms, versioning)
+        return Published(version_id, sequence, modified_ms, versioning)
 
     def remove(self, removal: Removal, op_id: str) -> Removed | Exception | None:
-        """Try to delete an object with the shorter SQL for unconditional, unversioned writes.
+        """Try to delete an object as a simple write.
 
         Return the result on success, an S3 error if the delete is rejected, or None if the delete needs the
         general-purpose SQL. If this method raises an exception instead, the transaction must not be committed.
@@ -194,9 +213,33 @@ class SimpleWriter:
         if old_writer is not None:
             self._user(old_writer).add(-old_bytes, -1)
         if self._is_logging:
-            execute(_LOG, (sequence, op_id, "remove", removal.bucket, key, self._now_ms))
+            execute(_LOG, (sequence, op_id, "remove", removal.bucket, key, NULL_VERSION, self._now_ms))
         self._sequence = sequence
         return _NULL_REMOVED
+
+    def set_replication(self, bucket_name: str, key: str, version_id: str, change: ReplicationChange) -> Version | None:
+        """Try to change the replication state of a current object, and return the changed version.
+
+        Return None if the change needs the general-purpose SQL, which also reports every rejection.
+        """
+        bucket = self._bucket(bucket_name)
+        if bucket is None or (row := self._execute(_CURRENT, (bucket.id, key, version_id)).get) is None:
+            return None
+        version = rows.version(bucket_name, key, row)
+        if version.attributes.replication != change.seen or not change.new:
+            return None
+        attributes = version.attributes._replace(replication=change.new)
+        self._execute(_SET_ATTRIBUTES, (version.sequence, rows.dump_attributes(attributes)))
+        self._schedule_recheck(bucket, key)
+        self._sequence += 1
+        return version._replace(attributes=attributes)
+
+    def _schedule_recheck(self, bucket: _Bucket, key: str) -> None:
+        """Have the bucket's lifecycle rules evaluate a key again, as `REMIND_OF_CHANGE` does."""
+        if bucket.has_lifecycle is None:
+            bucket.has_lifecycle = self._execute(_HAS_LIFECYCLE, (bucket.id,)).get is not None
+        if bucket.has_lifecycle:
+            self._execute(_RECHECK, (bucket.id, key))
 
     def _bucket(self, name: str) -> _Bucket | None:
         bucket = self._buckets.get(name)

@@ -4,7 +4,7 @@ The writer waits for the write lock (write_lock.py) and executes the queued requ
 of a group become visible together. It reports the results only after COMMIT (invariant I9 in DESIGN.md).
 
 A rejected request does not affect the others in its group. Normally each request runs in its own savepoint, which is
-rolled back if the request is rejected. Unconditional, unversioned writes take a fast path without a savepoint
+rolled back if the request is rejected. The most common unconditional writes need no savepoint
 (simple_writes.py), because they run all their checks before they change anything.
 
 There are three kinds of failure:
@@ -304,7 +304,7 @@ class Writer:
         if self._shortage is not None and request.mutation.grows:
             return SlowDown(self._shortage)
         if simple_writer is not None:
-            # Try the fast path for unconditional, unversioned writes. It returns None for a request it cannot handle.
+            # The result is None if the request is not a simple write.
             outcome = request.execute_simple(simple_writer)
             if outcome is not None:
                 return outcome

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import apsw
@@ -21,36 +21,25 @@ from bleepstore.domain.types import (
     Published,
     Removal,
     Removed,
+    Version,
+    VersionChange,
     Versioning,
 )
-from bleepstore.metadata.sql.execution import PublishRequest, RemoveRequest, Request
+from bleepstore.domain.types.objects import ReplicationChange
+from bleepstore.metadata.sql.execution import PublishRequest, RemoveRequest, Request, UpdateRequest
 from bleepstore.metadata.sql.mutation import Outcome
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite.scenarios import BUCKET, OWNER, made_store, new_version, running_writer
 from tests.unit.metadata.sqlite.test_group_commit import as_one_group, keys_in
 
-TABLES = ("versions", "inline_data", "garbage", "changes", "plan", "bucket_usage")
-
-
-class LongPublish(PublishRequest):
-    def execute_simple(self, simple_writer: object) -> None:
-        return None
-
-
-class LongRemove(RemoveRequest):
-    def execute_simple(self, simple_writer: object) -> None:
-        return None
+TABLES = ("versions", "inline_data", "garbage", "changes", "plan", "bucket_usage", "user_usage", "reminders")
 
 
 class LongStore(SqliteStore):
     """A store that never uses simple writes."""
 
     def submit(self, request: Request) -> object:
-        if isinstance(request, PublishRequest):
-            request = LongPublish(request._new, request._condition, request.op_id)
-        elif isinstance(request, RemoveRequest):
-            request = LongRemove(request._removal, request._condition, request.op_id)
-        return super().submit(request)
+        return super().submit(Request(request.mutation, request.params, request.op_id, request.size_bytes))
 
 
 @pytest.fixture
@@ -115,14 +104,51 @@ def do_anything(store: SqliteStore, seed: int) -> list[object]:
     return answers
 
 
+def replicate_anything(store: SqliteStore, seed: int) -> list[object]:
+    """Add versions and replicas to many keys, change their replication states, and return the results."""
+    chance = random.Random(seed)
+    answers: list[object] = []
+    if seed % 2:
+        store.register_consumer("somebody")
+    buckets = dict.fromkeys(("plain", "expiring", "limited"), Versioning.ENABLED)
+    buckets |= {"suspended": Versioning.SUSPENDED, "unversioned": Versioning.UNVERSIONED}
+    for name, versioning in buckets.items():
+        store.create_bucket(NewBucket(name, OWNER, "r", 1, versioning=versioning), "op")
+    store.put_document("expiring", "lifecycle", "[]", "op")
+    store.put_document("limited", "quota", "[null,5]", "op")
+    states, written = ["", "PENDING a:P", "COMPLETED a:C"], [("none", "key", "null")]
+    for step in range(400):
+        try:
+            if chance.random() < 0.5:
+                change = VersionChange(replication=ReplicationChange(chance.choice(states), chance.choice(states)))
+                answers.append(store.update_version(*chance.choice(written), change, f"op{step}"))
+                continue
+            at = (chance.choice(list(buckets)), f"k{chance.randrange(40)}", chance.choice(["null", *[f"v{step}"] * 5]))
+            is_replica = at[2] == "null" or chance.random() < 0.5
+            content = chance.choice([Content(BlobRef(f"blob{step}")), Content(is_inline=True, inline=b"bytes")])
+            headers = chance.choice([(), (("Content-Type", 'text/plain; name="é"'),)])
+            attributes = Attributes(headers, replication=chance.choice(states))
+            new = NewVersion(*at, OWNER, chance.randrange(1, 999), 5, "e", content, attributes, is_replica=is_replica)
+            if is_replica and chance.random() < 0.2:
+                new = new._replace(size_bytes=0, etag="", content=Content())  # a delete marker
+            written.append(at)
+            answers.append(store.publish(new, None, f"op{step}"))
+        except S3Error as error:
+            answers.append(error.code)
+    return answers
+
+
+@pytest.mark.parametrize("scenario", [do_anything, replicate_anything])
 @pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(2, 8))])
-def test_simple_and_general_writes_produce_the_same_rows_and_results(tmp_path: Path, seed: int) -> None:
+def test_simple_and_general_writes_produce_the_same_rows_and_results(
+    tmp_path: Path, seed: int, scenario: Callable[[SqliteStore, int], list[object]]
+) -> None:
     found = []
     for way in (SqliteStore, LongStore):
         store = way(str(tmp_path / way.__name__ / "metadata.db"), now_ms=lambda: 1)
         store.migrate()
         store.open()
-        answers = do_anything(store, seed)
+        answers = scenario(store, seed)
         assert store.verify() == []
         store.close()
         found.append((answers, rows_of(store.path)))
@@ -147,6 +173,17 @@ def test_unconditional_writes_are_simple_writes_and_conditional_ones_are_not(sto
         assert isinstance(writer.submit(removal("k")), Removed)
         conditional = PublishRequest(new_version("k", b""), Condition(if_none_match_any=True), "op")
         assert isinstance(writer.submit(conditional), Outcome)
+
+
+def test_first_versions_and_their_replication_states_are_simple_writes(store: SqliteStore) -> None:
+    store.set_versioning(BUCKET, Versioning.ENABLED, "op")
+    replica = new_version("replica", b"")._replace(is_replica=True)
+    change = VersionChange(replication=ReplicationChange("", "COMPLETED a:C"))
+    with running_writer(store.path) as writer:
+        first = writer.submit(plain("k"))
+        assert isinstance(first, Published)
+        assert isinstance(writer.submit(UpdateRequest(BUCKET, "k", first.version_id, change, "op")), Version)
+        assert isinstance(writer.submit(PublishRequest(replica, None, "op")), Published)
 
 
 def test_a_failing_simple_write_rolls_back_only_its_own_request(store: SqliteStore) -> None:
