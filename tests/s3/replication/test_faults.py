@@ -10,6 +10,7 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.aftermath import run
+from tests.support.data_files import blob_files
 from tests.support.fault_proxy import Fault, FaultProxy, answer, swallow
 from tests.support.replication import (
     ON,
@@ -103,6 +104,24 @@ def test_an_encrypted_object_fails_at_a_server_without_keys(here: Site, start_se
     here.s3.put_object(Bucket=source, Key="k", Body=b"secret", ServerSideEncryption="AES256")
     wait_for_status(here.s3, source, "k", "FAILED")
     assert listing(keyless.s3, replica) == []
+
+
+@pytest.mark.any_storage
+@pytest.mark.parametrize("where", ["local", "remote"])
+def test_a_damaged_object_fails_instead_of_getting_a_new_checksum(start_server: StartServer, where: str) -> None:
+    """The destination encrypts, so even a local replica cannot share the blob."""
+    here = Site(start_server(environ=settings()))
+    s3, source, replica = here.s3, versioned(here.s3), versioned(here.s3)
+    default = {"Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}]}
+    s3.put_bucket_encryption(Bucket=replica, ServerSideEncryptionConfiguration=default)
+    s3.put_object(Bucket=source, Key="k", Body=b"x" * 300_000)
+    (blob,) = blob_files(here.server.data_dir)
+    blob.write_bytes(blob.read_bytes().replace(b"xxxx", b"xxyx", 1))
+    arn = f"arn:aws:s3:::{replica}" if where == "local" else here.add_target(source, here, replica)
+    put_rules(s3, source, rule(arn, ExistingObjectReplication=ON))
+    here.settle(source)
+    assert status_of(s3, source, "k") == "FAILED"
+    assert listing(s3, replica) == []
 
 
 @pytest.mark.parametrize("end", ["delivered", "rule deleted"])

@@ -7,6 +7,7 @@ bytes are read and written again. UploadPartCopy always copies the bytes (see co
 from __future__ import annotations
 
 import secrets
+from contextlib import closing
 
 from bleepstore import runtime
 from bleepstore.core.encryption.selection import is_md5
@@ -126,8 +127,23 @@ def _stream(
     source_key: bytes | None,
 ) -> Stored:
     """Write the source's bytes to `storage`, and commit them as a new object that shares no data with the source."""
-    payload = SourcePayload(store, source, 0, source.size_bytes, source_key)
-    try:
+    data_key = None if new.data_key is None else new.data_key.key
+    return publish_received(store, new, rewrite(store, storage, source, source_key, data_key, algorithm), condition)
+
+
+def rewrite(
+    store: Store,
+    storage: ObjectStorage,
+    source: Version,
+    source_key: bytes | None,
+    data_key: bytes | None,
+    algorithm: str | None = None,
+) -> ingest.ReceivedBody:
+    """Read a version's bytes, and store them again as one part, encrypted with `data_key`. Nothing is committed.
+
+    Raises: InternalError if the bytes do not match the version's metadata.
+    """
+    with closing(SourcePayload(store, source, 0, source.size_bytes, source_key)) as payload:
         received = ingest.receive_body(
             store,
             storage,
@@ -135,10 +151,8 @@ def _stream(
             max_bytes=COPY_MAX_BYTES,
             inline_max_bytes=store.limits.inline_max_bytes,
             algorithm=algorithm or source.checksum_algorithm,
-            data_key=None if new.data_key is None else new.data_key.key,
+            data_key=data_key,
         )
-    finally:
-        payload.close()
     checksum, stored = received.checksum, source.checksum
     is_mismatch = (
         stored is not None
@@ -150,7 +164,7 @@ def _stream(
     if is_mismatch or received.size_bytes != source.size_bytes:
         ingest.discard_blob(store, received.content.blob)
         raise InternalError("The bytes of the copy source do not match its stored size or checksum.")
-    return publish_received(store, new, received, condition)
+    return received
 
 
 def _compute(store: Store, version: Version, algorithm: str, data_key: bytes | None) -> Checksum:

@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from contextlib import closing, suppress
+from contextlib import suppress
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets.public_access import refuse_public_acl
 from bleepstore.core.encryption.selection import choose_encryption, is_md5
 from bleepstore.core.maintenance.move_rows import Rows
-from bleepstore.core.objects import ingest, replicas, write
-from bleepstore.core.objects.copies import SourcePayload
+from bleepstore.core.objects import copies, replicas, write
 from bleepstore.core.replication.config import local_id
 from bleepstore.core.replication.destination import Destination, Match, Rejected, Unavailable
-from bleepstore.core.store import COPY_MAX_BYTES, Store
+from bleepstore.core.store import Store
 from bleepstore.domain import object_lock
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.config.replication import Rule
@@ -120,16 +119,7 @@ class LocalBucket(Destination):
             return new._replace(encryption=store.keys.wrap(source_key, spec).encryption._replace(seal=encryption.seal))
         # The bytes go to another backend or get encrypted. Like a copy, the replica then has a single part.
         data_key = None if spec is None else store.keys.make(spec)
-        with closing(SourcePayload(store, version, 0, version.size_bytes, source_key)) as payload:
-            received = ingest.receive_body(
-                store,
-                storage,
-                payload,
-                max_bytes=COPY_MAX_BYTES,
-                inline_max_bytes=store.limits.inline_max_bytes,
-                algorithm=version.checksum_algorithm,
-                data_key=None if data_key is None else data_key.key,
-            )
+        received = copies.rewrite(store, storage, version, source_key, None if data_key is None else data_key.key)
         sealed = None if data_key is None else data_key.encryption._replace(seal=received.seal)
         etag = received.md5_hex if is_md5(sealed) else version.etag
         return new._replace(etag=etag, content=received.content, checksum=received.checksum, encryption=sealed)
