@@ -25,6 +25,9 @@ info:
     with CORS rules it also has `Vary`, and `Access-Control-…` headers if a rule allows the origin. A response to HEAD
     has no body, even for an error.
 
+    **Replicas.** With the header `x-minio-source-replication-request`, the operations that write or delete an object
+    take further headers and need other permissions. specs/replicas.md lists them.
+
     **Extension fields.**
 
     * `x-iam-action` is the required permission. `x-iam-version-action` replaces it if the request has a `versionId`.

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from tests.iam import schema
 from tests.support.components import require_python
+from tests.unit.project import aws_schemas as schema
 
 
 @pytest.mark.parametrize("service", schema.PATHS)
 def test_the_schema_has_every_action(service: str) -> None:
-    assert schema.PATHS[service].read_text() == schema.document(service), "write it anew: python -m tests.iam.schema"
+    assert schema.PATHS[service].read_text() == schema.document(service), "run python -m tests.unit.project.aws_schemas"
 
 
 @pytest.mark.parametrize("service", schema.PATHS)
