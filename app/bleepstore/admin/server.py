@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from typing import Protocol
 
-from bleepstore.auth.parsed_signature import Authenticated
+from bleepstore.auth.interface import Authenticates
 from bleepstore.config import Config
 from bleepstore.core.store import Store
 from bleepstore.observe.health import HealthChecks
@@ -14,14 +12,6 @@ from bleepstore.observe.metrics.registry import Metrics
 from bleepstore.s3.access.rate_limits import FailureLimit
 from bleepstore.s3.outcome import Recorder
 from bleepstore.s3.parsing.proxies import TrustedProxies
-
-
-class Authenticates(Protocol):
-    """The part of `bleepstore.auth.sigv4.Authenticator` that the admin API uses to verify signed requests."""
-
-    def authenticate_for(
-        self, services: Collection[str], method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
-    ) -> Authenticated: ...
 
 
 @dataclass(frozen=True, slots=True)

@@ -73,9 +73,7 @@ def create_app(config: Config) -> WsgiApp:
 
         start_healing = partial(healer.start, config, store, counters=metrics)
     fast_path = FastPath(pipeline) if config.server.short_way else None
-    tasks = _tasks(config, store, metrics)
-    jobs = LazyModule("bleepstore.bootstrap.batch_jobs")
-    tasks["batch"] = lambda holder: jobs.run(config, store, metrics, record, holder)
+    tasks = _tasks(config, store, metrics, record)
     lifecycle = Lifecycle(store, fast_path, prepare, metrics, traces, start_healing, tasks)
 
     if metrics is not None:
@@ -120,11 +118,16 @@ def create_app(config: Config) -> WsgiApp:
     )
 
 
-def _tasks(config: Config, store: Store, metrics: Metrics | None) -> dict[str, Callable[[str], object]]:
+def _tasks(
+    config: Config, store: Store, metrics: Metrics | None, record: Recorder
+) -> dict[str, Callable[[str], object]]:
     """Return the background tasks that start on first use. Each gets the name under which the worker holds leases."""
     return {
         "feed": lambda _: LazyModule("bleepstore.bootstrap.consumers").run(config, store, metrics),
         "reports": lambda holder: LazyModule("bleepstore.bootstrap.reports").run(store, holder, metrics),
+        "batch": lambda holder: LazyModule("bleepstore.bootstrap.batch_jobs").run(
+            config, store, metrics, record, holder
+        ),
     }
 
 

@@ -1,13 +1,25 @@
-"""Iterates over all versions or unfinished multipart uploads of a bucket, one page at a time."""
+"""Iterates over all buckets, or over a bucket's versions or unfinished multipart uploads, one page at a time."""
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 
-from bleepstore.domain.types import Upload, UploadQuery, Version, VersionQuery
+from bleepstore.domain.types import BucketQuery, Upload, UploadQuery, Version, VersionQuery
 from bleepstore.metadata.base import MetadataStore
 
 PAGE_ROWS = 1_000
+
+
+def bucket_names(metadata: MetadataStore) -> Iterator[str]:
+    """Yield the names of all owners' buckets, in order."""
+    page = metadata.list_buckets(BucketQuery(None, limit=PAGE_ROWS))
+    if not page.entries:  # older plug-ins list buckets only by owner
+        yield from sorted(each.bucket for each in metadata.usage(sys.maxsize).largest)
+    yield from (each.name for each in page.entries)
+    while page.is_truncated:
+        page = metadata.list_buckets(BucketQuery(None, after=page.last, limit=PAGE_ROWS))
+        yield from (each.name for each in page.entries)
 
 
 def versions_of(metadata: MetadataStore, bucket: str, prefix: str = "") -> Iterator[Version]:
@@ -34,4 +46,4 @@ def uploads_of(metadata: MetadataStore, bucket: str) -> Iterator[Upload]:
         after, after_id = page.last, page.last_id
 
 
-__all__ = ["uploads_of", "versions_of"]
+__all__ = ["bucket_names", "uploads_of", "versions_of"]

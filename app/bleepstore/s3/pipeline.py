@@ -12,14 +12,14 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from bleepstore.auth import payload_mode
 from bleepstore.auth.authz import resource as access
-from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature, SignatureTemplate
+from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.core.feed.describe import REQUEST
 from bleepstore.core.lookup import NEEDS_CURRENT
@@ -32,7 +32,6 @@ from bleepstore.domain.errors import (
     S3Error,
 )
 from bleepstore.domain.names import bucket_of_host, check_key, new_request_id
-from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
 from bleepstore.s3.access.authorize import authorise, look_up_target
@@ -49,6 +48,7 @@ from bleepstore.s3.routing.target import ACCOUNT_ID, is_control, parse_target
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
+    from bleepstore.auth.interface import Authenticates
     from bleepstore.s3 import access_logs, request_filters
     from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
     from bleepstore.s3.parsing.proxies import TrustedProxies
@@ -66,28 +66,6 @@ _CONTROL = Api(
 )
 
 _log = logging.getLogger("bleepstore.s3")
-
-
-class Authenticates(Protocol):
-    """The authenticator interface: `auth.sigv4.Authenticator`, or `DisabledAuthenticator` if authentication is off."""
-
-    def authenticate(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Authenticated: ...
-
-    def parse_signature(
-        self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
-    ) -> ParsedSignature | None: ...
-
-    def alike(
-        self, method: str, headers: Mapping[str, str], parsed_signature: ParsedSignature
-    ) -> SignatureTemplate | None: ...
-
-    def verify(self, parsed_signature: ParsedSignature) -> Authenticated | None: ...
-
-    def authenticate_for(
-        self, services: Collection[str], method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
-    ) -> Authenticated: ...
-
-    def authenticate_form(self, fields: Mapping[str, str]) -> Principal: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -376,11 +354,9 @@ class Pipeline:
         authorise(request)
         if target.key is not None and rule.operation != "PutObject":
             reject_write_offset(headers)
-        token = REQUEST.set(request)
         try:
-            response: S3Response = rule.view(request)
+            response: S3Response = rule.view(request) if incoming.method in ("GET", "HEAD") else _write(request)
         finally:
-            REQUEST.reset(token)
             outcome.bytes_in = request.received_bytes
             outcome.object_bytes = request.object_bytes
             outcome.operation = request.operation or outcome.operation
@@ -495,6 +471,16 @@ class Pipeline:
             return self.router.match(method, target, query, headers), None
         except S3Error as error:
             return None, error
+
+
+def _write(request: S3Request) -> S3Response:
+    """Call a view that may write. `core` needs the request to describe its writes in the change feed."""
+    token = REQUEST.set(request)
+    try:
+        response: S3Response = request.rule.view(request)
+        return response
+    finally:
+        REQUEST.reset(token)
 
 
 def _add_vary(response: S3Response, found: Lookup | None, origins: tuple[str, ...]) -> None:

@@ -10,17 +10,17 @@ from __future__ import annotations
 
 import json
 import os
-import sys
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, Final
 
 from bleepstore.core.encryption.key_checks import NOTE as KEY_CHECKS
 from bleepstore.core.identities.sealing_key import NOTE as IDENTITY_KEY
+from bleepstore.core.iterate import bucket_names
 from bleepstore.domain.config.names import REMOTE_TARGETS
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.quotas import NO_LIMITS, Limits
 from bleepstore.domain.serialize import to_plain
-from bleepstore.domain.types import Bucket, BucketQuery, Part, UploadQuery, Version
+from bleepstore.domain.types import Bucket, Part, UploadQuery, Version
 from bleepstore.metadata.base import STORE_NOTE, MetadataStore
 
 FORMAT: Final = 1
@@ -104,17 +104,8 @@ class Exporter:
 
     def _buckets(self) -> Iterator[str]:
         self._write_versions()
-        for name in self._bucket_names():
+        for name in bucket_names(self._metadata):
             yield from self._bucket(self._metadata.bucket(name))
-
-    def _bucket_names(self) -> Iterator[str]:
-        page = self._metadata.list_buckets(BucketQuery(None, limit=PAGE))
-        if not page.entries:  # older plug-ins list buckets only by owner
-            yield from sorted(each.bucket for each in self._metadata.usage(sys.maxsize).largest)
-        yield from (each.name for each in page.entries)
-        while page.is_truncated:
-            page = self._metadata.list_buckets(BucketQuery(None, after=page.last, limit=PAGE))
-            yield from (each.name for each in page.entries)
 
     def _bucket(self, bucket: Bucket) -> Iterator[str]:
         """Yield the lines for a bucket, its versions, its uploads and finally its settings.

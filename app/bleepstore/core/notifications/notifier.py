@@ -10,6 +10,7 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.core.feed.consumer import Consumer, DeliveryFailed, FeedObserver, NotConfigured
+from bleepstore.core.iterate import bucket_names
 from bleepstore.core.notifications import records
 from bleepstore.core.notifications.config import configuration, consumer_name
 from bleepstore.core.store import Store
@@ -18,10 +19,8 @@ from bleepstore.core.targets.factory import build_target
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.events import Event
 from bleepstore.domain.names import new_request_id
-from bleepstore.domain.types import BucketQuery
 
 REFUSALS_MAX: Final = 7  # of one event; with the pauses and a last attempt, this takes 13 seconds
-BUCKETS_PAGE: Final = 1_000
 
 _log = logging.getLogger("bleepstore.notifications")
 
@@ -60,7 +59,7 @@ class Notifier(Consumer):
         return waiting[sent][0] if sent < len(waiting) else len(events)
 
     def is_needed(self) -> bool:
-        for name in runtime.paced(chain(filter(None, [self._used_by]), self._bucket_names())):
+        for name in runtime.paced(chain(filter(None, [self._used_by]), bucket_names(self._store.metadata))):
             with suppress(NoSuchBucket):
                 if any(rule.target == self._target_id for rule in configuration(self._store.metadata.bucket(name))):
                     self._used_by = name
@@ -112,12 +111,3 @@ class Notifier(Consumer):
             with suppress(TargetError):
                 self._accepts_others = self._thread.offload(self._send, [probe]) > 0
         raise DeliveryFailed(error.reason)
-
-    def _bucket_names(self) -> Iterator[str]:
-        after = ""
-        while True:
-            page = self._store.metadata.list_buckets(BucketQuery(None, after=after, limit=BUCKETS_PAGE))
-            yield from (bucket.name for bucket in page.entries)
-            if not page.is_truncated:
-                return
-            after = page.last
