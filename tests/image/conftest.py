@@ -72,9 +72,9 @@ def cluster_image() -> str:
     return build("cluster", f"{TAG}-cluster")
 
 
-def build(target: str, tag: str) -> str:
+def build(target: str, tag: str, *more: str) -> str:
     options = ("--network=host", "--target", target, "-t", tag, "--build-arg", "VERSION=1.2.3")
-    docker("build", *options, str(ROOT), timeout_s=BUILD_TIMEOUT_S)
+    docker("build", *options, *more, str(ROOT), timeout_s=BUILD_TIMEOUT_S)
     return tag
 
 

@@ -15,18 +15,20 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from itertools import cycle
 from pathlib import Path
+from urllib.parse import unquote_plus
 
 import pytest
 
 from bleepstore.domain.config.reports import OPTIONAL_FIELDS
 from tests.reliability.aftermath import NO_GRACE, run, sweep
-from tests.s3 import kinds, report_files
+from tests.s3 import kinds, notified, report_files
 from tests.s3.kinds import BUCKETS, COLD, CURRENT, FOLDER, Held
 from tests.support import engines, replication, storages
 from tests.support.data_files import blob_files
 from tests.support.databases import Database, Redis, Rqlite
 from tests.support.jobs import Jobs, generated
 from tests.support.servers import METADATA_PREFIX, RunningServer
+from tests.support.webhooks import Receiver
 
 pytestmark = [
     pytest.mark.any_storage,
@@ -207,6 +209,25 @@ def inventory(site: Site) -> None:
         ]
 
 
+def notify(site: Site) -> None:
+    """Rename everything, and kill the server before it delivers. Each new object must be announced as it is listed."""
+    with Receiver() as receiver:
+        site.server.environ = {**site.server.environ, **notified.webhooks(primary=receiver)}
+        site.server.restart()
+        for bucket in BUCKETS:
+            notified.configure(site.s3, bucket, notified.rule())
+        with receiver.hanging():
+            mv(site)
+            site.server.kill9()
+        site.server.start()
+        for bucket in BUCKETS:
+            listed = site.s3.list_objects_v2(Bucket=bucket, Prefix="out/")["Contents"]
+            sent = [each["Records"][0]["s3"]["object"] for each in notified.messages(receiver, bucket, len(listed))]
+            assert sorted((unquote_plus(each["key"]), each["size"], f'"{each["eTag"]}"') for each in sent) == [
+                (each["Key"], each["Size"], each["ETag"]) for each in listed
+            ]
+
+
 def replicate(site: Site) -> None:
     """Replicate the versioned bucket through a remote target, and read every kind of object from the replica."""
     here, s3, on = replication.Site(site.server), site.s3, replication.ON
@@ -241,7 +262,7 @@ def fsck(site: Site) -> None:
 
 TOOLS: tuple[Callable[[Site], None], ...] = (
     export_and_import, import_over_itself, backup_and_restore, move_bucket, mv, lifecycle_transition, lifecycle_expiry,
-    inventory, replicate, batch_copy, fsck,
+    inventory, notify, replicate, batch_copy, fsck,
 )  # fmt: skip
 IN_EVERY_RUN = ("sqlite", export_and_import)
 
