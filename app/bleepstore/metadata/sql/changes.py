@@ -43,15 +43,17 @@ READ_POSITIONS: Final = """
 SELECT name, sequence, max(sequence, COALESCE((SELECT max(sequence) FROM changes), 0)) FROM consumers
 """
 
-# Read at the start of every transaction. It returns whether the change log has consumers, whether the log has rows that
-# might be trimmed, and the last sequence number.
-HAS_CONSUMERS: Final = "SELECT EXISTS (SELECT 1 FROM consumers), EXISTS (SELECT 1 FROM changes), sequence FROM plan"
-TRIM: Final = """
+_ACKNOWLEDGED: Final = "COALESCE((SELECT min(sequence) FROM consumers), 9223372036854775807)"
+# Read at the start of every transaction. It returns whether the change log has consumers, whether the log has rows to
+# trim, and the last sequence number.
+HAS_CONSUMERS: Final = f"""
+SELECT EXISTS (SELECT 1 FROM consumers), EXISTS (SELECT 1 FROM changes WHERE sequence <= {_ACKNOWLEDGED}), sequence
+FROM plan
+"""  # noqa: S608 - constants
+TRIM: Final = f"""
 DELETE FROM changes WHERE sequence IN
-    (SELECT sequence FROM changes
-     WHERE sequence <= COALESCE((SELECT min(sequence) FROM consumers), 9223372036854775807)
-     ORDER BY sequence LIMIT :limit)
-"""
+    (SELECT sequence FROM changes WHERE sequence <= {_ACKNOWLEDGED} ORDER BY sequence LIMIT :limit)
+"""  # noqa: S608 - constants
 
 # Acquires or renews a lease. Anyone may take over an expired lease, so renewing with a TTL of 0 releases it. A lease
 # with more than twice the TTL remaining must have been written with a wrong clock, and may also be taken over.

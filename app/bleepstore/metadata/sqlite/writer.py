@@ -220,9 +220,9 @@ class Writer:
                 if time.monotonic() > until_s:
                     return SlowDown("Another program has locked the metadata database.")
             runtime.sleep(BEGIN_NAP_S)
-        has_consumers, has_changes, self._sequence = connection.execute(changes.HAS_CONSUMERS).get
+        has_consumers, can_trim, self._sequence = connection.execute(changes.HAS_CONSUMERS).get
         self._is_logging = bool(has_consumers)
-        if has_changes:
+        if can_trim:
             connection.execute(changes.TRIM, {"limit": changes.TRIM_ROWS_MAX})
         return None
 
