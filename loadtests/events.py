@@ -58,18 +58,26 @@ def start(
 def webhook(name: str, directory: Path, flags: Sequence[str], batch_max: int = 1) -> Iterator[Setup]:
     """Start a server that announces each new object to a webhook. Only BleepStore takes `batch_max`."""
     with sink.running() as receiver:
-        environ = {"MINIO_NOTIFY_WEBHOOK_ENABLE_bench": "on", "MINIO_NOTIFY_WEBHOOK_ENDPOINT_bench": receiver.url}
+        environ = minio_webhook(receiver.url)
         if name == OURS:
             target = {"name": "bench", "type": "webhook", "url": receiver.url, "batch_max": batch_max}
             environ = {"BLEEPSTORE_NOTIFICATIONS_TARGETS": json.dumps([target])}
         with start(name, directory, flags, environ) as server:
             create_bucket(server)
-            signer = server.signer
-            rule = {"QueueArn": WEBHOOK_ARN, "Events": ["s3:ObjectCreated:*"]}
-            boto_client(signer.endpoint, signer.access_key, signer.secret_key).put_bucket_notification_configuration(
-                Bucket=BUCKET, NotificationConfiguration={"QueueConfigurations": [rule]}
-            )
+            announce(server, "s3:ObjectCreated:*")
             yield Setup(server, receiver.arrivals, receiver.pid)
+
+
+def minio_webhook(url: str) -> dict[str, str]:
+    return {"MINIO_NOTIFY_WEBHOOK_ENABLE_bench": "on", "MINIO_NOTIFY_WEBHOOK_ENDPOINT_bench": url}
+
+
+def announce(server: Server, event: str) -> None:
+    """Have the bucket send events of this name to the webhook."""
+    signer, rule = server.signer, {"QueueArn": WEBHOOK_ARN, "Events": [event]}
+    boto_client(signer.endpoint, signer.access_key, signer.secret_key).put_bucket_notification_configuration(
+        Bucket=BUCKET, NotificationConfiguration={"QueueConfigurations": [rule]}
+    )
 
 
 def main(

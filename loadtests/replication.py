@@ -2,20 +2,23 @@
 
     MINIO_BIN=… MC_BIN=… python -m loadtests.replication [--rounds 3] [--duration 3] [-- SERVER FLAG…]
 
-Each server replicates to a second server of its own kind, and `mc replicate add` sets both up. A webhook hears of
-each replica, so the figures include one notification. BleepStore's destination sends it. MinIO announces no replicas,
-so its source reports each completed replication instead. See loadtests/events.py.
+Each server replicates to a second server of its own kind, and `mc replicate add` sets both up. BleepStore's
+destination logs the time of each replica's request. MinIO logs no requests, so its source reports each completed
+replication to a webhook instead. See loadtests/events.py.
 """
 
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from datetime import datetime
 from pathlib import Path
-from typing import Any
+from typing import Any, TextIO
 
 from loadtests import events, sink
 from loadtests.delivery import BUCKET, Setup, create_bucket
@@ -24,20 +27,36 @@ from tests.support.servers import boto_client
 
 MC_TIMEOUT_S = 60
 
+_STORED = re.compile(r"^(\S+) info request\.finished .* operation=PutObject .* key=(\S+) status=200 ", re.MULTILINE)
+
+
+class RequestLog:
+    """Follows the log of a BleepStore server with the default level and format."""
+
+    def __init__(self, file: TextIO) -> None:
+        self._file = file
+        self._unfinished_line = ""
+
+    def arrivals(self) -> dict[str, float]:
+        """Return the keys that were stored since the last call, each with its time on CLOCK_MONOTONIC."""
+        lines, _, self._unfinished_line = (self._unfinished_line + self._file.read()).rpartition("\n")
+        offset_s = time.monotonic() - time.time()
+        return {key: datetime.fromisoformat(at).timestamp() + offset_s for at, key in _STORED.findall(lines)}
+
 
 @contextmanager
 def replication(name: str, directory: Path, flags: Sequence[str]) -> Iterator[Setup]:
     with ExitStack() as stack:
-        receiver = stack.enter_context(sink.running())
-        hook = {"MINIO_NOTIFY_WEBHOOK_ENABLE_bench": "on", "MINIO_NOTIFY_WEBHOOK_ENDPOINT_bench": receiver.url}
+        receiver = None if name == OURS else stack.enter_context(sink.running())
+        hook = {} if receiver is None else events.minio_webhook(receiver.url)
         source, destination = (stack.enter_context(events.start(name, directory / each, flags, hook)) for each in "ab")
         create_versioned_bucket(source)
         create_versioned_bucket(destination)
-        event = "s3:ObjectCreated:*" if name == OURS else "s3:Replication:OperationCompletedReplication"
-        _client(destination if name == OURS else source).put_bucket_notification_configuration(
-            Bucket=BUCKET,
-            NotificationConfiguration={"QueueConfigurations": [{"QueueArn": events.WEBHOOK_ARN, "Events": [event]}]},
-        )
+        if receiver is None:
+            arrivals = RequestLog(stack.enter_context((directory / "b" / "data.log").open())).arrivals
+        else:
+            events.announce(source, "s3:Replication:OperationCompletedReplication")
+            arrivals = receiver.arrivals
         program = os.environ.get("MC_BIN", ".tools/mc/bin/mc")
         done = subprocess.run(
             [program, "replicate", "add", f"source/{BUCKET}", "--remote-bucket", f"{_url(destination)}/{BUCKET}"],
@@ -48,7 +67,7 @@ def replication(name: str, directory: Path, flags: Sequence[str]) -> Iterator[Se
         )
         if done.returncode:
             raise PeerFailed(f"mc replicate add failed: {done.stderr.decode()}")
-        yield Setup(source, receiver.arrivals, destination.target.pid or 0)
+        yield Setup(source, arrivals, destination.target.pid or 0)
 
 
 def create_versioned_bucket(server: Server) -> None:
