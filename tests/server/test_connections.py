@@ -16,9 +16,9 @@ import gevent.event
 import gevent.socket
 import pytest
 
+from bleepstore.runtime.greenlet_pool import IDLE_GREENLETS_MAX, GreenletPool
 from bleepstore.server.http.balancing import SLOTS_MAX, ConnectionBalancer
 from bleepstore.server.http.connection import Connection
-from bleepstore.server.http.greenlet_pool import IDLE_GREENLETS_MAX, GreenletPool
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
 from tests.server.application import application

@@ -269,6 +269,39 @@ print(runtime.gather([lambda n=n: n for n in range(5)], 2))
     assert printed.splitlines() == ["True", "raised", "[0, 1, 2, 3, 4]"]
 
 
+def test_after_a_failure_gather_waits_for_the_running_jobs_and_starts_no_more() -> None:
+    printed = in_gevent("""
+from gevent.event import Event
+has_failed = Event()
+def slow():
+    has_failed.wait()
+    runtime.offload(int, "1")
+    print("finished")
+def fail():
+    has_failed.set()
+    raise ValueError("raised")
+try:
+    runtime.gather([slow, fail, lambda: print("started")], 2)
+except ValueError as error:
+    print(error)
+""")
+    assert printed.splitlines() == ["finished", "raised"]
+
+
+def test_gather_keeps_the_order_of_results_and_reuses_its_greenlets() -> None:
+    printed = in_gevent("""
+from gevent.event import Event
+is_second_done, greenlets = Event(), set()
+def job(action):
+    greenlets.add(gevent.getcurrent())
+    return action()
+for _ in range(2):
+    is_second_done.clear()
+    print(runtime.gather([lambda: job(is_second_done.wait), lambda: job(is_second_done.set)], 2), len(greenlets))
+""")
+    assert printed.splitlines() == ["[True, None] 2"] * 2
+
+
 def test_long_paced_work_lets_the_hub_poll_sockets() -> None:
     """With `sleep(0)`, the replies would arrive only after all the work.
 

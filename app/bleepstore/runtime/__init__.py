@@ -110,7 +110,9 @@ offload_scan = Threads(SCAN_THREADS).offload
 def gather(jobs: Sequence[Callable[[], R]], concurrent_max: int) -> list[R]:
     """Run the jobs, at most `concurrent_max` at a time, and return their results in order.
 
-    Raises: the first exception that a job raises.
+    After a job has failed, no further job starts. Running jobs are never interrupted, so a retry cannot overtake them.
+
+    Raises: the first exception that a job raises, once all running jobs have ended.
     """
     if len(jobs) < 2 or _gevent is None or not _gevent.is_hub_thread():
         return [job() for job in jobs]

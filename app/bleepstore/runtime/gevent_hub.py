@@ -19,15 +19,18 @@ class GeventHub:
 
     def __init__(self) -> None:
         import gevent
+        from gevent.event import Event
         from gevent.lock import Semaphore
-        from gevent.pool import Pool
         from gevent.threadpool import ThreadPool
+
+        from bleepstore.runtime.greenlet_pool import GreenletPool
 
         self._api = gevent
         self.ThreadPool, self.Semaphore = ThreadPool, Semaphore
         self.Timeout = gevent.Timeout
-        self._pool_class = Pool
+        self._event_class = Event
         self.hub = gevent.get_hub()
+        self._greenlets = GreenletPool(self.hub)
         self._thread_ident = _thread.get_ident
         self._thread_id = self._thread_ident()
         self.sleep = gevent.sleep
@@ -63,12 +66,34 @@ class GeventHub:
         (wait_write if is_write else wait_read)(fd, wait_max_s)
 
     def gather(self, jobs: Sequence[Callable[[], R]], concurrent_max: int) -> list[R]:
-        pool = self._pool_class(concurrent_max)
-        greenlets = [pool.spawn(job) for job in jobs]
+        """See `runtime.gather`. Each of up to `concurrent_max` pooled greenlets runs one job after another."""
+        waiting = deque(enumerate(jobs))
+        results: dict[int, R] = {}
+        errors: list[BaseException] = []
+        running, ended = min(len(jobs), concurrent_max), self._event_class()
+
+        def work() -> None:
+            nonlocal running
+            try:
+                while waiting and not errors:
+                    index, job = waiting.popleft()
+                    results[index] = job()
+            except BaseException as error:
+                errors.append(error)
+            running -= 1
+            if not running:
+                ended.set()
+
+        for _ in range(running):
+            self.hub.loop.run_callback(self._greenlets.run, work)
         try:
-            return [greenlet.get() for greenlet in greenlets]
+            ended.wait()
+            if errors:
+                raise errors[0]
         finally:
-            pool.kill(block=False)
+            waiting.clear()  # the caller may have been killed
+            errors.clear()  # an error's traceback refers to this list
+        return [results[index] for index in range(len(jobs))]
 
     def repeat(self, function: Callable[[], bool], every_s: float) -> None:
         """Call `function` in gevent's event loop every `every_s` seconds, until the function returns False."""

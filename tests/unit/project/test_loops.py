@@ -24,7 +24,7 @@ ENDS = {
         "core/helper_threads._run",
         "core/queue/backlog.limit_forever",
         "observe/metrics/instruments.run_forever",
-        "server/http/greenlet_pool._serve",
+        "runtime/greenlet_pool._serve",
     ],
     "the work that holds the lease ends": ["core/background.renew"],
     "each round consumes input or rows": [

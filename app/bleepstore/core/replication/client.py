@@ -172,6 +172,7 @@ class _Connection(Connection):
 
     def request(self, head: bytes, body: bytes | Stream) -> Response:
         self._send(head if isinstance(body, Stream) else head + body)
+        runtime.wait_for_socket(self._socket.fileno(), SILENCE_MAX_S, is_write=False)  # a read would find nothing yet
         status, headers = self._response_head()
         if isinstance(body, Stream):
             if status == 100:

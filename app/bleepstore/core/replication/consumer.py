@@ -7,12 +7,12 @@ from functools import partial
 from hashlib import sha256
 from typing import Final
 
+from bleepstore import runtime
 from bleepstore.core.feed.consumer import Consumer
 from bleepstore.core.lifecycle.rules import versions_of
 from bleepstore.core.replication import progress, scan
-from bleepstore.core.replication.jobs import KEYS_AT_ONCE, run_all
 from bleepstore.core.replication.progress import Counts, Depth, Progress, Scan
-from bleepstore.core.replication.sender import Sender
+from bleepstore.core.replication.sender import KEYS_AT_ONCE, Sender
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import LIFECYCLE
 from bleepstore.domain.config.replication import DOCUMENT, TARGETS_DOCUMENT, Rule
@@ -49,7 +49,7 @@ class ReplicationConsumer(Consumer):
         if self._store.monotonic() - self._saved_s >= SAVE_EVERY_S:
             self.idle()
         if by_key and (sender := self._current_sender()):
-            run_all([partial(self._deliver_key, sender, each) for each in by_key.values()], KEYS_AT_ONCE)
+            runtime.gather([partial(self._deliver_key, sender, each) for each in by_key.values()], KEYS_AT_ONCE)
         if self._store.monotonic() - self._flushed_s >= FLUSH_EVERY_S:
             self.flush()
         self._done.clear()

@@ -12,12 +12,12 @@ from hashlib import md5
 from html import escape
 from typing import Final
 
+from bleepstore import runtime
 from bleepstore.auth.canonical import encode_path
 from bleepstore.core.replication import headers, pieces
 from bleepstore.core.replication.client import Client, Pairs, Response
 from bleepstore.core.replication.destination import Destination, Match, Rejected, Unavailable
 from bleepstore.core.replication.headers import Headers
-from bleepstore.core.replication.jobs import run_all
 from bleepstore.core.replication.pieces import Piece
 from bleepstore.core.store import Store
 from bleepstore.domain import digests
@@ -135,7 +135,7 @@ class RemoteBucket(Destination):
             listed[part.number] = _element("Part", *(_element(name, escape(text)) for name, text in fields.items()))
 
         try:
-            run_all([partial(send, part) for part in parts], PARTS_AT_ONCE)
+            runtime.gather([partial(send, part) for part in parts], PARTS_AT_ONCE)
             body = _element("CompleteMultipartUpload", *(listed[part.number] for part in parts)).encode()
             return self._client.request("POST", key, upload, last, body)
         except S3Error:

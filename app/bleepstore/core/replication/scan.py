@@ -11,9 +11,8 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.core.lifecycle.rules import versions_of
 from bleepstore.core.replication import progress
-from bleepstore.core.replication.jobs import KEYS_AT_ONCE, run_all
 from bleepstore.core.replication.progress import Depth, Progress, Scan
-from bleepstore.core.replication.sender import Sender
+from bleepstore.core.replication.sender import KEYS_AT_ONCE, Sender
 from bleepstore.core.store import Store
 from bleepstore.domain.replication_state import PENDING, State
 from bleepstore.domain.types import Bucket, Version, VersionQuery
@@ -41,7 +40,7 @@ def advance(store: Store, sender: Sender, scan: Scan) -> Scan:
     listings: dict[str, Iterable[Version]] = dict(keys)
     if page.is_truncated and keys:  # the last key may have more versions
         listings[page.last] = versions_of(store.metadata, sender.bucket.name, page.last)
-    run_all([partial(catch_up, sender, versions, scan.depth) for versions in listings.values()], KEYS_AT_ONCE)
+    runtime.gather([partial(catch_up, sender, versions, scan.depth) for versions in listings.values()], KEYS_AT_ONCE)
     return scan._replace(
         after=page.last or scan.after,
         checked=scan.checked + len(page.entries),

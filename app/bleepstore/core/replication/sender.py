@@ -9,9 +9,9 @@ from contextlib import closing, suppress
 from functools import partial
 from typing import Final
 
+from bleepstore import runtime
 from bleepstore.core.replication import targets
 from bleepstore.core.replication.destination import SUBJECTS, Destination, Match, Rejected, Unavailable
-from bleepstore.core.replication.jobs import run_all
 from bleepstore.core.replication.local import LocalBucket
 from bleepstore.core.replication.progress import Counts
 from bleepstore.core.replication.remote import BleepStoreBucket, OrdinaryBucket
@@ -31,6 +31,7 @@ from bleepstore.domain.types import NULL_VERSION, Bucket, Content, Version, Vers
 from bleepstore.domain.types.objects import ReplicationChange
 from bleepstore.metadata.base import OutcomeUnknown, attempts_at
 
+KEYS_AT_ONCE: Final = 32  # for each destination
 INTERNAL_ERRORS_MAX: Final = 5  # attempts for a version that gets the status 500, here or at the destination
 TROUBLED_MAX: Final = 1_000  # versions whose attempts are counted
 
@@ -96,7 +97,7 @@ class Sender:
         """Mark the versions that were sent as COMPLETED, all at once so that they share commits."""
         sent = dict(self._unrecorded)
         jobs = [partial(self._record, version, Copy(COMPLETED)) for version in sent.values()]
-        run_all(jobs, self._store.metadata.writes_at_once)
+        runtime.gather(jobs, self._store.metadata.writes_at_once)
         for name in sent:
             self._unrecorded.pop(name, None)
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import gevent
 from gevent.event import Event
 
-from bleepstore.server.http.greenlet_pool import GreenletPool
+from bleepstore.runtime.greenlet_pool import GreenletPool
 from bleepstore.server.http.head_cache import HeadCache
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.next_tick import NextTick

@@ -1,4 +1,4 @@
-"""A pool of reusable greenlets for serving requests.
+"""A pool of reusable greenlets for requests and other short jobs.
 
 Creating a greenlet takes longer than serving a small request, because CPython maps memory for each new greenlet's frame
 stack.
