@@ -7,15 +7,16 @@ cd "$(dirname "$0")/.."
 umask 022
 
 ALL="strace openssl curl postgres rqlite redis aws mc minio rclone helm opentofu vault node azurite fake-gcs-server
-     chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats"
+     chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables"
 
 install() {
   case $1 in
-    chromium | curl | docker-compose | openssl | restic | s3cmd | s3fs | strace | wrk) debian "$1" "$1" ;;
+    chromium | curl | docker-compose | iptables | openssl | restic | s3cmd | s3fs | strace | wrk) debian "$1" "$1" ;;
     aws) aws_cli ;;
     azurite) npm_packages tests/azurite .tools/azurite ;;
     fake-gcs-server) go_program fake-gcs-server install github.com/fsouza/fake-gcs-server@v1.55.1 ;;
     helm) conda helm3 kubernetes-helm=3.19.0; conda helm4 kubernetes-helm=4.2.0 ;;
+    ip) debian ip iproute2 ;;
     kafka) kafka ;;
     mc) conda mc minio-client=2025.08.13.08.35.41 ;;
     minio) conda minio minio-server=2025.01.20.14.49.07 ;;
