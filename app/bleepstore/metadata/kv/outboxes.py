@@ -197,8 +197,11 @@ class Outboxes(KeyValueBase):
         """Remove the remaining rows of a deleted bucket.
 
         Do nothing while the bucket still has uploads, object annotations, data that awaits garbage collection, or
-        changes queued for the change feed.
+        changes queued for the change feed. The deleting request, the feed and the sweep may all try this at once.
         """
+        self._retried(partial(self._try_to_retire, bucket_id))
+
+    def _try_to_retire(self, bucket_id: int) -> None:
         tx = self._in(layout.bucket_scope(bucket_id))
         value = tx.get(layout.BUCKET)
         if value is None or not load_bucket(value).is_deleted:

@@ -241,10 +241,7 @@ class Sweeping(GarbageCheck):
                 self._remove_upload(item.home, item.ref)
         self._retried(attempt)
         for bucket_id in {item.home, layout.bucket_of(item.id)}:
-            self._retire_with_retries(bucket_id)
-
-    def _retire_with_retries(self, bucket_id: int) -> None:
-        self._retried(lambda: self._retire(bucket_id))
+            self._retire(bucket_id)
 
     def _clear_garbage(self, tx: Transaction, content: bytes, age: Age) -> None:
         """Clear the `garbage` field in the reference count of `content` (a blob or an upload's parts).

@@ -87,6 +87,17 @@ def test_a_write_that_races_with_the_deactivation_of_its_bucket_is_found(first: 
     cuts(run)
 
 
+def test_deleting_a_bucket_succeeds_whenever_the_feed_removes_its_last_rows() -> None:
+    def run(case: Case) -> None:
+        bucket = case.scene.bucket()
+        reader = Reader(case)
+        error, _ = case.run(partial(case.scene.store.delete_bucket, bucket, "op", 1), reader.keys)
+        assert error is None
+        assert [change.kind for change in case.other.changes(0, 10)] == ["delete_bucket"]
+
+    cuts(run)
+
+
 @pytest.mark.parametrize("victim", ["writer", "reader"])
 def test_the_feed_has_exactly_what_was_committed_wherever_a_process_dies(victim: str) -> None:
     def die() -> None:
