@@ -35,6 +35,7 @@ _STANDARD = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", 
 _encode = json.JSONEncoder(ensure_ascii=True, separators=(", ", ": "), default=str).encode
 # Matches most keys: plain ASCII that needs neither quoting nor truncation.
 _PLAIN_KEY = re.compile(rf"[!#-<>-~]{{1,{TEXT_CHARS_MAX}}}").fullmatch
+_UNDERLINES = re.compile(r"^ +[~^]+\n", re.MULTILINE)  # in tracebacks
 
 Field = tuple[str, object]
 
@@ -248,7 +249,9 @@ def _event(record: logging.LogRecord) -> tuple[str, list[Field]]:
     message = record.getMessage()
     extra = [(name, _plain_value(value)) for name, value in vars(record).items() if name not in _STANDARD]
     if record.exc_info and record.exc_info[0] is not None:
-        extra.append(("exception", logging.Formatter().formatException(record.exc_info)[-TEXT_CHARS_MAX * 4 :]))
+        # Unlike other fields, a traceback loses its beginning, because the exception and its origin are at the end.
+        text = _UNDERLINES.sub("", logging.Formatter().formatException(record.exc_info))
+        extra.append(("exception", text if len(text) <= TEXT_CHARS_MAX else "…" + text[1 - TEXT_CHARS_MAX :]))
     if " " in message or not message.isprintable():
         return "log.message", [("logger", record.name), ("message", message), *extra]
     return message, extra

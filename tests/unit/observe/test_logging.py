@@ -109,6 +109,14 @@ def test_a_traceback_is_logged_on_one_line(log_format: str) -> None:
     assert "ValueError: one\\\\ntwo" in line or "ValueError: one\\ntwo" in line
 
 
+@pytest.mark.parametrize("log_format", ["text", "json"])
+def test_a_long_traceback_keeps_its_exception(log_format: str) -> None:
+    try:
+        raise ValueError("the last words") from KeyError("x" * 2_000)
+    except ValueError:
+        assert "ValueError: the last words" in handled(log_format, "request.failed", exc_info=True)
+
+
 def test_gunicorns_logger_is_configured_too(capfd: pytest.CaptureFixture[str]) -> None:
     configure("info", "json")
     logging.getLogger("gunicorn.error").info("Listening at: %s", "somewhere")
