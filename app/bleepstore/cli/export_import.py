@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from bleepstore.cli.invocation import Invocation
     from bleepstore.config import Config
     from bleepstore.core.export.importer import Report
+    from bleepstore.core.store import Store
     from bleepstore.domain.types import BlobRef
 
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
@@ -89,11 +90,32 @@ def export(invocation: Invocation) -> int:
                 export_target.write_stream(exporter.lines(), options.file)
             else:
                 export_target.write_file(exporter.lines(), scratch, path)
+            omitted = _undelivered(store)
         except (OSError, S3Error) as error:
             return print_error(error)
         display.end()
     print(f"export: {exporter.versions} versions are in {options.file}", file=sys.stderr)
+    if omitted:
+        print(
+            f"export: warning: the file omits {' and '.join(omitted)}. To keep them, run the server until "
+            "`bleepstore admin feed status` shows none, and export again.",
+            file=sys.stderr,
+        )
     return 0
+
+
+def _undelivered(store: Store) -> list[str]:
+    """Describe the events that have not reached their targets."""
+    from bleepstore.core.feed import status
+    from bleepstore.core.queue import dead_letters
+
+    metadata, found = store.metadata, []
+    consumers = status.consumers(store) if metadata.lists_consumers and metadata.keeps_notes else []
+    if names := [each.name for each in consumers if each.backlog]:
+        found.append(f"the events that wait for {', '.join(names)}")
+    if metadata.keeps_identities and dead_letters.count(metadata):
+        found.append("the queue's dead letters")
+    return found
 
 
 def import_(invocation: Invocation) -> int:
