@@ -1604,6 +1604,7 @@ components:
         region: {type: [string, 'null']}
         access_key: {type: string}
         secret_key: {type: string}
+        replaces: {type: string, description: The id or ARN of a target whose remote bucket has moved to this endpoint.}
     RemoteTarget:
       type: object
       additionalProperties: false

@@ -72,6 +72,8 @@ def test_the_admin_commands_manage_a_target(start_server: StartServer) -> None:
 
     words = ("add-target", source, f"{here.server.endpoint}/{replica}", "--target-key", here.server.access_key)
     arn = json.loads(admin(*words, "--json", stdin=here.server.secret_key))["arn"]
+    moved = [word.replace("127.0.0.1", "localhost") for word in words]
+    assert arn in admin(*moved, "--replaces", arn, stdin=here.server.secret_key)
     assert arn in admin("targets", source)
     put_rules(here.s3, source, rule(arn))
     here.s3.put_object(Bucket=source, Key="k")

@@ -29,10 +29,12 @@ def list_remote_targets(bucket: str) -> dict[str, Any]:
 @bp.post("/buckets/<bucket>/targets")
 @allowed("admin:SetBucketTarget")
 def add_remote_target(bucket: str) -> dict[str, Any]:
-    fields = call().fields("endpoint", "bucket", "region", "access_key", "secret_key")
+    fields = call().fields("endpoint", "bucket", "region", "access_key", "secret_key", "replaces")
     new = targets.Target(
         fields.need("endpoint"), fields.need("bucket"), fields.text("region") or "", fields.need("access_key")
     )
+    if replaced := fields.text("replaces"):
+        new = targets.succeeding(lookup.bucket(call().store, bucket), replaced, new)
     return _target(targets.register(call().store, bucket, new, fields.need("secret_key")))
 
 

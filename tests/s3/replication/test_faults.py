@@ -64,6 +64,23 @@ def test_an_outage_shows_as_lag_and_delays_no_other_destination(here: Site, ther
     assert contents(there.s3, replica) == contents(here.s3, source)
 
 
+def test_a_target_keeps_its_backlog_when_it_moves_to_another_address(
+    here: Site, there: Site, proxy: FaultProxy
+) -> None:
+    source, replica = pair_through(proxy, here, there)
+    here.s3.put_object(Bucket=source, Key="before")
+    wait_for_status(here.s3, source, "before", "COMPLETED")
+    proxy.go_away()
+    here.s3.put_object(Bucket=source, Key="during")
+    here.s3.put_object_tagging(Bucket=source, Key="before", Tagging={"TagSet": [{"Key": "case", "Value": "7"}]})
+    arn = here.status(source)[0]["arn"]
+    assert here.ask_for_target(source, there, replica, replaces="unknown").status == 404
+    assert here.ask_for_target(source, there, versioned(there.s3), replaces=arn).status == 400
+    assert here.add_target(source, there, replica, replaces=arn) == arn
+    here.settle(source)
+    assert contents(there.s3, replica) == contents(here.s3, source)
+
+
 def test_lost_responses_and_passing_errors_are_retried(here: Site, there: Site, proxy: FaultProxy) -> None:
     source, replica = pair_through(proxy, here, there)
     faults = [proxy.add(Fault(action, "PUT", ("/k?",))) for action in (answer(503), answer(500), swallow)]
@@ -147,6 +164,23 @@ def test_a_lifecycle_rule_spares_what_waits(here: Site, there: Site, proxy: Faul
     assert eventually(lambda: keys() == ["a-waits", "z-sent"])
     if end == "delivered":
         assert eventually(lambda: len(listing(there.s3, replica)) == 4)
+
+
+def test_a_lifecycle_rule_spares_what_waited_for_a_former_destination(
+    here: Site, there: Site, proxy: FaultProxy
+) -> None:
+    s3, (source, _) = here.s3, pair_through(proxy, here, there)
+    successor = here.add_target(source, there, versioned(there.s3), endpoint=proxy.url)
+    s3.put_object(Bucket=source, Key="z-sent")
+    here.settle(source)
+    proxy.go_away()
+    for key in ("a-waits", "a-waits", "z-sent"):
+        s3.put_object(Bucket=source, Key=key)
+    put_rules(s3, source, rule(successor))
+    rules = [{"Filter": {}, "NoncurrentVersionExpiration": {"NoncurrentDays": 1}, **ON}]
+    s3.put_bucket_lifecycle_configuration(Bucket=source, LifecycleConfiguration={"Rules": rules})
+    wait_until(lambda: len(listing(s3, source)) < 4, "the expiry of the version that was sent")
+    assert [each["Key"] for each in listing(s3, source)] == ["a-waits", "a-waits", "z-sent"]
 
 
 def test_a_scan_finds_what_the_backlog_limit_dropped(there: Site, proxy: FaultProxy, start_server: StartServer) -> None:

@@ -16,7 +16,7 @@ _STATUS_COLUMNS: Final = ("bucket", "arn", "lag_objects", "lag_size_bytes", "lag
 
 
 def add_replication(add: Add) -> None:
-    text = "Let a bucket be replicated to a remote bucket, or change the keys with which that is done."
+    text = "Let a bucket be replicated to a remote bucket, or change a target's keys or address."
     parser = named(add("add-target", _add_target, text, "BUCKET URL"), "BUCKET")
     parser.add_argument("url", metavar="URL", help="the remote bucket, as https://HOST[:PORT]/BUCKET")
     parser.add_argument(
@@ -29,6 +29,7 @@ def add_replication(add: Add) -> None:
     parser.add_argument(
         "--target-region", dest="target_region", metavar="REGION", help="default: the region that the service names"
     )
+    parser.add_argument("--replaces", metavar="ARN", help="the target whose service has moved to this URL")
     named(add("targets", _list_targets, "List a bucket's remote targets.", "BUCKET"), "BUCKET")
     parser = named(add("remove-target", _remove_target, "Remove a remote target.", "BUCKET ARN"), "BUCKET")
     parser.add_argument("arn", metavar="ARN")
@@ -45,6 +46,8 @@ def _add_target(client: AdminClient, options: Options) -> None:
         raise ConfigError("expected the remote bucket as https://HOST[:PORT]/BUCKET")
     body = {"endpoint": endpoint, "bucket": bucket, "region": options.target_region}
     body |= {"access_key": options.target_key, "secret_key": secret_from_stdin()}
+    if options.replaces:
+        body["replaces"] = options.replaces
     print_one(client.request("POST", "buckets", options.name, "targets", body=body), options)
 
 

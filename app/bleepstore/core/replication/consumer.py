@@ -11,6 +11,7 @@ from bleepstore import runtime
 from bleepstore.core.feed.consumer import Consumer
 from bleepstore.core.lifecycle.rules import versions_of
 from bleepstore.core.replication import progress, scan
+from bleepstore.core.replication.destination import SUBJECT_OF_EVENT
 from bleepstore.core.replication.progress import Counts, Depth, Progress, Scan
 from bleepstore.core.replication.sender import KEYS_AT_ONCE, Sender
 from bleepstore.core.store import Store
@@ -23,7 +24,6 @@ from bleepstore.domain.types import Bucket
 
 SAVE_EVERY_S: Final = 1.0  # also how often a scan advances while events keep coming
 FLUSH_EVERY_S: Final = 0.1  # rarer flushes would be long enough to delay the next events
-_SUBJECTS: Final = {"tags": "tags", "acl": "acl", "retention": "lock", "legal_hold": "lock"}
 
 
 class ReplicationConsumer(Consumer):
@@ -89,7 +89,9 @@ class ReplicationConsumer(Consumer):
                 rule = sender.rules.rule_for(self._id, key)
                 if rule and rule.version_deletes and event.operation != LIFECYCLE and self._is_gone(sender, event):
                     sender.delete(key, event.version_id)
-            elif event.kind in ("publish", "remove") or (event.kind == "update_version" and event.subject in _SUBJECTS):
+            elif event.kind in ("publish", "remove") or (
+                event.kind == "update_version" and event.subject in SUBJECT_OF_EVENT
+            ):
                 _deliver_version(sender, event)
             self._done.add(event.position)
 
@@ -154,7 +156,7 @@ def _deliver_version(sender: Sender, event: Event) -> None:
     if version is None or rule is None:
         return
     if event.kind == "update_version":
-        sender.update(version, rule, _SUBJECTS[event.subject])
+        sender.update(version, rule, SUBJECT_OF_EVENT[event.subject])
     elif sender.copy_of(version) is not None:
         sender.send(version, rule)
     elif not State.of(version).is_replica and (not version.is_delete_marker or event.operation not in ("", LIFECYCLE)):

@@ -12,6 +12,7 @@ from bleepstore.domain.errors import InvalidRequest, ServiceUnavailable
 from bleepstore.domain.types import Version
 
 SUBJECTS: Final = ("tags", "acl", "lock")  # what can change in a stored version
+SUBJECT_OF_EVENT: Final = {"tags": "tags", "acl": "acl", "retention": "lock", "legal_hold": "lock"}
 
 
 class Unavailable(ServiceUnavailable):

@@ -77,7 +77,7 @@ class LocalBucket(Destination):
                 if bucket.versioning is not Versioning.ENABLED:
                     raise Unavailable(f"the bucket {self._name} does not have versioning enabled")
                 return bucket
-        raise Unavailable(f"the bucket {self._name} was deleted; store the replication rules again")
+        raise Unavailable(f"the bucket {self._name} was deleted; store the replication rules again, and resync")
 
     def _find(self, version: Version) -> Version | None:
         """Return the replica. An unrelated version can have the same id if that is "null", but not the same time."""

@@ -56,7 +56,9 @@ def catch_up(sender: Sender, versions: Iterable[Version], depth: Depth) -> None:
         if _is_due(sender, version, depth):
             key = version.key
             due.append(version.version_id)
-            if sender.copy_of(version) is None and version.is_delete_marker:
+            if sender.copy_of(version) is None and _is_inherited(sender, version, depth):
+                sender.mark_pending(version)
+            elif sender.copy_of(version) is None and version.is_delete_marker:
                 unmarked.add(version.version_id)
             elif sender.copy_of(version) is None:
                 has_new_objects = True
@@ -80,4 +82,10 @@ def _is_due(sender: Sender, version: Version, depth: Depth) -> bool:
         return False
     if copy is not None:
         return copy.status == PENDING or depth is not Depth.WAITING
-    return bool(rule.existing_objects) and (depth is Depth.RESYNC or not State.of(version).is_replica)
+    is_existing = bool(rule.existing_objects) and (depth is Depth.RESYNC or not State.of(version).is_replica)
+    return is_existing or _is_inherited(sender, version, depth)
+
+
+def _is_inherited(sender: Sender, version: Version, depth: Depth) -> bool:
+    """A resync also sends what a former destination had, such as a bucket that has been deleted and created again."""
+    return depth is Depth.RESYNC and bool(sender.rules.former_copies(State.of(version)))

@@ -91,7 +91,7 @@ class Sender:
     def copy_of(self, version: Version) -> Copy | None:
         if (version.key, version.version_id) in self._unrecorded:
             return Copy(COMPLETED)
-        return State.of(version).copies.get(self.id)
+        return self.rules.copy_at(self.id, State.of(version))
 
     def flush(self) -> None:
         """Mark the versions that were sent as COMPLETED, all at once so that they share commits."""
@@ -204,11 +204,7 @@ class Sender:
         for _ in attempts_at("the replication status"):
             if now is None:
                 break
-            state = State.of(now)
-            copies = {name: each for name, each in state.copies.items() if name in self.rules.destination_ids}
-            change = ReplicationChange(
-                now.attributes.replication, State(copies | {self.id: copy}, state.is_replica).dump()
-            )
+            change = ReplicationChange(now.attributes.replication, self.rules.with_copy(now, self.id, copy).dump())
             if change.new == change.seen:
                 break
             with suppress(ConditionalRequestConflict, NoSuchBucket, NoSuchKey, NoSuchVersion):

@@ -11,6 +11,7 @@ from bleepstore import runtime
 from bleepstore.core.feed import descriptions, lease, subscriptions
 from bleepstore.core.replication import progress, scan
 from bleepstore.core.replication.config import configuration
+from bleepstore.core.replication.destination import SUBJECT_OF_EVENT
 from bleepstore.core.replication.progress import Depth, Progress, Scan
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import LIFECYCLE
@@ -139,4 +140,4 @@ def _is_sent(event: Event, rules: Configuration, destination_id: str) -> bool:
         return False
     if event.kind == "remove":
         return rule.sends_markers if event.subject == "marker" else bool(rule.version_deletes)
-    return event.kind in ("publish", "update_version")
+    return event.kind == "publish" or (event.kind == "update_version" and event.subject in SUBJECT_OF_EVENT)

@@ -66,6 +66,14 @@ def find(bucket: Bucket, name: str) -> Target:
     raise NoSuchTarget(f"The bucket {bucket.name} has no remote target {shown(name)}.")
 
 
+def succeeding(bucket: Bucket, name: str, new: Target) -> Target:
+    """Return `new` with the id of the target `name`, whose address has changed. Raises: NoSuchTarget, InvalidRequest."""
+    old = find(bucket, name)
+    if old.bucket != new.bucket:
+        raise InvalidRequest(f"The target's remote bucket is {old.bucket}. For another bucket, add a new target.")
+    return new._replace(id=old.id)
+
+
 def register(store: Store, name: str, target: Target, secret_key: str) -> Target:
     """Check that a remote bucket can receive replicas of the bucket `name`, and store it as a target.
 

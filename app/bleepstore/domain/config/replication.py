@@ -112,6 +112,30 @@ class Configuration:
             rule = self.rule_for(destination_id, version.key, None, version.encryption)
         return None if rule and version.is_delete_marker and not rule.sends_markers else rule
 
+    def former_copies(self, state: State) -> dict[str, Copy]:
+        """Return a version's states at the destinations that no rule names any more."""
+        return {name: copy for name, copy in state.copies.items() if name not in self.destination_ids}
+
+    def copy_at(self, destination_id: str, state: State) -> Copy | None:
+        """Return a version's state at a destination. If a former destination never got it, it waits for this one."""
+        copy = state.copies.get(destination_id)
+        if copy is None and any(each.status != COMPLETED for each in self.former_copies(state).values()):
+            return Copy(PENDING)
+        return copy
+
+    def with_copy(self, version: Version, destination_id: str, copy: Copy) -> State:
+        """Return a version's state after a change at one destination.
+
+        Former destinations are forgotten, except that one is kept while a present destination may still succeed it.
+        """
+        state = State.of(version)
+        former = self.former_copies(state)
+        copies = {name: each for name, each in state.copies.items() if name not in former} | {destination_id: copy}
+        if former and any(name not in copies and self.rule_of(name, version, state) for name in self.enabled):
+            kept = min(former, key=lambda name: former[name].status == COMPLETED)
+            copies.setdefault(kept, former[kept])
+        return State(copies, state.is_replica)
+
 
 def rules_of(bucket: Bucket) -> Configuration:
     """Return a bucket's replication configuration, which has no rules if there is none."""
@@ -127,7 +151,7 @@ def is_waiting(bucket: Bucket, version: Version) -> bool:
     """Return whether a destination still lacks a version that the bucket's rules select for it."""
     rules, state = rules_of(bucket), State.of(version)
     for destination_id in rules.enabled:
-        rule, copy = rules.rule_of(destination_id, version, state), state.copies.get(destination_id)
+        rule, copy = rules.rule_of(destination_id, version, state), rules.copy_at(destination_id, state)
         is_existing = not (state.is_replica or version.is_delete_marker)
         if rule and (copy.status != COMPLETED if copy else rule.existing_objects and is_existing):
             return True
