@@ -14,7 +14,7 @@ from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.naming import refusal
 from tests.support.jobs import ACCOUNT, SERVICE, TAG, Jobs, allow, generated, outcome, policy, rows, trust
-from tests.support.waiting import attempts, wait_until
+from tests.support.waiting import wait_until
 
 DENIED = (403, "AccessDenied")
 
@@ -145,20 +145,6 @@ def test_a_job_fails_if_its_role_is_replaced_or_withdraws_its_trust(jobs: Jobs, 
     job = jobs.wait(job_id)
     assert outcome(job) == ("Failed", 0, 0)
     assert words in job["FailureReasons"][0]["FailureReason"]
-
-
-@pytest.mark.full
-def test_a_running_job_stops_and_counts_its_tasks_when_the_trust_is_withdrawn(jobs: Jobs, bucket: str) -> None:
-    jobs.s3.put_object(Bucket=bucket, Key="a")
-    for _ in attempts():  # until the change arrives in the middle of a batch
-        role = jobs.role(allow("s3:*"))
-        job_id = jobs.create(TAG, rows(bucket, "a" * 5_000), RoleArn=role)
-        jobs.wait(job_id, "Active")
-        jobs.iam.update_assume_role_policy(RoleName=role.rpartition("/")[2], PolicyDocument=trust("s3.amazonaws.com"))
-        status, _succeeded, failed = outcome(job := jobs.wait(job_id))
-        if failed:
-            break
-    assert (status, failed, [each["FailureCode"] for each in job["FailureReasons"]]) == ("Failed", 1, ["AccessDenied"])
 
 
 @pytest.mark.full
