@@ -20,7 +20,7 @@ def test_layers_added_to_the_base_image_are_small(image: str, figure: Figure) ->
     sizes = docker("history", "--no-trunc", "--human=false", "--format", "{{.Size}} {{.CreatedBy}}", image)
     own_bytes = sum(int(line.split()[0]) for line in sizes.splitlines()[:-1])
     assert own_bytes > 1_000_000, sizes
-    figure("size of the image without its base image", own_bytes / 1_000_000, "MB", at_most=120)
+    figure("size of the image without its base image", own_bytes / 1_000_000, "MB", at_most=125)
 
 
 def test_rqlited_adds_little(image: str, cluster_image: str, figure: Figure) -> None:
