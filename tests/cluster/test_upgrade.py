@@ -19,7 +19,7 @@ from tests.released.stores import SAFELY
 from tests.support.cluster import Cluster
 from tests.support.components import MISSING, require
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
 PREVIOUS_RELEASE = "8d98f0c2a5a15e04a4f996f8d7a7f3406d5c2bc3"  # the commit of 0.7.0
 WRITES_EACH = 3

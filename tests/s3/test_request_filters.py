@@ -9,13 +9,14 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.counting import samples, scrape
+from tests.s3.endpoint import own_server_only
 from tests.s3.naming import refusal
 from tests.s3.test_report_configurations import put_metrics
 from tests.server.wire import Wire, get
 from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.any_storage
+pytestmark = [pytest.mark.any_storage, own_server_only]  # another store need not serve /metrics
 
 
 def counted(server: RunningServer, family: str, bucket: str) -> dict[str, float]:
