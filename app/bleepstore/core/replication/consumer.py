@@ -30,7 +30,6 @@ class ReplicationConsumer(Consumer):
     """Delivers the events of different keys concurrently, and those of one key in order. `argument` is "BUCKET:ID"."""
 
     batch_max = 500
-    linger_s = 0.01  # replicas that arrive together share a commit at the destination
 
     def __init__(self, store: Store, argument: str) -> None:
         self._store = store
@@ -49,9 +48,11 @@ class ReplicationConsumer(Consumer):
         if self._store.monotonic() - self._saved_s >= SAVE_EVERY_S:
             self.idle()
         if by_key and (sender := self._current_sender()):
-            runtime.gather([partial(self._deliver_key, sender, each) for each in by_key.values()], KEYS_AT_ONCE)
-        if self._store.monotonic() - self._flushed_s >= FLUSH_EVERY_S:
-            self.flush()
+            jobs = [partial(self._deliver_key, sender, each) for each in by_key.values()]
+            if (now_s := self._store.monotonic()) - self._flushed_s >= FLUSH_EVERY_S:
+                jobs.append(partial(sender.flush, busy_keys=by_key))  # commits while the destination works
+                self._flushed_s = now_s
+            runtime.gather(jobs, KEYS_AT_ONCE)
         self._done.clear()
         return len(events)
 

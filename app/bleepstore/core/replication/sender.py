@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections import Counter
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Container
 from contextlib import closing, suppress
 from functools import partial
 from typing import Final
@@ -93,9 +93,12 @@ class Sender:
             return Copy(COMPLETED)
         return self.rules.copy_at(self.id, State.of(version))
 
-    def flush(self) -> None:
-        """Mark the versions that were sent as COMPLETED, all at once so that they share commits."""
-        sent = dict(self._unrecorded)
+    def flush(self, busy_keys: Container[str] = ()) -> None:
+        """Mark the versions that were sent as COMPLETED, all at once so that they share commits.
+
+        Concurrent calls may change the status of `busy_keys`, so those are left for a later flush.
+        """
+        sent = {name: version for name, version in self._unrecorded.items() if version.key not in busy_keys}
         jobs = [partial(self._record, version, Copy(COMPLETED)) for version in sent.values()]
         runtime.gather(jobs, self._store.metadata.writes_at_once)
         for name in sent:
