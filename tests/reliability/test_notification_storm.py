@@ -110,11 +110,15 @@ def histories(server: RunningServer) -> dict[str, list[str]]:
 
 
 def arrivals(broker: Broker) -> list[tuple[str, Change]]:
-    """Wait for the event of LAST_KEY. Return the sequencer and the change of every message, in order of arrival."""
-    for _ in attempts(3 * PATIENCE_S, pause_s=1):
-        bodies = broker.received(TARGET)
-        if any(f'"{LAST_KEY}"'.encode() in body for body in bodies[-1:]):
-            break
+    """Wait for the event of LAST_KEY. Return the sequencer and the change of every message, in order of arrival.
+
+    The backlog grows with the time that the broker takes to restart, so only a standstill ends the wait.
+    """
+    bodies: list[bytes] = []
+    while not any(f'"{LAST_KEY}"'.encode() in body for body in bodies[-1:]):
+        readings = (broker.received(TARGET) for _ in attempts(PATIENCE_S, pause_s=1))
+        bodies = next((each for each in readings if len(each) > len(bodies)), [])
+        assert bodies, "the deliveries have stopped before the last event"
     records = itertools.chain.from_iterable(json.loads(body).get("Records", ()) for body in bodies)
     objects = [(record["eventName"], record["s3"]["object"]) for record in records]
     return [(o["sequencer"], Change(o["key"], o["versionId"], name, o.get("eTag", ""))) for name, o in objects]

@@ -54,10 +54,10 @@ def test_an_outage_shows_as_lag_and_delays_no_other_destination(here: Site, ther
     assert (down["lag_objects"], down["lag_bytes"], down["failed"]) == (3, 15, 0)
     assert down["lag_s"] > 0
     assert status_of(here.s3, source, "a") == "PENDING"
-    metrics = here.admin.ask(
-        "GET", "/admin/metrics", headers={"Authorization": f"Bearer {here.admin.token}", "Accept": "text/plain"}
-    ).body
-    assert f'bleepstore_replication_lag_bytes{{bucket="{source}",destination="{down["id"]}"}} 15.0' in metrics
+    headers = {"Authorization": f"Bearer {here.admin.token}", "Accept": "text/plain"}
+    series = f'bleepstore_replication_lag_bytes{{bucket="{source}",destination="{down["id"]}"}} 15.0'
+    # The other worker reports these metrics only once it has noticed that the feed is on.
+    assert eventually(lambda: series in here.admin.ask("GET", "/admin/metrics", headers=headers).body)
     proxy.come_back()
     here.settle(source)
     assert status_of(here.s3, source, "a") == "COMPLETED"
