@@ -24,6 +24,7 @@ from bleepstore.domain.types import Bucket
 
 SAVE_EVERY_S: Final = 1.0  # also how often a scan advances while events keep coming
 FLUSH_EVERY_S: Final = 0.1  # rarer flushes would be long enough to delay the next events
+UNRELATED_LINGER_S: Final = 0.01  # after events of other buckets, which every destination's consumer must read
 
 
 class ReplicationConsumer(Consumer):
@@ -54,6 +55,7 @@ class ReplicationConsumer(Consumer):
                 self._flushed_s = now_s
             runtime.gather(jobs, KEYS_AT_ONCE)
         self._done.clear()
+        self.linger_s = 0.0 if by_key else UNRELATED_LINGER_S
         return len(events)
 
     def flush(self) -> None:
