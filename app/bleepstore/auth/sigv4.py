@@ -12,7 +12,7 @@ import hmac
 import math
 import secrets
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import lru_cache
 
 from bleepstore.auth import payload_mode
@@ -27,7 +27,7 @@ from bleepstore.auth.canonical import (
     string_to_sign,
 )
 from bleepstore.auth.chunked import ChunkSigner
-from bleepstore.auth.credentials import Credential, read_timestamp
+from bleepstore.auth.credentials import Credential, read_timestamp, write_timestamp
 from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature, SignatureTemplate
 from bleepstore.auth.payload_mode import PayloadHashMissing, read_mode
 from bleepstore.auth.presigned_parser import (
@@ -388,15 +388,11 @@ class Authenticator:
         is_signed = _is_signature(key, text, claim)
         if watch is not None:
             watch.passed("compare")
-        for host in () if is_signed else self._signing_hosts:
-            # A proxy may have changed the Host header. Everything else must match the request as received.
-            _, other = _signed_texts(method, path, {**headers, "host": host}, claim)
+        for variant in () if is_signed else _variants(headers, claim, self._signing_hosts):
+            _, other = _signed_texts(method, path, *variant)
             is_signed = is_signed or _is_signature(key, other, claim)
         if is_signed and credential is not None:
             return credential, key
-        if claim.other_query and not is_signed:
-            other_claim = claim._replace(query=claim.other_query, other_query="")
-            return self._verify(method, raw_path, headers, other_claim, None, token)
         mismatch, unknown = _mismatch(claim, request, text), InvalidAccessKeyId(AWSAccessKeyId=scope.access_key)
         raise unknown if credential is None else mismatch
 
@@ -410,6 +406,23 @@ class Authenticator:
     def _credential(self, access_key: str, token: str | None) -> Credential | None:
         """Look up an access key, or return None if it is unknown. Raises: InvalidToken, ExpiredToken."""
         return self._find_credential(access_key) if token is None else self._find_session(access_key, token)
+
+
+def _variants(
+    headers: Mapping[str, str], claim: Claim, hosts: Sequence[str]
+) -> Iterator[tuple[Mapping[str, str], Claim]]:
+    """Yield the forms, other than the one received, in which a client may have signed a request."""
+    forms = [(headers, claim)]
+    if claim.other_query:
+        forms.append((headers, claim._replace(query=claim.other_query)))
+    if claim.payload_hash == payload_mode.UNSIGNED_TRAILER and headers.get("x-amz-date") == claim.timestamp:
+        # mc reads the clock again after it has signed such a request, and sends the later time
+        # (github.com/minio/minio-go/pull/2096).
+        earlier = write_timestamp(header_time(headers)[1] - 1)
+        forms.append(({**headers, "x-amz-date": earlier}, claim._replace(timestamp=earlier)))
+    yield from forms[1:]
+    for host in hosts:  # a proxy may have changed the Host header
+        yield from (({**fields, "host": host}, claimed) for fields, claimed in forms)
 
 
 def _signed_texts(method: str, path: str, headers: Mapping[str, str], claim: Claim) -> tuple[bytes, bytes]:

@@ -13,6 +13,9 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from hypothesis import given, strategies as st
 
+from bleepstore.auth.credentials import write_timestamp
+from bleepstore.auth.parsed_signature import Authenticated
+from bleepstore.auth.payload_mode import UNSIGNED_PAYLOAD, UNSIGNED_TRAILER
 from bleepstore.auth.signing import presign
 from bleepstore.domain.errors import SignatureDoesNotMatch
 from tests.unit.auth.examples import CREDENTIAL, NOW_S, OWNER, REGION, authenticate
@@ -123,3 +126,21 @@ def test_own_presigned_url_is_valid_only_for_its_method_and_key(key: str, query:
         authenticate("PUT", target_of(url), host)
     with pytest.raises(SignatureDoesNotMatch):
         authenticate("GET", target_of(url).replace("/bucket/", "/bucket/x", 1), host)
+
+
+def put_with_another_date(payload_hash: str, later_s: int) -> Authenticated:
+    """Sign a PUT, and send it with an x-amz-date that is `later_s` after the signed one."""
+    with patch.object(S3SigV4Auth, "payload", return_value=payload_hash):
+        target, received = sign("PUT", url_of("key", []), {})
+    headers = dict(received) | {"x-amz-date": write_timestamp(int(NOW_S) + later_s)}
+    return authenticate("PUT", target, list(headers.items()))
+
+
+def test_an_upload_with_a_trailer_may_be_dated_a_second_after_its_signature_as_by_mc() -> None:
+    assert put_with_another_date(UNSIGNED_TRAILER, 1).principal is OWNER
+
+
+@pytest.mark.parametrize(("payload_hash", "later_s"), [(UNSIGNED_TRAILER, 2), (UNSIGNED_PAYLOAD, 1)])
+def test_no_other_request_may_differ_from_its_signed_date(payload_hash: str, later_s: int) -> None:
+    with pytest.raises(SignatureDoesNotMatch):
+        put_with_another_date(payload_hash, later_s)
