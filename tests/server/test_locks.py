@@ -19,6 +19,7 @@ from bleepstore.server.locks import WAIT_MS, DataLock, DataLocked, lock_holders
 from tests import ROOT
 from tests.conftest import StartServer
 from tests.server.conftest import UNTIMED, Timed
+from tests.support import engines
 from tests.support.servers import RunningServer, ServerDied
 from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, takes_at_least, wait_until
 
@@ -136,6 +137,17 @@ def lock_of(server: RunningServer) -> Path:
 
 def test_second_server_on_the_same_data_fails_and_reports_the_lock_holder(start_server: StartServer) -> None:
     start_twice(start_server)
+
+
+@pytest.mark.full
+def test_second_server_over_a_database_is_told_which_directory_it_may_share(
+    start_server: StartServer, tmp_path: Path
+) -> None:
+    with engines.running("redis", tmp_path) as environ:
+        first = start_server(environ=dict(environ))
+        with pytest.raises(ServerDied, match=r"is in use: .* may share storage\.local\.root_dir, but not"):
+            start_server(environ=dict(environ), data_dir=first.data_dir)
+        first.kill9()
 
 
 def start_twice(start_server: StartServer, timed: Timed = UNTIMED) -> None:

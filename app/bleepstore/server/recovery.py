@@ -30,6 +30,10 @@ if TYPE_CHECKING:
     from bleepstore.core.store import Store
 
 EXIT_REFUSED = 1
+SHARED_OBJECTS_ADVICE = (
+    ". Servers may share storage.local.root_dir, but not the directory above it: mount the shared file system at "
+    "root_dir itself"
+)
 SERVER_WAIT_S = 60.0
 SERVER_POLL_S = 0.5
 
@@ -190,7 +194,11 @@ def recover(config: Config, server_id: str, master_pid: int) -> int:
     except (PlaceUnavailable, MetadataUnavailable) as error:
         _print(f"cannot start: {error.advice}")
         return EXIT_REFUSED
-    except (DataLocked, ConfigError, S3Error, OSError) as error:
+    except DataLocked as error:
+        is_above_objects = config.storage.backend == "local" and not config.metadata.path
+        _print(f"cannot start: {error}{SHARED_OBJECTS_ADVICE if is_above_objects else ''}")
+        return EXIT_REFUSED
+    except (ConfigError, S3Error, OSError) as error:
         _print(f"cannot start: {with_path(str(error), error)}")
         return EXIT_REFUSED
     return 0
