@@ -53,7 +53,7 @@ class Setup:
 
 class Feature(Protocol):
     def __call__(self, name: str, directory: Path, flags: Sequence[str]) -> AbstractContextManager[Setup]:
-        """Start the server `name` ("bleepstore" or "minio") and its receiver. Only BleepStore takes the `flags`."""
+        """Start the server `name` and its receiver. Only BleepStore takes the `flags`."""
 
 
 @dataclass(frozen=True)

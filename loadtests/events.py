@@ -26,6 +26,7 @@ from loadtests.stage import StageFailed
 from tests.support.servers import ServerDied, boto_client
 
 MINIO = "minio"
+MINIO_QUEUED = "minio-queue"  # MinIO with a queue on disk, without which a restart loses its waiting events
 WEBHOOK_ARN = "arn:minio:sqs::bench:webhook"
 WARM_UP_S = 0.3
 
@@ -62,6 +63,8 @@ def webhook(name: str, directory: Path, flags: Sequence[str], batch_max: int = 1
         if name == OURS:
             target = {"name": "bench", "type": "webhook", "url": receiver.url, "batch_max": batch_max}
             environ = {"BLEEPSTORE_NOTIFICATIONS_TARGETS": json.dumps([target])}
+        elif name == MINIO_QUEUED:
+            environ["MINIO_NOTIFY_WEBHOOK_QUEUE_DIR_bench"] = f"{directory.resolve()}-events"
         with start(name, directory, flags, environ) as server:
             create_bucket(server)
             announce(server, "s3:ObjectCreated:*")
@@ -87,9 +90,12 @@ def main(
 ) -> int:
     """Run the benchmark. `prepare` creates the bucket of the server that does not use the feature."""
     options = _parse(arguments)
+    names = [OURS]
+    if peers.find(MINIO) and not options.alone:
+        names += [MINIO] if feature else [MINIO, MINIO_QUEUED]
     interrupts.end_in_order()
     try:
-        rounds = _measure(feature or partial(webhook, batch_max=options.batch_max), prepare, options)
+        rounds = _measure(names, feature or partial(webhook, batch_max=options.batch_max), prepare, options)
     except (PeerFailed, ServerDied, StageFailed, OSError) as error:
         print(error, file=sys.stderr)
         return 2
@@ -98,9 +104,8 @@ def main(
 
 
 def _measure(
-    feature: Feature, prepare: Callable[[Server], None], options: argparse.Namespace
+    names: Sequence[str], feature: Feature, prepare: Callable[[Server], None], options: argparse.Namespace
 ) -> dict[str, list[Round]]:
-    names = [OURS, MINIO] if peers.find(MINIO) and not options.alone else [OURS]
     options.data_dir.mkdir(parents=True, exist_ok=True)
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="events-", dir=options.data_dir)))
@@ -133,9 +138,9 @@ def _table(rounds: Mapping[str, Sequence[Round]]) -> str:
     lines.append(row("Lost", [str(sum(each.lost for each in taken)) for taken in rounds.values()]))
     extra = median(OURS, "held_cpu_us") / median(OURS, "plain_cpu_us") - 1
     lines += ["", f"The request itself takes {extra:+.0%} CPU time."]
-    if MINIO in rounds:
-        live, delivered = (median(OURS, each) / median(MINIO, each) for each in ("live_per_s", "live_delivered_per_s"))
-        lines.append(f"The PUT rate is {live:.1f} times MinIO's, and {delivered:.1f} times until the last arrival.")
+    for peer in (name for name in rounds if name != OURS):
+        live, delivered = (median(OURS, each) / median(peer, each) for each in ("live_per_s", "live_delivered_per_s"))
+        lines.append(f"The PUT rate is {live:.1f} times {peer}'s, and {delivered:.1f} times until the last arrival.")
     return "\n".join(lines)
 
 
