@@ -11,8 +11,8 @@ from bleepstore.domain.config.replication import Rule
 from bleepstore.domain.errors import InvalidRequest, ServiceUnavailable
 from bleepstore.domain.types import Version
 
-SUBJECTS: Final = ("tags", "acl", "lock")  # what can change in a stored version
 SUBJECT_OF_EVENT: Final = {"tags": "tags", "acl": "acl", "retention": "lock", "legal_hold": "lock"}
+SUBJECTS: Final = tuple(dict.fromkeys(SUBJECT_OF_EVENT.values()))  # what can change in a stored version
 
 
 class Unavailable(ServiceUnavailable):

@@ -56,11 +56,13 @@ def catch_up(sender: Sender, versions: Iterable[Version], depth: Depth) -> None:
         if _is_due(sender, version, depth):
             key = version.key
             due.append(version.version_id)
-            if sender.copy_of(version) is None and _is_inherited(sender, version, depth):
+            if sender.copy_of(version) is not None:
+                continue
+            if _is_inherited(sender, version, depth):
                 sender.mark_pending(version)
-            elif sender.copy_of(version) is None and version.is_delete_marker:
+            elif version.is_delete_marker:
                 unmarked.add(version.version_id)
-            elif sender.copy_of(version) is None:
+            else:
                 has_new_objects = True
     # A marker without a state is either older than the rule or a lifecycle rule's. It is sent only with the existing
     # objects of its key. It gets its state first, because after an interruption those objects may no longer be new.

@@ -174,7 +174,7 @@ class UpdateRequest(Request):
 
     def __init__(self, bucket: str, key: str, version_id: str | None, change: VersionChange, op_id: str) -> None:
         mutation = objects.UPDATE_REPLICATION if change.is_bookkeeping else objects.UPDATE_VERSION
-        super().__init__(mutation, values.of_change(bucket, key, version_id, change), op_id)
+        super().__init__(mutation, None, op_id)
         self._bucket = bucket
         self._key = key
         self._version_id = version_id
@@ -186,6 +186,12 @@ class UpdateRequest(Request):
         if not is_simple or change.replication is None or self._version_id is None:
             return None
         return writer.set_replication(self._bucket, self._key, self._version_id, change.replication)
+
+    def counter(self) -> int:
+        return counter_of_key(self._bucket, self._key)
+
+    def _named(self) -> values.Named:
+        return values.of_change(self._bucket, self._key, self._version_id, self._change)
 
 
 def execute(connection: apsw.Connection, request: Request, is_logging: bool, now_ms: int) -> Outcome | Exception:
