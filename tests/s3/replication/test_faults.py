@@ -76,7 +76,10 @@ def test_a_target_keeps_its_backlog_when_it_moves_to_another_address(
     arn = here.status(source)[0]["arn"]
     assert here.ask_for_target(source, there, replica, replaces="unknown").status == 404
     assert here.ask_for_target(source, there, versioned(there.s3), replaces=arn).status == 400
-    assert here.add_target(source, there, replica, replaces=arn) == arn
+    twin = here.add_target(source, there, replica)
+    assert "already has this address" in str(here.ask_for_target(source, there, replica, replaces=arn).body)
+    assert here.admin.ask("DELETE", f"/admin/buckets/{source}/targets/{twin}").status == 204
+    assert here.add_target(source, there, replica, replaces=f"arn:aws:s3:::{replica}") == arn
     here.settle(source)
     assert contents(there.s3, replica) == contents(here.s3, source)
 

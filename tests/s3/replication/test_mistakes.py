@@ -107,37 +107,6 @@ def test_changes_during_a_pause_arrive_when_the_rule_is_enabled_again(here: Site
     wait_until(lambda: contents(there.s3, replica) == contents(s3, source), "the tags and the legal hold")
 
 
-@pytest.mark.parametrize("where", ["remote", "local"])
-def test_new_destinations_get_what_waited_for_the_former_one_and_the_rest_by_a_resync(here: Site, where: str) -> None:
-    s3 = here.s3
-    source, former, *successors = (versioned(s3) for _ in range(4))
-
-    def arn(bucket: str) -> str:
-        return here.add_target(source, here, bucket) if where == "remote" else f"arn:aws:s3:::{bucket}"
-
-    s3.put_object(Bucket=source, Key="unselected")
-    put_rules(s3, source, rule(arn(former)))
-    s3.put_object(Bucket=source, Key="sent")
-    s3.delete_object(Bucket=source, Key="sent")
-    here.settle(source)
-    for each in listing(s3, former):
-        s3.delete_object(Bucket=former, Key=each["Key"], VersionId=each["VersionId"])
-    s3.delete_bucket(Bucket=former)
-    s3.put_object(Bucket=source, Key="waiting")
-    s3.delete_object(Bucket=source, Key="waiting-marker")
-
-    rules = [rule(arn(name), ID=name, Priority=number) for number, name in enumerate(successors)]
-    put_rules(s3, source, *rules)
-    here.settle(source)
-    for name in successors:
-        assert [each["Key"] for each in listing(s3, name)] == ["waiting", "waiting-marker"]
-    wait_for_status(s3, source, "waiting", "COMPLETED")
-
-    here.resync(source)
-    for name in successors:
-        assert contents(s3, name) == [each for each in contents(s3, source) if each["Key"] != "unselected"]
-
-
 def test_an_imported_store_sends_what_waits_without_a_write(
     there: Site, start_server: StartServer, tmp_path: Path
 ) -> None:

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from loadtests import peers
+from tests.s3 import raw
 from tests.support.components import require
 from tests.support.fault_proxy import Exchange, Fault, FaultProxy
 from tests.support.replication import CUSTOMER, ON, Site, contents, listing, put_rules, rule, status_of, versioned
@@ -107,3 +108,26 @@ def test_a_copy_that_a_service_did_not_encrypt_is_deleted(here: Site, moto: str)
         here.settle(source)
         assert status_of(here.s3, source, "k") == "FAILED"
         assert listing(remote, replica) == []
+
+
+def test_returning_to_a_service_stores_nothing_twice(here: Site, service: Service) -> None:
+    s3, (remote, source, replica, arn) = here.s3, register(here, service)
+    s3.put_object(Bucket=source, Key="k")
+    for destination in (arn, f"arn:aws:s3:::{versioned(s3, locks=True)}", arn):
+        put_rules(s3, source, rule(destination, ExistingObjectReplication=ON))
+        here.resync(source)
+    assert len(listing(remote, replica)) == 1
+
+
+def test_a_target_cannot_move_to_a_service_that_its_rule_cannot_use(here: Site, there: Site, service: Service) -> None:
+    source, replica = versioned(here.s3), versioned(boto_client(*service))
+    there.s3.create_bucket(Bucket=replica, ObjectLockEnabledForBucket=True)
+    arn = here.add_target(source, there, replica)
+    enabled = "<Status>Enabled</Status>"
+    document = (
+        f"<ReplicationConfiguration><Rule>{enabled}<Prefix/><DeleteReplication>{enabled}</DeleteReplication>"
+        f"<Destination><Bucket>{arn}</Bucket></Destination></Rule></ReplicationConfiguration>"
+    )
+    assert raw.request(here.server, "PUT", f"/{source}?replication", body=document.encode()).status == 200
+    refused = here.ask_for_target(source, there, replica, replaces=arn, **service._asdict())
+    assert "DeleteReplication needs" in str(refused.body)

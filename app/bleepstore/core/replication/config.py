@@ -80,18 +80,9 @@ def _subscribe(store: Store, names: set[str]) -> None:
 def _resolved(store: Store, source: Bucket, rule: Rule, permit: Callable[[Bucket, Rule], None]) -> Rule:
     """Return the rule with the id of its destination. A remote target takes precedence over a local bucket."""
     arn = rule.destination.arn
-    named = [
-        each for each in targets.of_bucket(source).values() if arn in (each.arn, S3_ARN + each.bucket, S3_ARN + each.id)
-    ]
-    if len(named) > 1:
-        raise InvalidRequest(f"Several remote targets match {arn}. Name one as {S3_ARN}ID, with the target's id.")
-    if named and rule.version_deletes and not named[0].keeps_ids:
-        raise InvalidRequest(
-            "DeleteReplication needs a destination that keeps version ids, which only BleepStore does. With mc, use "
-            "--replicate delete-marker,existing-objects."
-        )
-    if named:
-        return replace(rule, destination=replace(rule.destination, id=named[0].id))
+    if target := targets.named(source, arn):
+        targets.check_rule(target, rule)
+        return replace(rule, destination=replace(rule.destination, id=target.id))
     local = _local_bucket(store, arn)
     permit(local, rule)
     if local.id == source.id:

@@ -126,10 +126,12 @@ class ReplicationConsumer(Consumer):
     def _new_sender(self, bucket: Bucket) -> Sender:
         """New rules may select more versions, and versions may have been left waiting, so they start a scan.
 
+        That includes the rules of other destinations, whose backlog this one may inherit.
+
         While no rule was enabled, changes of tags, ACLs and locks were passed over. Only a comparison finds them.
         """
         sender, stored = Sender(self._store, bucket, self._id), progress.read(self._store.metadata, bucket, self._id)
-        digest = _digest(sender.rules.enabled.get(self._id))
+        digest = _digest(list(sender.rules.rules) if self._id in sender.rules.enabled else None)
         if digest == (stored.rules or _digest(None)):
             self._scan = stored.unfinished_scan
         else:

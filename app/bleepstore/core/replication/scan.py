@@ -90,4 +90,4 @@ def _is_due(sender: Sender, version: Version, depth: Depth) -> bool:
 
 def _is_inherited(sender: Sender, version: Version, depth: Depth) -> bool:
     """A resync also sends what a former destination had, such as a bucket that has been deleted and created again."""
-    return depth is Depth.RESYNC and bool(sender.rules.former_copies(State.of(version)))
+    return depth is Depth.RESYNC and bool(sender.rules.former_copies(version, State.of(version)))

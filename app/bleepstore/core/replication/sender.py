@@ -91,7 +91,7 @@ class Sender:
     def copy_of(self, version: Version) -> Copy | None:
         if (version.key, version.version_id) in self._unrecorded:
             return Copy(COMPLETED)
-        return self.rules.copy_at(self.id, State.of(version))
+        return self.rules.copy_at(self.id, version, State.of(version))
 
     def flush(self, busy_keys: Container[str] = ()) -> None:
         """Mark the versions that were sent as COMPLETED, all at once so that they share commits.

@@ -54,10 +54,10 @@ def of_bucket(store: Store, bucket: Bucket) -> list[Status]:
         name = consumer_name(bucket.name, destination_id)
         after = positions.consumers.get(name, positions.head)
         lag = _lag(store, bucket.name, rules, destination_id, after, positions.head)
-        stored = progress.read(store.metadata, bucket, destination_id)
-        found.append(
-            Status(bucket.name, destination_id, rule.destination.arn, lag, lease.last_error(store, name), stored)
-        )
+        stored, outage = progress.read(store.metadata, bucket, destination_id), lease.last_error(store, name)
+        if outage and (stuck := stored.unfinished_scan):  # the feed does not show what a scan has to send
+            lag = lag._replace(seconds=max(lag.seconds, (store.now_ms() - stuck.started_ms) / 1_000))
+        found.append(Status(bucket.name, destination_id, rule.destination.arn, lag, outage, stored))
     return found
 
 

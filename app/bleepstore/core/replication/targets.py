@@ -19,7 +19,7 @@ from bleepstore.core.replication.remote import PROBE_KEY, probe
 from bleepstore.core.store import Store
 from bleepstore.domain import object_lock
 from bleepstore.domain.config import replication
-from bleepstore.domain.config.replication import DESTINATIONS_MAX, MINIO_ARN, TARGETS_DOCUMENT
+from bleepstore.domain.config.replication import DESTINATIONS_MAX, MINIO_ARN, S3_ARN, TARGETS_DOCUMENT, Rule
 from bleepstore.domain.errors import ConditionalRequestConflict, InvalidRequest, NoSuchUpload, S3Error
 from bleepstore.domain.names import broken_bucket_rule, new_op_id, shown
 from bleepstore.domain.types import Bucket
@@ -58,12 +58,28 @@ def of_bucket(bucket: Bucket) -> dict[str, Target]:
     return {each["id"]: Target(**each) for each in json.loads(bucket.documents.get(TARGETS_DOCUMENT, "[]"))}
 
 
+def named(bucket: Bucket, arn: str) -> Target | None:
+    """Return the target that an ARN of either form names. Raises: InvalidRequest if it names several."""
+    found = [each for each in of_bucket(bucket).values() if arn in (each.arn, S3_ARN + each.bucket, S3_ARN + each.id)]
+    if len(found) > 1:
+        raise InvalidRequest(f"Several remote targets match {arn}. Name one as {S3_ARN}ID, with the target's id.")
+    return found[0] if found else None
+
+
 def find(bucket: Bucket, name: str) -> Target:
-    """Return the target that has `name` as its id or ARN. Raises: NoSuchTarget."""
-    for target in of_bucket(bucket).values():
-        if name in (target.id, target.arn):
-            return target
+    """Return the target that has `name` as its id or ARN. Raises: NoSuchTarget, InvalidRequest."""
+    if target := of_bucket(bucket).get(name) or named(bucket, name):
+        return target
     raise NoSuchTarget(f"The bucket {bucket.name} has no remote target {shown(name)}.")
+
+
+def check_rule(target: Target, rule: Rule) -> None:
+    """Check that a target can do what a rule asks. Raises: InvalidRequest."""
+    if rule.version_deletes and not target.keeps_ids:
+        raise InvalidRequest(
+            "DeleteReplication needs a destination that keeps version ids, which only BleepStore does. With mc, use "
+            "--replicate delete-marker,existing-objects."
+        )
 
 
 def succeeding(bucket: Bucket, name: str, new: Target) -> Target:
@@ -83,8 +99,14 @@ def register(store: Store, name: str, target: Target, secret_key: str) -> Target
     bucket = store.metadata.bucket(name)
     target = _probed(store, bucket, _valid(target, secret_key), secret_key)
     target = target._replace(sealed=store.identities().key.seal(secret_key, _purpose(target)))
-    known = {(each.endpoint, each.bucket): each.id for each in of_bucket(bucket).values()}
-    target = target._replace(id=target.id or known.get((target.endpoint, target.bucket)) or secrets.token_hex(4))
+    address = target.endpoint, target.bucket
+    known = [each.id for each in of_bucket(bucket).values() if (each.endpoint, each.bucket) == address]
+    if not target.id:
+        target = target._replace(id=known[0] if known else secrets.token_hex(4))
+    elif known and target.id not in known:
+        raise InvalidRequest(f"The target {known[0]} already has this address. Remove it first.")
+    for rule in replication.rules_of(bucket).enabled.get(target.id, ()):
+        check_rule(target, rule)
     _edit(store, name, lambda bucket: of_bucket(bucket) | {target.id: target})
     return target
 

@@ -88,10 +88,6 @@ class Configuration:
                 found.setdefault(rule.destination.id, []).append(rule)
         return found
 
-    @cached_property
-    def destination_ids(self) -> frozenset[str]:
-        return frozenset(rule.destination.id for rule in self.rules)
-
     def rule_for(
         self, destination_id: str, key: str, tags: Tags | None = (), encryption: Encryption | None = None
     ) -> Rule | None:
@@ -112,29 +108,31 @@ class Configuration:
             rule = self.rule_for(destination_id, version.key, None, version.encryption)
         return None if rule and version.is_delete_marker and not rule.sends_markers else rule
 
-    def former_copies(self, state: State) -> dict[str, Copy]:
-        """Return a version's states at the destinations that no rule names any more."""
-        return {name: copy for name, copy in state.copies.items() if name not in self.destination_ids}
+    def former_copies(self, version: Version, state: State) -> dict[str, Copy]:
+        """Return a version's states at the destinations for which no enabled rule selects it any more."""
+        return {name: copy for name, copy in state.copies.items() if not self.rule_of(name, version, state)}
 
-    def copy_at(self, destination_id: str, state: State) -> Copy | None:
+    def copy_at(self, destination_id: str, version: Version, state: State) -> Copy | None:
         """Return a version's state at a destination. If a former destination never got it, it waits for this one."""
         copy = state.copies.get(destination_id)
-        if copy is None and any(each.status != COMPLETED for each in self.former_copies(state).values()):
+        if copy is None and any(each.status != COMPLETED for each in self.former_copies(version, state).values()):
             return Copy(PENDING)
         return copy
 
     def with_copy(self, version: Version, destination_id: str, copy: Copy) -> State:
-        """Return a version's state after a change at one destination.
-
-        Former destinations are forgotten, except that one is kept while a present destination may still succeed it.
-        """
+        """Return a version's state after a change at one destination, without the states that are of no more use."""
         state = State.of(version)
-        former = self.former_copies(state)
-        copies = {name: each for name, each in state.copies.items() if name not in former} | {destination_id: copy}
-        if former and any(name not in copies and self.rule_of(name, version, state) for name in self.enabled):
-            kept = min(former, key=lambda name: former[name].status == COMPLETED)
-            copies.setdefault(kept, former[kept])
-        return State(copies, state.is_replica)
+        state = State({**state.copies, destination_id: copy}, state.is_replica)
+        if len(state.copies) == 1 or not (former := self.former_copies(version, state)):
+            return state
+        # A disabled rule may be enabled again.
+        kept = {rule.destination.id for rule in self.rules if version.key.startswith(rule.prefix or "")}
+        if any(name not in state.copies and self.rule_of(name, version, state) for name in self.enabled):
+            kept.add(min(former, key=lambda name: former[name].status == COMPLETED))  # a successor has yet to see it
+        if len(state.copies) <= DESTINATIONS_MAX:
+            # If the rules return to a service that chose its own version ids, only these prevent duplicates.
+            kept.update(name for name, each in former.items() if each.status == COMPLETED and each.version_id)
+        return State({name: each for name, each in state.copies.items() if name in kept}, state.is_replica)
 
 
 def rules_of(bucket: Bucket) -> Configuration:
@@ -148,13 +146,16 @@ def consumer_name(bucket: str, destination_id: str) -> str:
 
 
 def is_waiting(bucket: Bucket, version: Version) -> bool:
-    """Return whether a destination still lacks a version that the bucket's rules select for it."""
+    """Return whether a destination still lacks a version that the bucket's rules select, or may be meant to select."""
     rules, state = rules_of(bucket), State.of(version)
+    is_original = not (state.is_replica or version.is_delete_marker)
     for destination_id in rules.enabled:
-        rule, copy = rules.rule_of(destination_id, version, state), rules.copy_at(destination_id, state)
-        is_existing = not (state.is_replica or version.is_delete_marker)
-        if rule and (copy.status != COMPLETED if copy else rule.existing_objects and is_existing):
+        rule, copy = rules.rule_of(destination_id, version, state), rules.copy_at(destination_id, version, state)
+        if rule and (copy.status != COMPLETED if copy else rule.existing_objects and is_original):
             return True
+    # If its tags have changed, a successor's filter no longer matches. Sending it anyway could disclose it, so it stays.
+    if is_original and state.copies and all(each.status != COMPLETED for each in state.copies.values()):
+        return any(rules.rule_for(each, version.key, None, version.encryption) for each in rules.enabled)
     return False
 
 
