@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import Any
 from urllib.parse import unquote_plus
 
-from tests.support.waiting import wait_until
+from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
 Row = dict[str, str]
 
@@ -56,7 +56,9 @@ def read(s3: Any, bucket: str, key: str) -> bytes:
 
 def wait_for_manifest(s3: Any, bucket: str, prefix: str = "") -> Any:
     """Wait until an inventory under the prefix is complete, and return the newest manifest."""
-    found = wait_until(lambda: [key for key in keys_in(s3, bucket, prefix) if key.endswith(".checksum")], "a manifest")
+    found = wait_until(
+        lambda: [key for key in keys_in(s3, bucket, prefix) if key.endswith(".checksum")], "a manifest", LONG_PATIENCE_S
+    )
     return json.loads(read(s3, bucket, f"{found[-1].removesuffix('checksum')}json"))
 
 

@@ -344,6 +344,7 @@ def test_a_bucket_without_versioning_or_object_lock_says_what_it_lacks(crowd: Cr
 
 
 @pytest.mark.full
+@pytest.mark.any_storage
 def test_the_feed_marks_replicas_and_a_repeat_leaves_no_event_and_no_blob(start_server: StartServer) -> None:
     server = start_server("--metadata.engine", "sqlite", "--storage.backend", "local")
     s3 = server.client()

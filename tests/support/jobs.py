@@ -13,7 +13,7 @@ from urllib.parse import quote
 from botocore.config import Config
 
 from tests.support.servers import RunningServer, _boto_session, _making_clients
-from tests.support.waiting import wait_until
+from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
 ACCOUNT = "000000000000"
 SERVICE = "batchoperations.s3.amazonaws.com"
@@ -102,7 +102,9 @@ class Jobs:
     def wait(self, job_id: str, *statuses: str) -> Any:
         """Return the job's description once it has ended or has one of the statuses."""
         return wait_until(
-            lambda: job if (job := self.describe(job_id))["Status"] in (*statuses, *ENDED) else None, "the job", 120
+            lambda: job if (job := self.describe(job_id))["Status"] in (*statuses, *ENDED) else None,
+            "the job",
+            LONG_PATIENCE_S,
         )
 
     def ask(self, job_id: str, status: str, **more: str) -> Any:

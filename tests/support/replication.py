@@ -11,7 +11,7 @@ from typing import Any
 from tests.admin.api import Admin
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
-from tests.support.waiting import wait_until
+from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
 TOKEN = "token-of-the-operator-0123456789"
 CUSTOMER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}  # for keys that end in "customer"
@@ -75,7 +75,7 @@ class Site:
                 not each["lag_objects"] and each["scan"] and each["scan"]["ended"] for each in self.status(bucket)
             )
 
-        wait_until(is_settled, f"the replication of {bucket}")
+        wait_until(is_settled, f"the replication of {bucket}", LONG_PATIENCE_S)
 
     def resync(self, bucket: str) -> dict[str, Any]:
         """Run a resync to its end, and return the first destination's scan."""

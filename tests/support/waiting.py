@@ -10,15 +10,18 @@ from typing import TypeVar
 # The timeout for something that takes a moment on an idle machine. It only ends a hanging test, and does not test
 # speed.
 PATIENCE_S = 60.0
+LONG_PATIENCE_S = 240.0  # the same for hundreds of commits in a row, or for a killed worker's lease to expire
 NEVER_S = 3_600  # a timeout that must not fire during a test
 POLL_S = 0.02
+POLL_MAX_S = 0.5
+POLL_BACKOFF = 0.04  # of the time waited so far; rapid polling would take the CPU from the work that is awaited
 
 T = TypeVar("T")
 
 
 def wait_until(condition: Callable[[], T | None], what: str, timeout_s: float = PATIENCE_S) -> T:
     """Return the first true value of `condition`. `what` completes the failure message "gave up waiting for …"."""
-    for _ in attempts(timeout_s):
+    for _ in attempts(timeout_s, backoff=POLL_BACKOFF):
         if found := condition():
             return found
     raise AssertionError(f"gave up waiting for {what}")
@@ -26,18 +29,18 @@ def wait_until(condition: Callable[[], T | None], what: str, timeout_s: float = 
 
 def eventually(condition: Callable[[], object], timeout_s: float = PATIENCE_S) -> bool:
     """Return whether the condition becomes true within the timeout. Use it in an `assert`."""
-    return any(condition() for _ in attempts(timeout_s))
+    return any(condition() for _ in attempts(timeout_s, backoff=POLL_BACKOFF))
 
 
-def attempts(timeout_s: float = PATIENCE_S, pause_s: float = POLL_S) -> Iterator[None]:
+def attempts(timeout_s: float = PATIENCE_S, pause_s: float = POLL_S, backoff: float = 0.0) -> Iterator[None]:
     """Pace a polling loop. The last attempt starts after the deadline, so a stalled test still checks once more."""
-    until_s = time.monotonic() + timeout_s
+    began_s = time.monotonic()
     while True:
-        is_late = time.monotonic() > until_s
+        waited_s = time.monotonic() - began_s
         yield
-        if is_late:
+        if waited_s > timeout_s:
             return
-        time.sleep(pause_s)
+        time.sleep(max(pause_s, min(waited_s * backoff, POLL_MAX_S)))
 
 
 def let_pass(seconds: float) -> None:

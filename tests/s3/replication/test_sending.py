@@ -208,6 +208,7 @@ def test_a_local_replica_gets_the_default_encryption_of_its_bucket(here: Site) -
 
 
 @full
+@pytest.mark.timeout(900)
 def test_a_resync_repairs_the_replica_and_refills_the_source(here: Site, there: Site) -> None:
     source, replica = here.pair(there)
     for number in range(210):  # more than a page of the scan, which ends inside a key
