@@ -156,7 +156,6 @@ def test_a_target_keeps_its_arn_hides_its_secret_and_stays_while_a_rule_uses_it(
 
 
 @pytest.mark.full
-@pytest.mark.any_storage
 def test_the_destinations_of_a_bucket_and_of_the_store_are_limited(start_server: StartServer) -> None:
     s3 = start_server().client()
     rules = [rule(S3_ARN + versioned(s3), ID=str(number), Priority=number) for number in range(DESTINATIONS_MAX + 1)]

@@ -20,6 +20,7 @@ POLL_MIN_S: Final = 0.005
 EMBEDDED_POLL_MAX_S: Final = 0.05  # reading an embedded engine costs next to nothing
 POLL_GROWTH: Final = 1.25
 CHECK_EVERY_S: Final = 1.0
+FULL_RATE_CONSUMERS: Final = 20  # on a database server, more consumers check and save their positions less often
 GIVE_WAY_S: Final = 30.0  # after NotConfigured
 RETIRE_AFTER_S: Final = 60.0  # since the last subscription
 
@@ -90,7 +91,8 @@ class Runner:
 
     def _deliver(self, consumer: Consumer) -> float:
         now_s = self._store.monotonic()
-        is_check_due = now_s - self._checked_s >= CHECK_EVERY_S
+        slowdown = max(len(self._store.feed.known) / FULL_RATE_CONSUMERS, 1) if self._store.metadata.is_remote else 1
+        is_check_due = now_s - self._checked_s >= CHECK_EVERY_S * slowdown
         if is_check_due:
             self._checked_s = now_s
             if self._is_behind:
@@ -102,7 +104,7 @@ class Runner:
         if done:
             self._position = events[done - 1].position
             self._observer.delivered(self._name, done, max(runtime.now_ms() - events[0].committed_ms, 0) / 1_000)
-        if self._store.monotonic() - self._acknowledged_s >= consumer.acknowledge_every_s:
+        if self._store.monotonic() - self._acknowledged_s >= consumer.acknowledge_every_s * slowdown:
             self._acknowledge()
         if not events and (is_check_due or self._has_other_work):
             self._has_other_work = True  # if `idle` raises, it is retried like a delivery

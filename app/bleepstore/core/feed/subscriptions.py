@@ -16,10 +16,10 @@ HISTORY: Final = "history"  # the consumer that keeps recent changes for replays
 RENEW_EVERY_S: Final = 20.0  # how often a caller who only reads the feed must subscribe to HISTORY
 
 
-def subscribe(store: Store, name: str) -> None:
-    """Register a consumer, so that it gets every change that is committed after this call, and have a worker run it.
+def subscribe(store: Store, *names: str) -> None:
+    """Register consumers, so that they get every change that is committed after this call, and have workers run them.
 
-    The consumer then stays registered for at least a minute (`runner.RETIRE_AFTER_S`), even if nothing needs it. A
+    A consumer then stays registered for at least a minute (`runner.RETIRE_AFTER_S`), even if nothing needs it. A
     caller therefore subscribes first, and then saves the configuration that needs the consumer.
 
     Raises: S3NotImplemented if the metadata engine lacks what consumers need.
@@ -28,15 +28,15 @@ def subscribe(store: Store, name: str) -> None:
     if not (metadata.keeps_notes and metadata.lists_consumers):
         raise S3NotImplemented(f"The metadata engine {metadata.name} does not support events or replication.")
     tasks.announce(store, tasks.FEED)
-    register(metadata, name)
-    store.feed.known |= {HISTORY, name}
+    register(metadata, *names)
+    store.feed.known |= {HISTORY, *names}
     store.feed.is_on = True
 
 
-def register(metadata: MetadataStore, name: str) -> None:
+def register(metadata: MetadataStore, *names: str) -> None:
     """Do the part of `subscribe` that needs no running server."""
     tasks.record(metadata, tasks.FEED)
-    for each in dict.fromkeys((HISTORY, name)):
+    for each in dict.fromkeys((HISTORY, *names)):
         # If the property is not set, another process has just changed it, which has the same effect.
         metadata.put_note(_note(each), secrets.token_hex(8), metadata.note(_note(each)))
         metadata.register_consumer(each)

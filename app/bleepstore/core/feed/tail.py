@@ -24,14 +24,20 @@ class Tail:
         self._after = 0
         self._events: list[Event] = []
         self._fresh_s: float | None = None  # when a read began that has found, or may find, the end of the feed
+        self._is_reading = False
 
     def read(self, after: int, limit: int, max_age_s: float) -> Sequence[Event]:
-        """Return up to `limit` events after a position. Those of the last `max_age_s` may be missing at the end."""
+        """Return up to `limit` events after a position.
+
+        Those of the last `max_age_s` may be missing at the end, and so may those that another consumer is reading now.
+        A slow database would otherwise get the same read from every consumer.
+        """
         if after > self._last:
             self._after, self._events, self._fresh_s = after, [], None
         now_s = self._store.monotonic()
         missing = limit - (len(self._events) - bisect_right(self._events, after, key=_POSITION))
-        if after >= self._after and missing > 0 and (self._fresh_s is None or now_s - self._fresh_s >= max_age_s):
+        is_stale = self._fresh_s is None or now_s - self._fresh_s >= max_age_s
+        if after >= self._after and missing > 0 and is_stale and not self._is_reading:
             self._fresh_s = now_s
             self._extend(self._last, missing)
         if after < self._after:
@@ -46,14 +52,17 @@ class Tail:
         return self._events[-1].position if self._events else self._after
 
     def _extend(self, after: int, limit: int) -> None:
+        self._is_reading = True
         try:
             found = descriptions.read(self._store, after, limit)
         except BaseException:
             self._fresh_s = None
             raise
+        finally:
+            self._is_reading = False
         if len(found) == limit:
             self._fresh_s = None
-        self._events += found[bisect_right(found, self._last, key=_POSITION) :]  # another greenlet may have read too
+        self._events += found[bisect_right(found, self._last, key=_POSITION) :]  # a reader may have jumped ahead
         if (excess := len(self._events) - KEPT_MAX) > 0:
             self._after = self._events[excess - 1].position
             del self._events[:excess]

@@ -73,8 +73,8 @@ def _subscribe(store: Store, names: set[str]) -> None:
     running = {name for name in store.metadata.feed_positions().consumers if name.startswith(f"{CONSUMER_KIND}:")}
     if names - running and len(names | running) > CONSUMERS_MAX:
         raise InvalidRequest(f"This server replicates to at most {CONSUMERS_MAX} destinations, over all its buckets.")
-    for name in names:
-        subscriptions.subscribe(store, name)
+    if names:
+        subscriptions.subscribe(store, *names)
 
 
 def _resolved(store: Store, source: Bucket, rule: Rule, permit: Callable[[Bucket, Rule], None]) -> Rule:

@@ -196,3 +196,30 @@ def test_history_keeps_a_change_for_the_configured_time(world):
     world.clock_ms += 1
     run(world, history, 2)
     assert world.metadata.feed_positions().consumers[HISTORY] == change.sequence
+
+
+def test_a_consumer_does_not_repeat_a_read_that_is_under_way(world, monkeypatch):
+    shared, changes, meanwhile = tail.Tail(world.store), world.metadata.changes, []
+
+    def slow_changes(after, limit):
+        monkeypatch.undo()
+        meanwhile.append(shared.read(0, 100, max_age_s=0))
+        return changes(after, limit)
+
+    put(world, "a")
+    monkeypatch.setattr(world.metadata, "changes", slow_changes)
+    assert [event.key for event in shared.read(0, 100, max_age_s=0)] == ["a"]
+    assert meanwhile == [[]]
+
+
+def test_many_consumers_on_a_database_server_deliver_at_once_but_save_less_often(world, monkeypatch):
+    monkeypatch.setattr(world.metadata, "is_remote", True)
+    subscribe(world.store, *(f"other:{number}" for number in range(5 * runner.FULL_RATE_CONSUMERS - 2)))
+    consumer, saved = Recorder(), []
+    running = runner_of(world, consumer)
+    for second in range(21):
+        put(world, str(second))
+        run(world, running, 1)
+        assert consumer.keys[-1] == str(second)
+        saved.append(world.metadata.feed_positions().consumers[NAME])
+    assert len(set(saved)) == 5
