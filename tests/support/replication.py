@@ -117,6 +117,10 @@ def listing(s3: Any, bucket: str) -> list[dict[str, Any]]:
     return [{name: value for name, value in each.items() if name != "Owner"} for each in listed]
 
 
+def keys(s3: Any, bucket: str) -> list[str]:
+    return [each["Key"] for each in listing(s3, bucket)]
+
+
 def contents(s3: Any, bucket: str, *, with_ids: bool = True) -> list[dict[str, Any]]:
     """Return the listing, with each object's bytes and properties. Ids and times are omitted unless `with_ids`."""
     found = []

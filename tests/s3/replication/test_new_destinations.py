@@ -6,7 +6,18 @@ from typing import Any
 
 import pytest
 
-from tests.support.replication import OFF, ON, Site, contents, listing, put_rules, rule, versioned, wait_for_status
+from tests.support.replication import (
+    OFF,
+    ON,
+    Site,
+    contents,
+    keys,
+    listing,
+    put_rules,
+    rule,
+    versioned,
+    wait_for_status,
+)
 from tests.support.waiting import eventually, wait_until
 
 pytestmark = pytest.mark.full
@@ -18,10 +29,6 @@ def unavailable_target(site: Site, source: str) -> str:
     arn = site.add_target(source, site, bucket)
     site.s3.delete_bucket(Bucket=bucket)
     return arn
-
-
-def keys(s3: Any, bucket: str) -> list[str]:
-    return [each["Key"] for each in listing(s3, bucket)]
 
 
 @pytest.mark.parametrize("where", ["remote", "local"])
@@ -47,7 +54,7 @@ def test_new_destinations_get_what_waited_for_the_former_one_and_the_rest_by_a_r
     put_rules(s3, source, *rules)
     here.settle(source)
     for name in successors:
-        assert [each["Key"] for each in listing(s3, name)] == ["waiting", "waiting-marker"]
+        assert keys(s3, name) == ["waiting", "waiting-marker"]
     wait_for_status(s3, source, "waiting", "COMPLETED")
 
     here.resync(source)

@@ -19,6 +19,7 @@ from tests.support.replication import (
     ON,
     Site,
     contents,
+    keys,
     listing,
     put_rules,
     rule,
@@ -33,10 +34,6 @@ S3_ARN = "arn:aws:s3:::"
 ALL_KINDS = {"ExistingObjectReplication": ON, "SourceSelectionCriteria": {"SseKmsEncryptedObjects": ON}}
 DELETES = b"<DeleteReplication><Status>Enabled</Status></DeleteReplication>"
 BOTH_WAYS = {"SourceSelectionCriteria": {"ReplicaModifications": ON}}
-
-
-def keys(s3: Any, bucket: str) -> list[str]:
-    return [each["Key"] for each in listing(s3, bucket)]
 
 
 def tags(**values: str) -> dict[str, Any]:
