@@ -29,6 +29,7 @@ server:
   website_domain: ""       # with web.example.com, BUCKET.web.example.com serves the bucket's website on the S3 port
   website_bind: ""         # separate listener for websites, such as ":8080"; on it, the host www.example.com selects
                            # the bucket of that name
+  grpc_bind: ""            # listener for the gRPC API, such as "127.0.0.1:9003"; other addresses need TLS
   short_way: true          # serve object and listing requests on the fast path, which bypasses Flask; false is slower
                            # and gives the same responses
   tls:
@@ -202,6 +203,11 @@ encryption:
 
 lifecycle:
   day_seconds: 86400       # length of a day in lifecycle rules, in seconds; shorten it to test rules
+
+select:                    # S3 Select
+  queries_max: 2           # queries that each worker runs at once
+  memory_bytes: 1GiB       # memory limit of one query
+  timeout_s: 600           # time limit of one query
 
 feed:                      # the log of changes behind notifications, the event queue and replication
   keep_hours: 24           # how long events can be replayed

@@ -44,6 +44,7 @@ from bleepstore.config.metadata import Cosmos, DynamoDb, Firestore, LocalLines, 
 from bleepstore.config.notifications import Notifications
 from bleepstore.config.paths import DataPath, FilePath
 from bleepstore.config.queue import Queue
+from bleepstore.config.select import Select
 from bleepstore.config.storage import Aws, Azure, Gcp, Local, Memory, SqliteObjects, endpoint
 from bleepstore.config.users import User, Users
 
@@ -162,6 +163,7 @@ class Server:
         "HOST:PORT or :PORT of a separate listener for websites, on which the host name may also be a bucket name; "
         "empty: disabled",
     )
+    grpc_bind: str = setting("", Text(bind), "HOST:PORT or :PORT of the gRPC API; empty: disabled")
     short_way: bool = setting(
         True, Flag(), "serve object and listing requests on the fast path, which bypasses Flask; false is slower"
     )
@@ -442,6 +444,7 @@ class Config:
     feed: Feed = Feed()
     notifications: Notifications = Notifications()
     queue: Queue = Queue()
+    select: Select = Select()
     observability: Observability = Observability()
     # Not a setting. Relative data paths that were resolved against a directory other than the configuration file's. The
     # server logs a warning about them at startup.
