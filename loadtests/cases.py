@@ -12,6 +12,10 @@ KIB, MIB = 1 << 10, 1 << 20
 SIZES = {
     "1KiB": KIB, "4KiB": 4 * KIB, "64KiB": 64 * KIB, "1MiB": MIB, "8MiB": 8 * MIB, "64MiB": 64 * MIB, "256MiB": 256 * MIB,
 }  # fmt: skip
+# The data sets of the uncached reads: the size and the number of their objects. 110 KB is a typical training image.
+# None fits into a worker's cache of 16 MiB, which holds 5,461 objects of 1 KiB.
+UNCACHED = {"1KiB": (KIB, 30_000), "4KiB": (4 * KIB, 12_000), "110KB": (110_000, 4_000)}
+BATCH_KEYS = 250  # objects per request of a batch read
 CLIENTS = (1, 4, 16, 64, 256, 1_000)
 CLIENTS_AT_1_MIB_MAX = 256
 FRESH_MAX_BYTES = 64 * KIB
@@ -31,6 +35,7 @@ DEFAULT = (
     "GET-1KiB-16", "GET-1KiB-256", "GET-1KiB-1", "GET-1KiB-16-header", "HEAD-1KiB-16",
     "PUT-1KiB-16", "PUT-1KiB-256", "PUT-1KiB-1", "PUT-64KiB-16", "GET-64KiB-16", "PUT-1MiB-16", "GET-1MiB-16",
     "PUT-64MiB-4", "GET-64MiB-4", "DELETE-1KiB-16", "LIST-flat-16", "COPY-8MiB-4",
+    "GET-4KiB-16-uncached", "GET-110KB-16-uncached", "GET-4KiB-16-batched",
 )  # fmt: skip
 ONLY_BY_NAME = ("LIST-1e6-*",)  # this bucket is slow to fill, so even --all leaves it out
 
@@ -45,15 +50,18 @@ class Case:
     in_header: bool = False
     is_fresh: bool = False  # signed in the header, and no request is sent twice
     is_uncached: bool = False  # a fresh GET that reads more objects than BleepStore's object cache holds
+    is_batched: bool = False  # uncached, and BleepStore gets BATCH_KEYS keys per request; an operation is one object
 
     @property
     def name(self) -> str:
         kind = "uncached" if self.is_uncached else "header" if self.in_header else "fresh" if self.is_fresh else ""
-        return "-".join(filter(None, [self.operation, self.label, str(self.clients), kind]))
+        return "-".join(
+            filter(None, [self.operation, self.label, str(self.clients), "batched" if self.is_batched else kind])
+        )
 
     @property
     def size_bytes(self) -> int:
-        return SIZES.get(self.label, 0)
+        return UNCACHED[self.label][0] if self.is_uncached else SIZES.get(self.label, 0)
 
     @property
     def moved_bytes(self) -> int:
@@ -86,7 +94,7 @@ def every() -> Iterator[Case]:
             if size_bytes > PART_BYTES:
                 yield Case("UPLOAD", label, clients)
     for clients in CLIENTS:
-        yield Case("GET", "1KiB", clients, is_fresh=True, is_uncached=True)
+        yield from _uncached(clients)
         for operation in ("HEAD", "DELETE"):
             yield Case(operation, "1KiB", clients)
             yield Case(operation, "1KiB", clients, in_header=True)
@@ -113,6 +121,13 @@ def chosen(patterns: Sequence[str] = (), *, everything: bool = False) -> list[Ca
         if not any(_fits(case, [pattern]) for case in cases):
             raise ValueError(f"no case is called {pattern}; --list-cases says what there is")
     return [case for case in cases if _fits(case, patterns)]
+
+
+def _uncached(clients: int) -> Iterator[Case]:
+    for label in UNCACHED:
+        yield Case("GET", label, clients, is_fresh=True, is_uncached=True)
+        if clients <= CLIENTS_ABOVE_MAX:
+            yield Case("GET", label, clients, is_fresh=True, is_uncached=True, is_batched=True)
 
 
 def _fits(case: Case, patterns: Sequence[str]) -> bool:

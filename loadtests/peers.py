@@ -1,13 +1,14 @@
 """Start and stop the servers to compare. Each starts on an empty directory, unless it is given by its URL.
 
-A peer runs with its defaults, except that it syncs data and metadata if it has an option for that. The variables
-MINIO_BIN, GARAGE_BIN and VERSITYGW_BIN name the programs. If a variable is not set, the PATH is searched.
+A peer runs with its defaults, except that it syncs data and metadata if its server has an option for that. MINIO_BIN,
+GARAGE_BIN, SEAWEEDFS_BIN and VERSITYGW_BIN name the programs. If a variable is not set, the PATH is searched.
 """
 
 from __future__ import annotations
 
 import contextlib
 import itertools
+import json
 import mmap
 import os
 import re
@@ -36,7 +37,7 @@ from tests.support.waiting import wait_until
 OURS = "bleepstore"
 REGION = "us-east-1"
 ACCESS_KEY = "bench-access-key"
-START_TIMEOUT_S = 30.0
+START_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 10.0
 
 
@@ -64,7 +65,7 @@ def find(name: str) -> str | None:
     variable = f"{name.upper()}_BIN"
     named = os.environ.get(variable)
     if not named:
-        return shutil.which(name)
+        return shutil.which("weed" if name == "seaweedfs" else name)
     path = shutil.which(named)
     if path is None:
         raise PeerFailed(f"{variable}={named} is not an executable program")
@@ -135,6 +136,26 @@ def versitygw(directory: Path, program: str) -> Iterator[Server]:
 
 
 @contextmanager
+def seaweedfs(directory: Path, program: str) -> Iterator[Server]:
+    """Run SeaweedFS's master, volume server, filer and S3 gateway in one process, on loopback and without telemetry."""
+    secret_key = secrets.token_hex(16)
+    user = {"name": "bench", "credentials": [{"accessKey": ACCESS_KEY, "secretKey": secret_key}], "actions": ["Admin"]}
+    (directory / "s3.json").write_text(json.dumps({"identities": [user]}))
+    (directory / "data").mkdir()
+    services = ("master", "volume", "filer", "s3")
+    ports = {f"{service}.{kind}": free_port() for service in services for kind in ("port", "port.grpc")}
+    command = [
+        program, "server", "-dir=data", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
+        "-volume.max=500",  # every bucket takes several volumes
+        "-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
+        *(f"-{name}={port}" for name, port in ports.items()),
+    ]  # fmt: skip
+    with _process(command, directory, {}, ports["s3.port"]) as pid:
+        description = f"SeaweedFS {_said(program, 'version').split()[2]}, does not sync"
+        yield _local("seaweedfs", description, ports["s3.port"], pid, ACCESS_KEY, secret_key)
+
+
+@contextmanager
 def garage(directory: Path, program: str) -> Iterator[Server]:
     """Run Garage as one node with one copy of the data, LMDB for the metadata, and everything synced."""
     with garage_nodes([directory], program) as (server,):
@@ -194,6 +215,7 @@ api_bind_addr = "127.0.0.1:{port}"
 PEERS: Mapping[str, Callable[[Path, str], contextlib.AbstractContextManager[Server]]] = {
     "minio": minio,
     "garage": garage,
+    "seaweedfs": seaweedfs,
     "versitygw": versitygw,
 }
 

@@ -5,18 +5,21 @@ from __future__ import annotations
 import functools
 import hashlib
 import http.client
+import io
+import json
 import os
 import random
 import re
 import secrets
 import socket
+import tarfile
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from loadtests.cases import FOLDER_KEYS, KIB, LISTINGS, MIB, PAGE_KEYS, PREFIXES, Case
+from loadtests.cases import BATCH_KEYS, FOLDER_KEYS, KIB, LISTINGS, MIB, PAGE_KEYS, PREFIXES, UNCACHED, Case
 from loadtests.measure import Job, Work, run_clients
 from loadtests.multipart import PART_BYTES, Uploads
-from loadtests.peers import Server
+from loadtests.peers import OURS, Server
 
 # Requests prepared per second of measurement. A faster server runs out early, and its rate covers the shorter time.
 PUTS_PER_S_MAX = {KIB: 20_000, 4 * KIB: 16_000, 64 * KIB: 5_000, MIB: 1_000, 8 * MIB: 200, 64 * MIB: 25}
@@ -25,12 +28,10 @@ DELETES_PER_S = 3_000
 COPIES_PER_S_MAX = 3_000
 FRESH_PER_S_MAX, FRESH_AGE_MAX_S = 20_000, 600
 UPLOADS_PER_S_MAX = 100
+BATCHES_PER_S_MAX = 1_000
 # The number of objects that are read in turn, by size. They are few enough to stay in the machine's memory.
 READ_KEYS = {KIB: 2_000, 4 * KIB: 1_000, 64 * KIB: 500, MIB: 64, 8 * MIB: 8, 64 * MIB: 8}
 READ_KEYS_LARGEST = 3
-# The number of objects that an uncached GET reads in turn. A worker's cache of 16 MiB holds 5,461 objects of 1 KiB, so
-# a worker that serves at least a fifth of the requests evicts each object before it is read again.
-UNCACHED_KEYS = 30_000
 LIST_PAGES = 200
 KEPT_BYTES_MAX = 16 * KIB  # objects up to this size stay after the round that wrote them; larger ones are deleted
 FILL_CONNECTIONS, FILL_PROCESSES, FILL_KEYS_AT_ONCE = 32, 2, 10_000
@@ -55,6 +56,7 @@ class Prepared:
     work: Work
     bucket: str
     keys: Sequence[str] = ()
+    operations: int = 1  # per request
 
 
 class Stage:
@@ -67,14 +69,14 @@ class Stage:
         self.server = server
         self._run = secrets.token_hex(4)
         self._filled: dict[str, list[str]] = {}  # keys, by bucket
-        self._uncached_at = 0  # the index of the key at which the next uncached round starts
 
     def prepare(self, case: Case, duration_s: float) -> Prepared:
         """Return the work for one round of a case, signed now. Signatures in the header are valid for 15 minutes."""
         match case.operation:
             case "GET" if case.is_uncached:
-                bucket, keys = self._stored("uncached", UNCACHED_KEYS, case.size_bytes)
-                keys = keys[self._uncached_at :] + keys[: self._uncached_at]
+                bucket, keys = self._data_set(*UNCACHED[case.label])
+                if case.is_batched and self.server.name == OURS:
+                    return Prepared(self._batches(bucket, keys, duration_s), bucket, operations=BATCH_KEYS)
                 return Prepared(self._reads(case, [(f"/{bucket}/{key}", []) for key in keys], duration_s), bucket)
             case "GET" | "HEAD" | "TAGS":
                 bucket, keys = self._objects(case.size_bytes)
@@ -111,7 +113,7 @@ class Stage:
         status, headers, content = self._ask(job.requests[0] + job.body, case.method)
         self.clean(case, prepared, [1])
         looks = {
-            "GET": len(content) == case.size_bytes,
+            "GET": _sizes(headers, content) == [case.size_bytes] * prepared.operations,
             "HEAD": headers.get("Content-Length") == str(case.size_bytes),
             "COPY": b"<ETag>" in content,
             "LIST": content.count(b"<CommonPrefixes>") == PREFIXES
@@ -126,18 +128,20 @@ class Stage:
     def clean(self, case: Case, prepared: Prepared, counts: Sequence[int]) -> None:
         """Finish a round, and delete the objects that it wrote if they are large. See `Answers` for `counts`."""
         if case.is_uncached:  # the objects that this round read last are still cached, so the next starts after them
-            self._uncached_at = (self._uncached_at + max(counts) * len(counts)) % UNCACHED_KEYS
+            keys = self._filled[prepared.bucket]
+            at = max(counts) * len(counts) * prepared.operations % len(keys)
+            keys[:] = keys[at:] + keys[:at]
         if case.operation not in ("PUT", "COPY", "UPLOAD") or case.size_bytes <= KEPT_BYTES_MAX:
             return
         clients = len(counts)
         sent = [key for number, count in enumerate(counts) for key in prepared.keys[number::clients][:count]]
-        self._delete(prepared.bucket, sent)
+        self._send_each("DELETE", prepared.bucket, sent)
 
     def leave(self) -> None:
         """Delete all our objects and buckets from a server that was not started for the comparison."""
         for bucket in self._filled:
             while keys := self._page(bucket):
-                self._delete(bucket, keys)
+                self._send_each("DELETE", bucket, keys)
             self._ask(self.server.signer.head("DELETE", f"/{bucket}"), "DELETE")
 
     def few_requests(self) -> None:
@@ -168,6 +172,18 @@ class Stage:
             headers = [("amz-sdk-invocation-id", f"{number:032x}")]
             requests.append(head(path, query=query, headers=headers, age_s=age_s))
         return Job(case.operation, requests, b"", repeats=False)
+
+    def _batches(self, bucket: str, keys: Sequence[str], duration_s: float) -> Job:
+        """Return requests for tar archives that go through the keys in turn. Each signs the hash of its list."""
+        lists = [json.dumps(keys[at : at + BATCH_KEYS]).encode() for at in range(0, len(keys), BATCH_KEYS)]
+        head = functools.partial(
+            self.server.signer.head, "POST", f"/{bucket}", query=[("bleepstore-archive", "tar")], in_header=True
+        )
+        requests = []
+        for number in range(max(int(BATCHES_PER_S_MAX * duration_s), len(lists))):
+            body, headers = lists[number % len(lists)], [("amz-sdk-invocation-id", f"{number:032x}")]
+            requests.append(head(len(body), headers=headers, payload_hash=hashlib.sha256(body).hexdigest()) + body)
+        return Job("POST", requests, b"", repeats=False)
 
     def _puts(self, case: Case, keys: Sequence[str]) -> Prepared:
         bucket = self._bucket("puts")
@@ -226,6 +242,19 @@ class Stage:
         """Return the bucket and keys of the objects of this size. The first call writes the objects."""
         return self._stored(f"objects-{size_bytes}", READ_KEYS.get(size_bytes, READ_KEYS_LARGEST), size_bytes)
 
+    def _data_set(self, size_bytes: int, count: int) -> tuple[str, list[str]]:
+        """Return the bucket and keys of an uncached case, in another order than they were written.
+
+        The first call writes the objects and reads them once, because some servers' writes bypass the page cache.
+        """
+        name = f"uncached-{size_bytes}"
+        is_new = not self._filled[self._bucket(name)]
+        bucket, keys = self._stored(name, count, size_bytes)
+        if is_new:
+            random.Random(0).shuffle(keys)
+            self._send_each("GET", bucket, keys)
+        return bucket, keys
+
     def _stored(self, name: str, count: int, size_bytes: int) -> tuple[str, list[str]]:
         bucket = self._bucket(name)
         if not self._filled[bucket]:
@@ -253,8 +282,8 @@ class Stage:
             if done.errors:
                 raise StageFailed(f"{done.errors} objects could not be written: {done.first_error}")
 
-    def _delete(self, bucket: str, keys: Sequence[str]) -> None:
-        job = Job("DELETE", [self.server.signer.head("DELETE", f"/{bucket}/{key}") for key in keys], b"", repeats=False)
+    def _send_each(self, method: str, bucket: str, keys: Sequence[str]) -> None:
+        job = Job(method, [self.server.signer.head(method, f"/{bucket}/{key}") for key in keys], b"", repeats=False)
         if keys:
             run_clients(self.server.target, job, min(FILL_CONNECTIONS, len(keys)), FILL_PROCESSES, FILL_TIMEOUT_S)
 
@@ -290,6 +319,14 @@ class Stage:
             response = http.client.HTTPResponse(sock, method=method)
             response.begin()
             return response.status, response.headers, response.read()
+
+
+def _sizes(headers: http.client.HTTPMessage, content: bytes) -> list[int]:
+    """Return the size of each object in a response, which is a tar archive or a single object."""
+    if headers.get("Content-Type") != "application/x-tar":
+        return [len(content)]
+    with tarfile.open(fileobj=io.BytesIO(content)) as archive:
+        return [member.size for member in archive]
 
 
 @functools.lru_cache(maxsize=2)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from loadtests import conditions, results, wrk
@@ -80,11 +80,16 @@ class Turns:
         return Round(**vars(result), elapsed_s=answers.elapsed_s, bytes=moved, ran_out=answers.ran_out)
 
     def _answers(self, stage: Stage, case: Case, prepared: Prepared) -> Answers:
+        """Run the clients. In the result, a request for many objects counts once for each of them."""
         if self.wrk_program is None or not self._is_for_wrk(case) or not isinstance(prepared.work, Job):
-            return self._own(stage, case, prepared, self.duration_s)
-        least = case.size_bytes if case.operation == "GET" else 0
-        target = stage.server.target
-        return wrk.run(self.wrk_program, target, prepared.work, case.clients, CLIENT_PROCESSES, self.duration_s, least)
+            answers = self._own(stage, case, prepared, self.duration_s)
+        else:
+            least = case.size_bytes * prepared.operations if case.operation == "GET" else 0
+            target = stage.server.target
+            answers = wrk.run(
+                self.wrk_program, target, prepared.work, case.clients, CLIENT_PROCESSES, self.duration_s, least
+            )
+        return replace(answers, requests=answers.requests * prepared.operations)
 
     def _own(self, stage: Stage, case: Case, prepared: Prepared, duration_s: float) -> Answers:
         processes = case.clients if case.operation == "UPLOAD" else CLIENT_PROCESSES

@@ -40,7 +40,7 @@ def compared(peer: RunningServer, tmp_path: Path, *flags: str) -> Any:
 def test_built_in_client_measures_each_case_on_both_servers_without_errors(
     start_server: StartServer, tmp_path: Path
 ) -> None:
-    names = ["GET-1KiB-4", "HEAD-1KiB-4-header", "PUT-8MiB-1", "UPLOAD-64MiB-1"]
+    names = ["GET-1KiB-4", "GET-4KiB-4-batched", "HEAD-1KiB-4-header", "PUT-8MiB-1", "UPLOAD-64MiB-1"]
     found = compared(start_server(), tmp_path, "--own-client", "--cases", ",".join(names))
     assert {(each["case"], each["server"]) for each in found["cells"]} == {
         (name, server) for name in names for server in ("bleepstore", "other")

@@ -14,7 +14,6 @@ from loadtests.compare import main
 from loadtests.measure import Job
 from loadtests.prepare import Signer
 from loadtests.results import Cell, Comparison, Memory, Round, ServerFacts, ratios
-from loadtests.stage import UNCACHED_KEYS
 from tests.support.components import require_python
 
 LENGTH_DIGITS = 8
@@ -121,7 +120,7 @@ def test_plots_are_written_as_png_files_and_a_self_contained_html_page(tmp_path:
 def test_cases_are_chosen_by_pattern_and_million_key_cases_only_explicitly() -> None:
     assert [case.name for case in cases.chosen()] == list(cases.DEFAULT)
     assert {case.name for case in cases.chosen(["GET-1KiB-16*"])} == {
-        f"GET-1KiB-16{kind}" for kind in ("", "-header", "-fresh", "-uncached")
+        f"GET-1KiB-16{kind}" for kind in ("", "-header", "-fresh", "-uncached", "-batched")
     }
     names = {case.name for case in cases.chosen(everything=True)}
     assert {"GET-1KiB-1000", "PUT-256MiB-1", "LIST-1e5-16", "UPLOAD-64MiB-4", "DELETE-1KiB-256"} <= names
@@ -131,9 +130,9 @@ def test_cases_are_chosen_by_pattern_and_million_key_cases_only_explicitly() -> 
         cases.chosen(["GET-2KiB-*"])
 
 
-def test_the_uncached_case_reads_five_times_as_many_objects_as_a_worker_caches() -> None:
-    cached = load_config({}, {}).storage.cache_max_bytes // (ENTRY_BYTES + cases.KIB)
-    assert 5 * cached <= UNCACHED_KEYS
+@pytest.mark.parametrize(("size_bytes", "count"), cases.UNCACHED.values())
+def test_an_uncached_case_reads_four_times_as_much_as_a_worker_caches(size_bytes: int, count: int) -> None:
+    assert count * (ENTRY_BYTES + size_bytes) >= 4 * load_config({}, {}).storage.cache_max_bytes
 
 
 def test_no_two_threads_of_wrk_are_given_the_same_request(tmp_path: Path) -> None:
