@@ -146,7 +146,7 @@ def seaweedfs(directory: Path, program: str) -> Iterator[Server]:
     ports = {f"{service}.{kind}": free_port() for service in services for kind in ("port", "port.grpc")}
     command = [
         program, "server", "-dir=data", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
-        "-volume.max=500",  # every bucket takes several volumes
+        "-volume.preStopSeconds=0", "-volume.max=500",  # every bucket takes several volumes
         "-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
         *(f"-{name}={port}" for name, port in ports.items()),
     ]  # fmt: skip

@@ -46,6 +46,7 @@ REQUESTS = {
     },
     "Presigned": {"PUT by link 1 KiB", "GET by link 1 KiB", "GET by expired link", "GET by altered link"},
     "MLShuffle": {"GET sample 1 KiB", f"EPOCH of {KEYS} samples"},
+    "MLBatches": {"GET sample 1 KiB", "POST batch of 64 samples 1 KiB", f"EPOCH of {KEYS} samples"},
     "Checkpoint": {
         "POST new upload", "PUT part 1 MiB", "POST complete upload", "PUT copy 1 MiB", "DELETE large object",
         "PUT marker 64 B", "GET range 64 KiB",
