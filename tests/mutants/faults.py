@@ -368,7 +368,7 @@ def _remembering(call: Callable[..., Any], is_kept: Callable[[Any], object]) -> 
 
 def reads_are_remembered() -> None:
     look_up = _remembering(SqliteStore.look_up, lambda found: found.version)
-    _put(SqliteStore, look_up=look_up, known=lambda *_, **__: None)
+    _put(SqliteStore, look_up=look_up, known=lambda *_, **__: None, look_up_at_once=lambda *_, **__: None)
 
 
 def listings_are_remembered() -> None:

@@ -22,7 +22,7 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
 from bleepstore.core.archives.download import INCOMPLETE
-from bleepstore.s3.views.downloads import KEYS_MAX, LIST_MAX_BYTES
+from bleepstore.s3.views.downloads import KEPT_MAX, KEYS_MAX, LIST_MAX_BYTES
 from tests.s3 import on_cluster, raw
 from tests.s3.conftest import Crowd, Person
 from tests.s3.endpoint import own_server_only
@@ -114,6 +114,15 @@ def test_archive_spans_several_listing_pages(crowd: Crowd, own: str, kind: str) 
     crowd.alice.s3.put_object(Bucket=own, Key="all.tar", Body=tar(files), Metadata=metadata)
     reply = crowd.request("GET", target(own, kind), by=crowd.alice)
     assert unpacked(reply) == files
+
+
+@pytest.mark.parametrize("first", [["train/1.txt"] * KEPT_MAX, ["train/3.bin"] * 2], ids=["many", "large"])
+def test_the_end_of_a_long_list_is_checked_first_and_sent_last(crowd: Crowd, bucket: str, first: list[str]) -> None:
+    """The server keeps only the `first` objects from its check, and looks up the others again."""
+    keys = [*first, ODD, "train/2.bin"]
+    assert unpacked(listed(crowd, bucket, keys, crowd.alice)) == [(key, OBJECTS[key]) for key in keys]
+    missing = listed(crowd, bucket, [*keys, "none"], crowd.alice)
+    assert (missing.status, missing.text("Key")) == (404, "none")
 
 
 def test_archive_can_be_downloaded_with_a_presigned_url(crowd: Crowd, bucket: str) -> None:

@@ -335,13 +335,13 @@ def short_way(start_server: StartServer) -> Iterator[FastPath]:
     lifecycle.close()
 
 
-def is_repeated(short_way: FastPath, target: str, headers: dict[str, str]) -> bool:
-    """Return whether a frequently repeated read is served from the response cache."""
+def is_repeated(short_way: FastPath, target: str, headers: dict[str, str], times: int = TIMES) -> bool:
+    """Return whether a read is served without its view, after the view has served it a number of times."""
     keys = Keys(ACCESS_KEY, SECRET_KEY)
     head = parse_head(sign(Draft("GET", target, list(headers.items())), keys).head()[:-4], WireLimits())
     routed = short_way.route(head.method, head.target, head.fields)
     assert routed is not None
-    for _ in range(TIMES):
+    for _ in range(times):
         incoming = Incoming(head.method, head.target, head.fields, NO_BODY, "127.0.0.1", is_secure=False)
         body = short_way.respond(incoming, lambda _status, _headers: None, routed)
         assert b"".join(body)
@@ -354,6 +354,7 @@ def is_repeated(short_way: FastPath, target: str, headers: dict[str, str]) -> bo
 @pytest.mark.any_storage
 @pytest.mark.needs_sqlite
 def test_only_cross_origin_requests_to_buckets_with_rules_bypass_the_response_cache(short_way: FastPath) -> None:
+    assert is_repeated(short_way, "/ruled/k", {}, times=0)
     for query in ("", "?tagging"):
         assert is_repeated(short_way, f"/plain/k{query}", {})
         assert is_repeated(short_way, f"/plain/k{query}", ORIGIN)

@@ -33,7 +33,8 @@ _ELEMENTS = re.compile(
 _OWN_FIELDS = ("time", "ms", "request_id", "pid")
 _COMPARED_EVENTS = ("request.", "response.", "connection.")
 _SAMPLE = re.compile(
-    r"^(bleepstore_(?:s3_operations_total|bytes_\w+_total|s3_request_duration_seconds_count)\S*) (\S+)$", re.MULTILINE
+    r"^(bleepstore_(?:s3_operations_total|http_requests_total|bytes_\w+_total|s3_request_duration_seconds_count)\S*) (\S+)$",
+    re.MULTILINE,
 )
 
 

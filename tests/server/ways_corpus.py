@@ -35,6 +35,7 @@ SMALL = bytes(range(256)) * 4
 LARGE = hashlib.shake_128(b"large").digest(200_000)  # above the inline limit, so stored as a file
 PART = hashlib.shake_128(b"part").digest(5 << 20)
 PAST, FUTURE = "Thu, 01 Jan 2015 00:00:00 GMT", "Thu, 01 Jan 2099 00:00:00 GMT"
+CONFIGURED = ("held", "expiring", "cross-origin")
 ODD_KEYS = (
     "a b+c",
     "ü/€",
@@ -76,6 +77,19 @@ def seed(server: RunningServer) -> None:
     client.delete_object(Bucket="versions", Key="gone")
     client.put_object(Bucket="public", Key="k", Body=SMALL, ACL="public-read")
     client.put_object(Bucket="public", Key="private", Body=SMALL)
+    _put_in_configured_buckets(client)
+
+
+def _put_in_configured_buckets(client: Any) -> None:
+    """Each of these buckets adds a header to a read."""
+    for name in CONFIGURED:
+        client.create_bucket(Bucket=name, ObjectLockEnabledForBucket=name == "held")
+        client.put_object(Bucket=name, Key="k", Body=SMALL)
+    client.put_object_legal_hold(Bucket="held", Key="k", LegalHold={"Status": "ON"})
+    rule = {"ID": "old", "Status": "Enabled", "Filter": {}, "Expiration": {"Days": 1_000}}
+    client.put_bucket_lifecycle_configuration(Bucket="expiring", LifecycleConfiguration={"Rules": [rule]})
+    cors = {"CORSRules": [{"AllowedOrigins": ["*"], "AllowedMethods": ["GET"]}]}
+    client.put_bucket_cors(Bucket="cross-origin", CORSConfiguration=cors)
 
 
 def _put_in_parts(client: Any) -> None:
@@ -118,7 +132,8 @@ def reads() -> Iterator[Case]:
             ("small?response-content-disposition=%0D%0Ax", 400),
         ):  # fmt: skip
             yield from by_all(status, method, f"/plain/{target}")
-        yield from by_all(200, method, "/versions/k")
+        for bucket in ("versions", *CONFIGURED):
+            yield from by_all(200, method, f"/{bucket}/k")
         yield from by_all(404, method, "/versions/gone")
         yield from by_all(404, method, "/nosuchbucket/k")
         yield from by_all(404, method, "/Not_A_Bucket/k")

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+from itertools import islice
+
 from bleepstore.core.store import Store
 from bleepstore.domain.types import Bucket, Lookup
+from bleepstore.metadata.base import LOOK_UPS_MAX
 from bleepstore.metadata.features.consistency import NEEDS_CURRENT
 
 
@@ -21,4 +25,16 @@ def version(store: Store, bucket_name: str, key: str, version_id: str | None, *,
     return store.metadata.look_up(bucket_name, key, version_id, inline=with_bytes)
 
 
-__all__ = ["NEEDS_CURRENT", "bucket", "version"]
+def current_versions(
+    store: Store, bucket_name: str, keys: Iterable[str], *, with_bytes: bool
+) -> Iterator[tuple[str, Lookup]]:
+    """Yield each key with the result of `version`, looking up to LOOK_UPS_MAX keys ahead. Raises: NoSuchBucket."""
+    rest = iter(keys)
+    wanted = list(islice(rest, LOOK_UPS_MAX))
+    while wanted:
+        found = store.metadata.look_up_many(bucket_name, wanted, inline=with_bytes)
+        yield from zip(wanted, found, strict=False)
+        wanted = [*wanted[len(found) :], *islice(rest, len(found))]
+
+
+__all__ = ["NEEDS_CURRENT", "bucket", "current_versions", "version"]

@@ -14,6 +14,7 @@ import re
 import struct
 import tarfile
 import time
+import zlib
 from typing import Final, NamedTuple
 
 BLOCK_BYTES: Final = 512
@@ -22,7 +23,8 @@ END_OF_TAR: Final = bytes(2 * BLOCK_BYTES)
 _USTAR_NAME_MAX: Final = 100
 _USTAR_SIZE_MAX: Final = 8**11 - 1
 _USTAR: Final = b"0000644\0" + b"0000000\0" * 2 + b"%011o\0%011o\0"  # mode, uid, gid, size, time
-_USTAR_TAIL: Final = b"ustar\x0000" + bytes(247)
+_USTAR_TAIL: Final = bytes(100) + b"ustar\x0000" + bytes(247)  # everything after the file type
+_USTAR_FIXED_SUM: Final = sum(b" " * 8 + _USTAR_TAIL)  # the checksum's own field counts as spaces
 
 _HAS_DESCRIPTOR: Final = 1 << 3  # flag: the CRC and sizes follow the content
 _UTF_8: Final = 1 << 11  # flag: the name is UTF-8
@@ -68,8 +70,9 @@ def tar_header(member: ArchiveMember) -> bytes:
         # Build the header by hand: `tarfile` takes ten times as long, which matters for small files.
         start = name.encode().ljust(_USTAR_NAME_MAX, b"\0") + _USTAR % (size_bytes, modified_s)
         kind = b"5" if member.is_directory else b"0"
-        blank = b"".join((start, b"        ", kind, bytes(100), _USTAR_TAIL))
-        return b"".join((start, b"%06o\0 " % sum(blank), kind, bytes(100), _USTAR_TAIL))
+        # The checksum is the sum of the header's bytes. The lower half of an Adler-32 is such a sum, and is quicker.
+        checksum = zlib.adler32(start + kind, _USTAR_FIXED_SUM) & _16_BITS
+        return b"%b%06o\0 %b%b" % (start, checksum, kind, _USTAR_TAIL)
     info = tarfile.TarInfo(name)
     info.size, info.mtime = size_bytes, modified_s
     if member.is_directory:

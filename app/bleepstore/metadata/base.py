@@ -44,7 +44,7 @@ from bleepstore.metadata.interface.errors import (
     after_commit,
     attempts_at,
 )
-from bleepstore.metadata.interface.objects import ObjectMethods
+from bleepstore.metadata.interface.objects import LOOK_UPS_MAX, ObjectMethods
 from bleepstore.metadata.interface.uploads import UploadMethods
 
 CHANGES_PAGE_MAX = 1_000
@@ -314,6 +314,7 @@ if not TYPE_CHECKING:
 __all__ = [
     "CHANGES_PAGE_MAX",
     "GARBAGE_SLICE_MAX",
+    "LOOK_UPS_MAX",
     "RACES_MAX",
     "STORE_ID_BYTES",
     "STORE_NOTE",

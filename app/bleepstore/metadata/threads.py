@@ -27,6 +27,7 @@ _DIRECT: Final = frozenset(
         "close",
         "identities_generation",
         "known",
+        "look_up_at_once",
         "migrate",
         "open",
         "open_existing",

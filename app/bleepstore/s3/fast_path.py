@@ -71,8 +71,11 @@ class FastPath:
         return self._pipeline.alike(routed, headers)
 
     def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | None:
-        """Return the complete response if it is cached. Otherwise return None, and the caller must call `respond`."""
-        return self._pipeline.repeat(routed, headers, remote_address)
+        """Return the complete response to a plain read. If the result is None, the caller must call `respond`."""
+        try:
+            return self._pipeline.repeat(routed, headers, remote_address)
+        except Exception:  # An event loop callback cannot report it. `respond` does the same steps, and logs the error.
+            return None
 
     def respond(self, incoming: Incoming, start: Start, routed: Routed) -> SentBody:
         """Handle the request, pass the status and headers to `start`, and return the response body."""

@@ -32,13 +32,14 @@ from bleepstore.domain.errors import (
     S3Error,
 )
 from bleepstore.domain.names import bucket_of_host, check_key, new_request_id
-from bleepstore.domain.types import Bucket, Lookup
+from bleepstore.domain.types import Bucket, Described, Lookup, Version
 from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
 from bleepstore.s3.access.authorize import authorise, look_up_target
 from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS, ErrorResponder, with_admin_hint
 from bleepstore.s3.outcome import CachedResponse, Counts, HandledOutcome, Outcome, Recorder, RequestTracker
 from bleepstore.s3.parsing.body import RequestPayload
 from bleepstore.s3.parsing.headers import reject_write_offset
+from bleepstore.s3.plain_reads import is_plain, plain_response
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.response import OBJECT_DATA_OPERATIONS, add_encrypted_at_rest, describe, finalise
 from bleepstore.s3.routing.routed import TAGS_FORM, Api, Incoming, Routed, TemplateRouter, form_of
@@ -91,8 +92,7 @@ class Settings:
 class Pipeline:
     """Runs S3 requests through routing, authentication, authorisation and their views.
 
-    `handle()` serves any request. `repeat()` is faster, but only returns cached responses to reads of a whole object or
-    its tags.
+    `handle()` serves any request. `repeat()` is faster, but only serves plain reads of a whole object or its tags.
     """
 
     _values: memoryview[float]  # the metric values; set when the first response is cached
@@ -199,40 +199,45 @@ class Pipeline:
         return TemplateRouter(signed, partial(self.route, method, headers=headers), read_target)
 
     def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | None:
-        """Return the cached response for a request that reads a whole object or its tags. This method never blocks.
+        """Return the whole response to a plain read of an object or its tags, without switching greenlets.
 
-        The client is authenticated and authorised as in `handle()`.
+        The response comes from the cache, or from the metadata alone (plain_reads.py). The client is authenticated and
+        authorised as in `handle()`.
 
-        Return None if the request is rejected, if its response is not cached, or if it has no cache key
-        (`routed.form`). The server must then call `handle()` to get the response or the error.
+        Return None if the request is rejected, if it needs its view, or if it has no cache key (`routed.form`). The
+        server must then call `handle()` to get the response or the error.
         """
         target, _, rule, form, parsed_signature, _ = routed
         if form is None:
             return None
         started = time.perf_counter()
-        bucket, key = target.bucket or "", target.key or ""
-        looked_up = self._store.metadata.known(bucket, key, inline=rule.needs is Needs.CONTENT)
-        if looked_up is None or looked_up.described is None or looked_up.version is None:
+        bucket, key, needs_content = target.bucket or "", target.key or "", rule.needs is Needs.CONTENT
+        if self._limits is None:
+            looked_up = self._store.metadata.look_up_at_once(bucket, key, inline=needs_content)
+        else:  # a request above its rate limit must not cost a read of the database
+            looked_up = self._store.metadata.known(bucket, key, inline=needs_content)
+        if looked_up is None or (version := looked_up.version) is None:
+            return None
+        described = None if looked_up.described is None else looked_up.described.get(form)
+        body = version.content.inline if needs_content else (described and described.document) or b""
+        if body is None or (described is None and not is_plain(looked_up.bucket, version, form)):
             return None
         if headers.get("origin") and (self._origins or documents.CORS in looked_up.bucket.documents):
             return None  # the response needs CORS headers for this origin
-        described = looked_up.described.get(form)
-        if described is None:
-            return None
-        body = looked_up.version.content.inline if rule.needs is Needs.CONTENT else described.document or b""
-        if body is None:
-            return None
         try:
             principal = self._authenticate(rule.method, target, headers, parsed_signature).principal
         except S3Error:
             return None
         if self._settings.enforces_access and not access.permits(
-            principal, rule.action, looked_up.bucket, looked_up.version, key
+            principal, rule.action, looked_up.bucket, version, key
         ):
             return None
+        described = described or self._describe_plain(looked_up, version, rule, form, len(body))
         if self._proxies is not None:
             remote_address = self._proxies.client(headers, remote_address)
-        if self._limits is not None and not self._limits.admits(principal, remote_address, started):
+        if described is None or (
+            self._limits is not None and not self._limits.admits(principal, remote_address, started)
+        ):
             return None
         outcome = Outcome(
             new_request_id(), rule.method, rule.operation, bucket, key, principal, remote_address, 200, started=started
@@ -424,6 +429,8 @@ class Pipeline:
         found = request.looked_up
         if form is None or found is None or (found.described is not None and form in found.described):
             return
+        if not isinstance(response.body, bytes):  # `repeat()` never reads a blob
+            return
         if documents.ACCESS_LOG in found.bucket.documents:  # access logging needs the full pipeline
             return
         if outcome.filters is not None and outcome.filters(outcome.key):  # so do the metrics of a filter
@@ -436,6 +443,27 @@ class Pipeline:
             return
         outcome.status = 200
         body_bytes = 0 if request.method == "HEAD" else response.content_length or 0
+        self._describe(found, form, response, outcome, body_bytes)
+
+    def _describe_plain(
+        self, found: Lookup, version: Version, rule: Rule, form: str, body_bytes: int
+    ) -> Described | None:
+        """Build and cache the headers that `handle()` would return for a plain read."""
+        response = plain_response(found.bucket, version, form)
+        if rule.method == "GET" and body_bytes != version.size_bytes:
+            return None  # the row is damaged
+        if self._store.encrypted_at_rest:
+            add_encrypted_at_rest(response)
+        _add_vary(response, found, self._origins)
+        labels = HandledOutcome(
+            "", rule.method, rule.operation, version.bucket, version.key, status=200, has_bucket=True
+        )
+        return self._describe(found, form, response, labels, body_bytes)
+
+    def _describe(
+        self, found: Lookup, form: str, response: S3Response, outcome: HandledOutcome, body_bytes: int
+    ) -> Described | None:
+        """Serialise a response's headers, and keep them with `found`. Return None if they cannot be cached."""
         metric_offset = 0
         if self._counts is not None:
             metric_offset = self._counts.cached_offset(outcome, body_bytes)
@@ -443,6 +471,7 @@ class Pipeline:
         described = describe(response, metric_offset, has_document=form == TAGS_FORM)
         if described is not None:
             found.described = {**(found.described or {}), form: described}
+        return described
 
     def _authenticate(
         self,

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from bleepstore.domain.acl import canned
-from bleepstore.domain.errors import MethodNotAllowed, NoSuchKey, NoSuchVersion
+from bleepstore.domain.errors import MethodNotAllowed, NoSuchBucket, NoSuchKey, NoSuchVersion
 from bleepstore.domain.types import (
     Attributes,
     BlobRef,
@@ -38,6 +38,24 @@ def full_version(scene: Scene, bucket: str, key: str, content: Content) -> NewVe
 
 
 class PublishContract(Contract):
+    @pytest.mark.parametrize("with_bytes", [False, True])
+    def test_every_way_to_look_up_a_key_gives_the_same_result(self, scene: Scene, with_bytes: bool) -> None:
+        bucket, store = scene.bucket(Versioning.ENABLED), scene.store
+        for key, body in (("k\x00ä", b"old"), ("k\x00ä", b"new"), ("deleted", b"x")):
+            scene.put(bucket, key, inline(body))
+        scene.put_blob(bucket, "blob")
+        scene.put_blob(scene.bucket(), "elsewhere")
+        scene.delete(bucket, "deleted")
+        keys = ["k\x00ä", "elsewhere", "deleted", "blob", "k\x00ä"]
+        expected = [store.look_up(bucket, key, inline=with_bytes) for key in keys]
+        for at, key in enumerate(keys):
+            found = list(store.look_up_many(bucket, keys[at:], inline=with_bytes))
+            assert found == expected[at : at + max(1, len(found))]
+            assert store.look_up_at_once(bucket, key, inline=with_bytes) in (None, expected[at])
+        assert store.look_up_at_once("absent", "k", inline=with_bytes) is None
+        with pytest.raises(NoSuchBucket):
+            store.look_up_many("absent", keys)
+
     def test_sizes_of_50_tb_are_kept_and_added_up(self, scene: Scene) -> None:
         """The test publishes a thousand objects, each the size of 10,000 parts of 5 GiB."""
         bucket, size_bytes = scene.bucket(), 53_687_091_200_000

@@ -8,6 +8,7 @@ file, and a failed ZIP has no central directory. Source: specs/archives.md.
 from __future__ import annotations
 
 import base64
+import os
 import tempfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator
@@ -23,10 +24,10 @@ from bleepstore.domain import archives
 from bleepstore.domain.archives import ArchiveMember
 from bleepstore.domain.digests import FULL_OBJECT
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable
-from bleepstore.domain.types import Body, Version
+from bleepstore.domain.types import Body, FileSpan, Version
 
 SMALL_MAX_BYTES: Final = 1 << 20  # larger objects are streamed in chunks
-BATCH_MAX: Final = 128  # objects that are looked up and read together
+BATCH_MAX: Final = 128  # objects that are read together
 BATCH_MAX_BYTES: Final = 4 << 20  # a batch ends with the object that reaches this total
 READS_MAX: Final = 16  # concurrent reads per archive
 CHUNK_BYTES: Final = 1 << 18  # small files are joined into chunks of at least this size
@@ -60,16 +61,16 @@ class Writer(Protocol):
     def finish(self) -> Iterator[bytes]: ...
 
 
-def write(store: Store, keys: Iterable[str], find: Find, writer: Writer) -> Chunks:
-    """Return an archive of the objects with these keys, in the given order.
+def write(store: Store, objects: Iterable[Found], find: Find, writer: Writer) -> Chunks:
+    """Return an archive of these objects, in the given order. `find` looks up one again if it has been overwritten.
 
     The first few objects are looked up and read before this function returns, so an error in one of them can still be
     sent as an error response. An error in a later object truncates the response body instead.
 
-    Raises: any error from the callback `find` or from reading an object.
+    Raises: any error from `objects`, from `find` or from reading an object.
     """
     archive = _Archive(store, find, writer)
-    chunks = archive.chunks(keys)
+    chunks = archive.chunks(objects)
     return Chunks(OpenBody(next(chunks, b"")), _rest(archive, chunks))
 
 
@@ -90,11 +91,11 @@ class _Archive:
         self._writer = writer
         self.is_within_file = False  # whether the output so far ends in the middle of a file
 
-    def chunks(self, keys: Iterable[str]) -> Iterator[bytes]:
+    def chunks(self, objects: Iterable[Found]) -> Iterator[bytes]:
         """Yield the archive's bytes. Raises: the error of the first object that fails."""
         pending: list[bytes] = []
         size_bytes = 0
-        for batch in self._batches(keys):
+        for batch in self._batches(objects):
             for found, read in self._read_all(batch):
                 if isinstance(read, S3Error):
                     raise read
@@ -122,13 +123,10 @@ class _Archive:
         member = ArchiveMember(INCOMPLETE, _INCOMPLETE_BYTES, self._store.now_ms() // 1_000)
         return self._writer.begin(member, 0) + text.encode(errors="replace")
 
-    def _batches(self, keys: Iterable[str]) -> Iterator[list[Found]]:
+    def _batches(self, objects: Iterable[Found]) -> Iterator[list[Found]]:
         batch: list[Found] = []
         size_bytes = 0
-        for key in runtime.paced(keys):
-            found = self._find(key)
-            if found is None:
-                continue
+        for found in runtime.paced(objects):
             batch.append(found)
             if not _is_large(found):
                 size_bytes += found.version.size_bytes
@@ -154,6 +152,10 @@ class _Archive:
         An error is returned instead of raised. Several objects are read concurrently with `runtime.gather`, which would
         abandon the other reads if one raised an exception.
         """
+        version = found.version
+        inline = version.content.inline
+        if inline is not None and version.encryption is None and len(inline) == version.size_bytes:
+            return found, inline
         if _is_large(found):
             return found, None
         try:
@@ -237,9 +239,20 @@ def _require_size(stored: Version | ArchiveMember, size_bytes: int) -> None:
 def _joined(body: Body) -> bytes:
     chunks = content.chunks(body)
     try:
-        return b"".join(chunks)
+        cached = _read_cached(body) if isinstance(body, FileSpan) else None
+        return b"".join(chunks) if cached is None else cached
     finally:
         chunks.close()
+
+
+def _read_cached(span: FileSpan) -> bytes | None:
+    """Return a span's bytes if all of them are in the page cache. This saves the switch to a thread and back."""
+    buffer = bytearray(span.length)
+    try:
+        count = os.preadv(span.fd, (buffer,), span.offset, os.RWF_NOWAIT)
+    except OSError:  # the read in a thread waits for the disk, or reports the error
+        return None
+    return bytes(buffer) if count == span.length else None
 
 
 def _member(version: Version) -> ArchiveMember:

@@ -6,7 +6,7 @@ import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from functools import partial
-from typing import Literal, overload
+from typing import Final, Literal, overload
 
 from bleepstore import runtime
 from bleepstore.domain.errors import S3Error
@@ -25,6 +25,8 @@ from bleepstore.domain.types import (
     VersionChange,
     VersionQuery,
 )
+
+LOOK_UPS_MAX: Final = 32  # keys per call of `look_up_many`; their inline bytes are at most 4 MiB
 
 
 class ObjectMethods(ABC):
@@ -45,6 +47,21 @@ class ObjectMethods(ABC):
         Small objects may be stored in the metadata itself. If `inline` is true, the result includes the bytes of such
         an object, read from the same snapshot as the version. Raises: NoSuchBucket.
         """
+
+    def look_up_many(self, bucket: str, keys: Sequence[str], *, inline: bool = False) -> Sequence[Lookup]:
+        """Return the result of `look_up` for each of up to LOOK_UPS_MAX keys, in order. Raises: NoSuchBucket.
+
+        The results need not come from the same snapshot. An engine that reads on the hub may stop early if the disk is
+        slow, but not before the first key. The caller then asks again for the remaining keys.
+        """
+        return runtime.gather([partial(self.look_up, bucket, key, inline=inline) for key in keys], self.writes_at_once)
+
+    def look_up_at_once(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
+        """Return the result of `look_up` if the engine can get it without switching greenlets, and None otherwise.
+
+        After an error the result is None too. The caller then uses `look_up`, which reports the error.
+        """
+        return self.known(bucket, key, inline=inline)
 
     def known(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
         """Return the result of `look_up` from this process's cache, or None if it is not cached. Never blocks.

@@ -6,6 +6,7 @@ A point read is usually one statement, on a connection that never waits for a lo
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from time import perf_counter
 from typing import Any, Final, TypeVar
 
 import apsw
@@ -47,6 +48,10 @@ _LOOK_UP: Final = {
     (is_named, inline): _look_up_sql(_NAMED if is_named else _CURRENT, inline=inline)
     for is_named in (False, True)
     for inline in (False, True)
+}
+_CURRENT_IN_BUCKET: Final = {
+    inline: f"SELECT {VERSION_COLUMNS}, {data} FROM versions AS version WHERE sequence = {newest_of('?1', '?2')}"  # noqa: S608 - constants
+    for inline, data in ((False, "NULL"), (True, "(SELECT bytes FROM inline_data WHERE sequence = version.sequence)"))
 }
 _BUCKET_STAMP: Final = "SELECT id, generation FROM buckets WHERE name = ?1"
 
@@ -94,6 +99,25 @@ class Reader:
             cache.keep(bucket, key, found, stamp, inline=inline)
         return found
 
+    def look_up_many(self, bucket: str, keys: Sequence[str], inline: bool) -> list[Lookup]:
+        """See `MetadataStore.look_up_many`. It bypasses the cache, so that a pass over a data set evicts nothing."""
+        return self._point(_look_up_many, self, bucket, keys, inline)
+
+    def look_up_at_once(self, bucket: str, key: str, inline: bool) -> Lookup | None:
+        """See `MetadataStore.look_up_at_once`. The result is cached, because the caller may go on to `look_up`."""
+        cache = self._cache
+        if cache is None:
+            return None
+        found = cache.get(bucket, key, inline=inline)
+        if found is None:
+            stamp = cache.stamp(bucket, key)
+            try:
+                found = self._point_at_once(_look_up, (self, bucket, key, None, inline))
+            except (apsw.Error, S3Error, ValueError):  # `look_up` waits if the database is busy, or raises the error
+                return None
+            cache.keep(bucket, key, found, stamp, inline=inline)
+        return found
+
     def known(self, bucket: str, key: str, inline: bool) -> Lookup | None:
         return None if self._cache is None else self._cache.get(bucket, key, inline=inline)
 
@@ -123,18 +147,22 @@ class Reader:
         kept[bucket.id, bucket.generation] = bucket
 
     def _point(self, function: Callable[..., R], *args: Any) -> R:
-        connection = self.points.borrow()
         try:
-            return function(connection, *args)
+            return self._point_at_once(function, args)
         except apsw.BusyError:
             pass
         except (apsw.Error, UnicodeDecodeError) as error:
             raise _failure(error) from error
-        finally:
-            self.points.give_back(connection)
         # Another process is recovering the WAL. Wait for it in a thread, so that the hub is not blocked.
         result: R = runtime.offload(self._wait, function, args)
         return result
+
+    def _point_at_once(self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
+        connection = self.points.borrow()
+        try:
+            return function(connection, *args)
+        finally:
+            self.points.give_back(connection)
 
     def _wait(self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
         with self.scans.long() as connection:
@@ -223,6 +251,27 @@ def _look_up(
         bytes_ = row[2 + VERSION_WIDTH] if inline else None
         version = rows.version(bucket, key, row[2 : 2 + VERSION_WIDTH], bytes_)
     return Lookup(kept, version)
+
+
+def _look_up_many(
+    connection: apsw.Connection, reader: Reader, name: str, keys: Sequence[str], inline: bool
+) -> list[Lookup]:
+    """Read the bucket and the keys in one transaction, which locks the file only once. Stop after STEP_MAX_S."""
+    found = []
+    until_s = perf_counter() + runtime.STEP_MAX_S
+    connection.execute("BEGIN")
+    try:
+        bucket = _bucket(connection, reader, name)
+        execute, sql = connection.cursor().execute, _CURRENT_IN_BUCKET[inline]
+        for key in keys:
+            row = execute(sql, (bucket.id, key)).get
+            found.append(Lookup(bucket, None if row is None else rows.version(name, key, row[:-1], row[-1])))
+            if perf_counter() > until_s:
+                break
+    finally:
+        if connection.in_transaction:  # an I/O error may have ended it
+            connection.execute("ROLLBACK")
+    return found
 
 
 def _look_up_both(

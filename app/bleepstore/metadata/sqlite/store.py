@@ -232,6 +232,12 @@ class SqliteStore(SqlStore):
                 raise outcome
         return outcomes
 
+    def look_up_many(self, bucket: str, keys: Sequence[str], *, inline: bool = False) -> Sequence[Lookup]:
+        return self._opened.look_up_many(bucket, keys, inline)
+
+    def look_up_at_once(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
+        return None if self._reader is None else self._reader.look_up_at_once(bucket, key, inline)
+
     def known(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
         return None if self._reader is None else self._reader.known(bucket, key, inline)
 

@@ -343,6 +343,12 @@ def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | 
     Raises: NoSuchBucket, NoSuchKey, NoSuchVersion, AccessDenied, InvalidRequest (the version id names a delete marker).
     """
     found = lookup.version(request.store, bucket, key, version_id, with_bytes=True)
+    require_source(request, found, key, version_id)
+    return found
+
+
+def require_source(request: S3Request, found: Lookup, key: str, version_id: str | None) -> Version:
+    """Return the version in `found` if it is an object that the caller may read. Raises: see `look_up_source`."""
     expected = request.headers.get("x-amz-source-expected-bucket-owner")
     if expected is not None and not _is_owner(expected, found.bucket):
         raise AccessDenied
@@ -365,7 +371,7 @@ def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | 
         )
     if request.enforces_access and not _may_read(request, "s3:GetObject", found.bucket, version, version_id):
         raise AccessDenied
-    return found
+    return version
 
 
 def require_tags_of_source(request: S3Request, bucket: Bucket, source: Version) -> None:

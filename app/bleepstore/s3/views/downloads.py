@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Iterator
-from itertools import islice
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
@@ -18,9 +18,9 @@ from bleepstore.core.objects import versions
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchKey
 from bleepstore.domain.names import check_key
-from bleepstore.domain.types import ListQuery
+from bleepstore.domain.types import ListQuery, Lookup
 from bleepstore.runtime import paced
-from bleepstore.s3.access.authorize import look_up_source
+from bleepstore.s3.access.authorize import require_source
 from bleepstore.s3.access.kms import DECRYPT, require_kms
 from bleepstore.s3.parsing.body import read_all, require_client
 from bleepstore.s3.parsing.encryption import key_of
@@ -38,6 +38,8 @@ bp = S3Blueprint("downloads")
 
 KEYS_MAX: Final = 10_000
 LIST_MAX_BYTES: Final = 4 << 20  # size limit for the JSON list of keys
+KEPT_MAX: Final = 1_024  # objects at the start of a list that are looked up only once
+KEPT_MAX_BYTES: Final = 4 << 20  # they end with the object that reaches this total
 _PAGE: Final = 1_000  # keys per listing page, and between checks that the client is still connected
 # One punctuation character of a JSON array, with the whitespace around it.
 _PUNCTUATION: Final = re.compile(r"[ \t\n\r]*+(.?)[ \t\n\r]*+", re.DOTALL)
@@ -50,38 +52,64 @@ _UNREADABLE_ERRORS: Final = (NoSuchKey, AccessDenied, InvalidRequest)
 
 @bp.get("/<bucket>", subresource=ARCHIVE, action="s3:ListBucket", parameters=("prefix", "start-after", _UNREADABLE))
 def download_objects(request: S3Request) -> S3Response:
-    return _archive(request, _keys_below(request), is_list=False)
+    finder = _Finder(request, is_list=False)
+    return _archive(request, finder.find(_keys_below(request)), finder)
 
 
 @bp.post("/<bucket>", subresource=ARCHIVE, action="s3:GetObject", parameters=(_UNREADABLE,))
 def download_listed_objects(request: S3Request) -> S3Response:
     keys = _keys_in(read_all(request.payload, LIST_MAX_BYTES))
-    if not _skips_unreadable(request):
-        for key in paced(_while_connected(request, keys)):
-            _require(request, key)
-    return _archive(request, keys, is_list=True)
+    finder = _Finder(request, is_list=True)
+    return _archive(request, finder.find(keys) if finder.skips_unreadable else finder.require_all(keys), finder)
 
 
-def _archive(request: S3Request, keys: Iterable[str], *, is_list: bool) -> S3Response:
+class _Finder:
+    """Looks up the objects of one archive, and authorises each of them. `is_list`: the client has listed the keys."""
+
+    def __init__(self, request: S3Request, *, is_list: bool) -> None:
+        self._request = request
+        self._is_list = is_list
+        self.skips_unreadable = _skips_unreadable(request)
+
+    def find(self, keys: Iterable[str], *, with_bytes: bool = True) -> Iterator[archives.Found]:
+        """Yield the objects with these keys, except those that the archive omits. Raises: the errors of `_require`."""
+        request = self._request
+        keys = _while_connected(request, keys)
+        for key, found in paced(
+            lookup.current_versions(request.store, request.bucket.name, keys, with_bytes=with_bytes)
+        ):
+            try:
+                yield _require(request, key, found)
+            except _UNREADABLE_ERRORS as error:
+                # An object below a prefix may have been deleted since the server listed it.
+                is_gone = not self._is_list and (found.version is None or found.version.is_delete_marker)
+                if not (self.skips_unreadable or is_gone):
+                    error.fields.setdefault("Key", key)
+                    raise
+
+    def require_all(self, keys: Sequence[str]) -> Iterator[archives.Found]:
+        """Check now that every object is readable, and return the objects. Raises: the errors of `_require`.
+
+        The first few are kept for the archive. The others are looked up and authorised again when it reaches them.
+        """
+        kept, size_bytes = [], 0
+        for found in self.find(keys[:KEPT_MAX]):
+            kept.append(found)
+            size_bytes += found.version.size_bytes
+            if size_bytes >= KEPT_MAX_BYTES:
+                break
+        others = keys[len(kept) :]
+        for _ in self.find(others, with_bytes=False):
+            pass
+        return chain(iter(kept), self.find(others))  # unlike the list, its iterator lets go of the objects at its end
+
+
+def _archive(request: S3Request, objects: Iterable[archives.Found], finder: _Finder) -> S3Response:
     kind = request.query.get(ARCHIVE) or ""
     if kind not in _TYPES:
         raise InvalidArgument(f"{ARCHIVE} must be tar or zip.", ArgumentName=ARCHIVE, ArgumentValue=kind)
-    skips_unreadable = _skips_unreadable(request)
-
-    def find(key: str) -> archives.Found | None:
-        try:
-            return _require(request, key)
-        except NoSuchKey:
-            if is_list and not skips_unreadable:
-                raise
-            return None  # deleted since it was listed
-        except _UNREADABLE_ERRORS:
-            if skips_unreadable or not (is_list or _exists(request, key)):
-                return None
-            raise
-
     writer = archives.Tar() if kind == "tar" else archives.Zip()
-    body = archives.write(request.store, _while_connected(request, keys), find, writer)
+    body = archives.write(request.store, objects, lambda key: next(finder.find([key]), None), writer)
     name = (request.query.get("prefix") or "").rstrip("/").rpartition("/")[2] or request.bucket.name
     disposition = f"attachment; filename*=UTF-8''{quote(name, safe='')}.{kind}"
     return S3Response(200, [("Content-Type", _TYPES[kind]), ("Content-Disposition", disposition)], body)
@@ -99,34 +127,15 @@ def _while_connected(request: S3Request, keys: Iterable[str]) -> Iterator[str]:
         yield key
 
 
-def _require(request: S3Request, key: str) -> archives.Found:
-    """Look up an object and check that the caller may read it.
-
-    Raises: one of `_UNREADABLE_ERRORS`, as GetObject would, with the object's key in the Key field.
-    """
-    try:
-        version = look_up_source(request, request.bucket.name, key, None).version
-        if version is None:
-            raise NoSuchKey
-        if version.encryption is None:
-            return archives.Found(version)
-        require_kms(request, version, DECRYPT)
-        # An SSE-C key in the request applies only to SSE-C objects. The data key of any other encrypted object is
-        # decrypted later, when the object is read.
-        return archives.Found(version, key_of(request, version) if version.encryption.kind == SSE_C else None)
-    except _UNREADABLE_ERRORS as error:
-        error.fields.setdefault("Key", key)
-        raise
-
-
-def _exists(request: S3Request, key: str) -> bool:
-    """Return whether an object exists at `key`, without checking the caller's permissions.
-
-    Use this to tell a missing object from a forbidden one. `_require()` raises AccessDenied for both if the caller
-    lacks list permission.
-    """
-    version = lookup.version(request.store, request.bucket.name, key, None).version
-    return version is not None and not version.is_delete_marker
+def _require(request: S3Request, key: str, found: Lookup) -> archives.Found:
+    """Check that the caller may read an object. Raises: one of `_UNREADABLE_ERRORS`, as GetObject would."""
+    version = require_source(request, found, key, None)
+    if version.encryption is None:
+        return archives.Found(version)
+    require_kms(request, version, DECRYPT)
+    # An SSE-C key in the request applies only to SSE-C objects. The data key of any other encrypted object is
+    # decrypted later, when the object is read.
+    return archives.Found(version, key_of(request, version) if version.encryption.kind == SSE_C else None)
 
 
 def _skips_unreadable(request: S3Request) -> bool:

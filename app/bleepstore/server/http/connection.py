@@ -117,8 +117,8 @@ class Connection:
     def _try_cached_response(self, received: bytes) -> bool:
         """Try to serve a request from the response cache without using a greenlet. Return whether it was served.
 
-        This works only if `received` is exactly one GET or HEAD request and its response is cached. Otherwise nothing
-        is sent. If the request head was parsed, the result is kept so that it need not be parsed again.
+        This works only if `received` is exactly one GET or HEAD request that `FastPath.repeat` serves. Otherwise
+        nothing is sent. If the request head was parsed, the result is kept so that it need not be parsed again.
         """
         service = self._service
         block = received[:-4]
