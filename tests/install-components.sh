@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 umask 022
 
 ALL="strace openssl curl postgres rqlite redis aws mc minio rclone helm opentofu vault node azurite fake-gcs-server
-     chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables"
+     chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl"
 
 install() {
   case $1 in
@@ -15,6 +15,7 @@ install() {
     aws) aws_cli ;;
     azurite) npm_packages tests/azurite .tools/azurite ;;
     fake-gcs-server) go_program fake-gcs-server install github.com/fsouza/fake-gcs-server@v1.55.1 ;;
+    grpcurl) conda grpcurl grpcurl=1.9.3 ;;
     helm) conda helm3 kubernetes-helm=3.19.0; conda helm4 kubernetes-helm=4.2.0 ;;
     ip) debian ip iproute2 ;;
     kafka) kafka ;;

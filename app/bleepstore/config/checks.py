@@ -35,6 +35,7 @@ def check(config: Config, given: Mapping[str, Given], default_secret: str) -> No
     _check_encryption(config, given)
     _check_tls(config, given)
     _check_listeners(config, given)
+    _check_grpc(config, given)
     _check_domains(config, given)
     _check_users(config, given)
     _check_openid(config, given)
@@ -132,6 +133,7 @@ def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
         ("server.console_bind", server.console_bind),
         ("server.admin_bind", config.admin_address),
         ("server.website_bind", server.website_bind),
+        ("server.grpc_bind", server.grpc_bind),
     ]
     if config.is_cluster:
         host, port = host_and_port(config.cluster.bind_addr)
@@ -145,6 +147,25 @@ def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
             if port == other_port and (host == other_host or wildcards & {host, other_host}):
                 raise ConfigError(f"{_location(given, path)}: port {port} is already used by {owner}")
         taken.append((path, host, port))
+
+
+def _check_grpc(config: Config, given: Mapping[str, Given]) -> None:
+    server = config.server
+    if not server.grpc_bind:
+        return
+    source = _location(given, "server.grpc_bind")
+    if config.auth.enabled and not (server.tls.cert_file or is_loopback(host_and_port(server.grpc_bind)[0])):
+        raise ConfigError(
+            f"{source}: gRPC calls carry the secret key, so {server.grpc_bind} needs TLS. Set server.tls.cert_file and "
+            "server.tls.key_file, or listen on 127.0.0.1"
+        )
+    from importlib.util import find_spec
+
+    for module in ("grpc", "grpc_health", "grpc_reflection"):
+        if find_spec(module) is None:
+            raise ConfigError(
+                f"{source}: needs a package that is not installed ({module}): pip install 'bleepstore[grpc]'"
+            )
 
 
 def _check_domains(config: Config, given: Mapping[str, Given]) -> None:
@@ -174,8 +195,9 @@ def _check_default_credentials(config: Config, default_secret: str) -> None:
     if not config.auth.enabled or default_secret not in secrets:
         return
     hosts = {"server.host": config.server.host}
-    if config.admin_address:
-        hosts["server.admin_bind"] = host_and_port(config.admin_address)[0] or "on all addresses"
+    for setting, bind in (("server.admin_bind", config.admin_address), ("server.grpc_bind", config.server.grpc_bind)):
+        if bind:
+            hosts[setting] = host_and_port(bind)[0] or "on all addresses"
     for setting, host in hosts.items():
         if not is_loopback(host):
             raise ConfigError(

@@ -36,6 +36,10 @@ _RESERVED_SUFFIXES = ("-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3")
 # Replicas keep the ids that other servers gave them: AWS's look like ours, and MinIO's are UUIDs.
 _VERSION_ID = re.compile(r"[A-Za-z0-9._]{32}|[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 
+# An error response to HEAD has no body. If the request has this header, the response has it too, with the error's code
+# and its percent-encoded message.
+ERROR_HEADER = "x-bleepstore-error"
+
 
 def check_bucket_name(name: str) -> None:
     """Validate the name of a new bucket. Operations on existing buckets skip this check. Raises: InvalidBucketName."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
+from urllib.parse import quote
 
 from bleepstore.core import lookup
 from bleepstore.core.store import Store
@@ -17,7 +18,7 @@ from bleepstore.domain.errors import (
     S3Error,
     SignatureDoesNotMatch,
 )
-from bleepstore.domain.names import HOST_ID
+from bleepstore.domain.names import ERROR_HEADER, HOST_ID
 from bleepstore.domain.principals import Principal
 from bleepstore.s3 import xml
 from bleepstore.s3.outcome import HandledOutcome, Outcome
@@ -118,6 +119,8 @@ def render_error(error: S3Error, incoming: Incoming, request_id: str, region: st
     if region:
         headers.append((BUCKET_REGION, region))
     if incoming.method == "HEAD":
+        if ERROR_HEADER in incoming.headers:
+            headers.append((ERROR_HEADER, f"{error.code} {quote(error.message, errors='replace')}"))
         return S3Response(error.status, [*headers, ("Content-Type", "application/xml")])
     resource = incoming.raw_target.partition("?")[0]
     document = xml.error(error, resource=resource, request_id=request_id, host_id=HOST_ID)

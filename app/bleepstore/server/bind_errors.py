@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 from bleepstore.config.addresses import AUTO
 from bleepstore.config.kinds import host_and_port
 from bleepstore.s3.routing.service_paths import ADMIN, WEBSITE
-from bleepstore.server.listeners import CONSOLE, METRICS, listeners, names_of
+from bleepstore.server.listeners import CONSOLE, GRPC, METRICS, Listener, grpc_bind, listeners, names_of
 from bleepstore.util.file_modes import root_advice
 
 if TYPE_CHECKING:
@@ -29,6 +29,7 @@ _SETTINGS = {
     CONSOLE: "server.console_bind",
     ADMIN: "server.admin_bind",
     WEBSITE: "server.website_bind",
+    GRPC: "server.grpc_bind",
 }
 _log = logging.getLogger("bleepstore.server")
 _HANDED_OVER = ("GUNICORN_FD", "LISTEN_PID")  # set if the sockets are passed in, for example by systemd
@@ -43,7 +44,10 @@ def bind_problem(settings: Any, config: Config) -> str | None:
     if any(name in os.environ for name in _HANDED_OVER):
         return None
     until_s = time.monotonic() + WAIT_S
-    for address, name in zip(settings.address, names_of(settings.bind, config), strict=True):
+    wanted = list(zip(settings.address, names_of(settings.bind, config), strict=True))
+    if bind := grpc_bind(config):
+        wanted.append((host_and_port(bind), GRPC))
+    for address, name in wanted:
         if not isinstance(address, tuple):
             continue  # the path of a Unix socket, or an open file descriptor
         while (
@@ -62,7 +66,8 @@ def bind_problem(settings: Any, config: Config) -> str | None:
 
 def bind_failures(config: Config) -> Iterator[tuple[OSError, str]]:
     """Yield the error and an explanation for each required address that cannot be bound at the moment."""
-    for each in listeners(config):
+    grpc = [Listener(GRPC, grpc_bind(config))] if config.server.grpc_bind else []
+    for each in (*listeners(config), *grpc):
         address = host_and_port(each.bind)
         if _is_needed(config, each.name) and (error := try_bind(address)) is not None:
             yield error, explained(error, address, _setting_of(each.name))

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 S3: Final = ""  # the name of the S3 listener
 METRICS: Final = "metrics"
 CONSOLE: Final = "console"
+GRPC: Final = "grpc"
 
 # The connection limit of each listener other than S3 and websites. These connections are counted separately from S3's.
 # A worker that has reached its limit of S3 clients therefore still serves probes and scrapers, and those never displace
@@ -44,12 +45,13 @@ def listeners(config: Config) -> tuple[Listener, ...]:
         (ADMIN, config.admin_address),
         (WEBSITE, server.website_bind),
     )
-    for name, bind in binds:
-        if bind:
-            host, port = host_and_port(bind)
-            # Without a host, listen on all addresses of the main port's family (IPv4 or IPv6).
-            found.append(Listener(name, _bind(host or ("::" if ":" in server.host else "0.0.0.0"), port)))  # noqa: S104
+    found += [Listener(name, _with_host(bind, config)) for name, bind in binds if bind]
     return tuple(found)
+
+
+def grpc_bind(config: Config) -> str:
+    """Return the address of the gRPC API, or "" if it is off. Its own process listens there, not Gunicorn."""
+    return config.server.grpc_bind and _with_host(config.server.grpc_bind, config)
 
 
 def names_of(binds: Sequence[str], *configs: Config) -> tuple[str, ...]:
@@ -61,6 +63,12 @@ def names_of(binds: Sequence[str], *configs: Config) -> tuple[str, ...]:
     """
     names = {each.bind: each.name for config in reversed(configs) for each in listeners(config)}
     return tuple(names.get(bind, S3) for bind in binds)
+
+
+def _with_host(bind: str, config: Config) -> str:
+    host, port = host_and_port(bind)
+    # Without a host, listen on all addresses of the main port's family (IPv4 or IPv6).
+    return _bind(host or ("::" if ":" in config.server.host else "0.0.0.0"), port)  # noqa: S104
 
 
 def _bind(host: str, port: int) -> str:

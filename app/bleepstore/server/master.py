@@ -12,7 +12,7 @@ import os
 import secrets
 import sys
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from logging import getLogger
 from typing import TYPE_CHECKING, Any
@@ -36,6 +36,7 @@ from bleepstore.server.startup_log import announce, warn
 if TYPE_CHECKING:
     from bleepstore.cluster.forker import Supervision
     from bleepstore.config import Config
+    from bleepstore.server.grpc_process import GrpcProcess
     from bleepstore.server.worker import BleepWorker
 
 
@@ -69,6 +70,7 @@ class MasterState:
     lifeline_write: int
     shares: ConnectionBalancer
     config: Config  # as it was at startup
+    grpc: GrpcProcess | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +104,8 @@ class MasterHooks:
         if reason is not None:
             sys.stderr.write(f"bleepstore: cannot start: {reason}\n")
             sys.exit(1)
+        if self.config.server.grpc_bind:
+            self._start_grpc(server)
 
     def when_ready(self, server: Any) -> None:
         """Prepare the master before it forks the first worker.
@@ -128,6 +132,8 @@ class MasterHooks:
 
     def on_reload(self, server: Any) -> None:
         self._configure_observability()  # the settings for logs and metrics may have changed
+        if server.master_state.grpc is not None:
+            server.master_state.grpc.reload(self.config, self.limits)
         _share_modules(server, self.config)
         _freeze()
 
@@ -137,11 +143,14 @@ class MasterHooks:
         worker.data_dir = server.master_state.config.data_dir  # a reload does not move data
         worker.server_id = server.master_state.server_id
         worker.lifeline = server.master_state.lifeline_read
+        worker.grpc = server.master_state.grpc
         worker.shares = shares = server.master_state.shares
         worker.slot = shares.take(each.slot for each in server.WORKERS.values())
 
     def post_fork(self, server: Any, worker: BleepWorker) -> None:
         os.close(server.master_state.lifeline_write)
+        if worker.grpc is not None:
+            worker.grpc.close_in_worker()
 
     def child_exit(self, server: Any, worker: BleepWorker) -> None:
         server.master_state.shares.give_back(worker.slot)
@@ -165,6 +174,17 @@ class MasterHooks:
                 registry.metadata_store(config.metadata.engine, config).settle(CHECKPOINT_MAX_S)
         except (DataLocked, ConfigError, S3Error, OSError) as error:
             _log.warning("metadata.not_settled", extra={"reason": str(error)})
+
+    def _start_grpc(self, server: Any) -> None:
+        from bleepstore.server.grpc_process import GrpcProcess
+
+        try:
+            grpc = GrpcProcess(self.config, self.limits)
+        except ConfigError as error:
+            sys.stderr.write(f"bleepstore: cannot start: {error}\n")
+            sys.exit(1)
+        grpc.attach(server)
+        server.master_state = replace(server.master_state, grpc=grpc)
 
     def _configure_observability(self) -> None:
         logging.configure(self.config.server.log_level, self.config.server.log_format)

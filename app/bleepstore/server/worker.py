@@ -17,7 +17,7 @@ from functools import partial
 from itertools import zip_longest
 from time import monotonic
 from types import FrameType
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import gevent
 from gevent.event import Event
@@ -31,9 +31,12 @@ from bleepstore.server.http.accept import Acceptor, fitting_limits
 from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
-from bleepstore.server.listeners import S3, SERVICE_CONNECTIONS_MAX
+from bleepstore.server.listeners import GRPC, S3, SERVICE_CONNECTIONS_MAX
 from bleepstore.server.locks import DataLock
 from bleepstore.util.text_files import plain_path
+
+if TYPE_CHECKING:
+    from bleepstore.server.grpc_process import GrpcProcess
 
 HEARTBEAT_S = 1.0
 SWITCH_INTERVAL_S = 0.0005  # a CPU-bound thread hands the GIL back to the hub after this long
@@ -55,6 +58,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     * `lifeline` is the read end of a pipe that closes when the master dies.
     * `shares` is the object that balances connections across the workers, and `slot` is this worker's index in it.
     * `listener_names` gives the name of the listener that each socket belongs to, in the order of the sockets.
+    * `grpc` is the gRPC process, whose calls this worker also serves, or None if there is none.
     """
 
     sockets: list[Any]
@@ -65,6 +69,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     shares: ConnectionBalancer | None = None
     slot = 0
     listener_names: tuple[str, ...] = (S3,)
+    grpc: GrpcProcess | None = None
     _is_troubled = False
 
     # -- start ---------------------------------------------------------------------------------------------------
@@ -147,14 +152,14 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
 
         A `Service` holds the state that a listener's connections share.
 
-        Only the S3 listener gets the fast path, which serves requests without going through WSGI.
+        Only the S3 listener and gRPC get the fast path, which serves requests without going through WSGI.
 
-        The S3 and website listeners each get the configured connection limit, reduced if the process has too few file
+        S3, websites and gRPC each get the configured connection limit, reduced if the process has too few file
         descriptors. Every other listener has its own small limit.
         """
         tls = _tls_context(self.cfg.certfile, self.cfg.keyfile) if self.cfg.is_ssl else None
         has_websites = WEBSITE in self.listener_names
-        shares, limits = self.shares, fitting_limits(self.limits, 2 if has_websites else 1)
+        shares, limits = self.shares, fitting_limits(self.limits, 1 + has_websites + (self.grpc is not None))
         short_way, counters = (None, None) if lifecycle is None else (lifecycle.short_way, lifecycle.counters)
         rejected = None if counters is None else counters.rejected
         note = None if shares is None else partial(shares.note, self.slot)
@@ -163,13 +168,15 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         services |= {name: Service(self.wsgi, few, tls) for name in self.listener_names if name not in (S3, WEBSITE)}
         if has_websites:
             services[WEBSITE] = Service(self.wsgi, limits, tls, note_rejected=rejected)
+        if self.grpc is not None:
+            services[GRPC] = Service(self.wsgi, limits, tls if self.grpc.is_secure else None, short_way, None, rejected)
         return services
 
     def _acceptors(self, services: dict[str, Service]) -> list[Acceptor]:
         """Return one acceptor per socket. Unnamed sockets, such as those that systemd passes in, serve S3."""
         is_ahead = None if self.shares is None else partial(self.shares.is_ahead, self.slot)
         is_multiprocess = self.cfg.workers > 1
-        return [
+        acceptors = [
             Acceptor(
                 sock,
                 services[name],
@@ -179,6 +186,11 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             )
             for sock, name in zip_longest(self.sockets, self.listener_names[: len(self.sockets)], fillvalue=S3)
         ]
+        if self.grpc is not None:
+            from bleepstore.server.relay import RelayAcceptor
+
+            acceptors.append(RelayAcceptor(self.grpc.relay, services[GRPC], None, is_multiprocess=is_multiprocess))
+        return acceptors
 
     def notify(self) -> None:
         """Send Gunicorn's heartbeat, and exit if the master has died.
