@@ -149,6 +149,11 @@ website:
   domain: "" # with web.example.com, a bucket's website is at bucket.web.example.com. Separate several names with commas
   hosts: [] # websites with their own host name, such as www.example.com; the bucket must have the same name
 
+# The gRPC API, on a separate port of the Service. It needs tls.enabled, and an image built with EXTRAS=grpc.
+grpc:
+  enabled: false
+  port: 9003
+
 # A cert-manager Certificate for the domain, *.domain, the console and website hosts, and the Service's names. Only tls
 # and ingress use it.
 certificate:

@@ -68,6 +68,7 @@ class PodServer(RunningServer):
     metrics_port: int = field(default_factory=free_port)
     console_port: int = field(default_factory=free_port)
     website_port: int = field(default_factory=free_port)
+    grpc_port: int = field(default_factory=free_port)
     admin_port: int = field(default_factory=free_port)
     search_path: str = str(ROOT / "app")
 
@@ -86,6 +87,8 @@ class PodServer(RunningServer):
             moved["BLEEPSTORE_SERVER_CONSOLE_BIND"] = f"{self.host}:{self.console_port}"
         if "website_bind" in self.sandbox.chart.config["server"]:
             moved["BLEEPSTORE_SERVER_WEBSITE_BIND"] = f"{self.host}:{self.website_port}"
+        if "grpc_bind" in self.sandbox.chart.config["server"]:
+            moved["BLEEPSTORE_SERVER_GRPC_BIND"] = f"{self.host}:{self.grpc_port}"
         if given["BLEEPSTORE_SERVER_ADMIN_BIND"] != "auto":
             moved["BLEEPSTORE_SERVER_ADMIN_BIND"] = f"{self.host}:{self.admin_port}"
         return kept | given | moved | {"PYTHONPATH": f"{self.search_path}:{GUARD}"} | dict(self.environ)

@@ -121,6 +121,11 @@ REASONED: list[tuple[dict[str, Any], str]] = [
     ({"ingress.enabled": True, "domain": "a.b", "ingress.tls": True}, "ingress.tls: no certificate is configured"),
     ({"console.hosts": ["a.b"]}, "console.enabled is false"),
     ({"console": {"enabled": True, "port": 9100}}, "console.port: 9100 is already used for S3"),
+    ({"grpc.enabled": True}, "tls.enabled is needed as well"),
+    (
+        {"grpc": {"enabled": True, "port": 9000}, "tls": {"enabled": True, "existingSecret": "a"}},
+        "grpc.port: 9000 is already used",
+    ),
     ({"website.hosts": ["a.b"]}, "website.enabled is false"),
     (
         {"website": {"enabled": True, "port": 9001}, "console.enabled": True},

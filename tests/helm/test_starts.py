@@ -123,6 +123,9 @@ def test_s3_and_probe_ports_use_tls_with_a_certificate(start_pod: Any) -> None:
     s3 = boto_client(pod.endpoint, *keys_of(pod), verify=False)
     s3.create_bucket(Bucket="photos")
     assert (pod.sandbox.place / "data" / "objects.db").is_file()
+    assert pod.sandbox.chart.config["server"]["grpc_bind"] == "[::]:9003"
+    assert {"name": "grpc", "containerPort": 9003, "protocol": "TCP"} in pod.sandbox.chart.container["ports"]
+    assert "grpc.started" in pod.log()
 
 
 def test_root_keys_come_from_an_existing_secret(start_pod: Any) -> None:

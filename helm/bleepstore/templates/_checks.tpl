@@ -197,6 +197,17 @@
 {{- fail (printf "console.port: %d is already used for S3, the S3 Service or metrics. Choose another port" (int .port)) -}}
 {{- end -}}
 {{- end -}}
+{{- if (.Values.grpc).enabled -}}
+{{- if not .Values.tls.enabled }}{{ fail "grpc.enabled: gRPC calls carry the secret key, so tls.enabled is needed as well" }}{{ end -}}
+{{- if not .Values.grpc.port }}{{ fail "grpc.port: is needed as well, such as 9003" }}{{ end -}}
+{{- $taken := list 9000 (int .Values.metrics.port) (int .Values.service.port) -}}
+{{- if .Values.console.enabled }}{{ $taken = append $taken (int .Values.console.port) }}{{ end -}}
+{{- if (.Values.website).enabled }}{{ $taken = append $taken (int .Values.website.port) }}{{ end -}}
+{{- if include "bleepstore.hasAdmin" . }}{{ $taken = append $taken (int (include "bleepstore.adminPort" .)) }}{{ end -}}
+{{- if has (int .Values.grpc.port) $taken -}}
+{{- fail (printf "grpc.port: %d is already used by another listener. Choose another port" (int .Values.grpc.port)) -}}
+{{- end -}}
+{{- end -}}
 {{- with .Values.website -}}
 {{- if and (or .domain .hosts) (not .enabled) }}{{ fail "website.domain, website.hosts: website.enabled is false, so nothing would serve these hosts" }}{{ end -}}
 {{- $taken := list 9000 (int $.Values.metrics.port) (int $.Values.service.port) -}}

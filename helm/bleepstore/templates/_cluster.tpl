@@ -97,7 +97,7 @@ restarts no other node.
 {{- fail "podDisruptionBudget: only one pod of a cluster may be stopped at a time. Leave out minAvailable, and set maxUnavailable to 1 or 0" -}}
 {{- end -}}
 {{- end -}}
-{{- range $name := list "metrics" "console" "admin" "website" -}}
+{{- range $name := list "metrics" "console" "admin" "website" "grpc" -}}
 {{- $section := index $.Values $name -}}
 {{- if has (int ($section).port) (list 9300 9301 9302) -}}
 {{- fail (printf "%s.port: the nodes of a cluster use the ports 9300 to 9302. Choose another port" $name) -}}

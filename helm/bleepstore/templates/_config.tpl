@@ -15,6 +15,9 @@
 {{- $_ := set $server "website_bind" (printf "%s:%d" (include "bleepstore.bindHost" .) (int (.Values.website).port)) -}}
 {{- $_ := set $server "website_domain" (include "bleepstore.namesIn" (.Values.website).domain | fromJsonArray | join ",") -}}
 {{- end -}}
+{{- if (.Values.grpc).enabled -}}
+{{- $_ := set $server "grpc_bind" (printf "%s:%d" (include "bleepstore.bindHost" .) (int .Values.grpc.port)) -}}
+{{- end -}}
 {{- $auth := dict
   "access_key_file" "/etc/bleepstore/auth/access-key"
   "secret_key_file" "/etc/bleepstore/auth/secret-key"

@@ -95,6 +95,9 @@ runtimeClassName: {{ . | quote }}
     {{- if .Values.console.enabled }}
     - {name: console, containerPort: {{ int .Values.console.port }}, protocol: TCP}
     {{- end }}
+    {{- if (.Values.grpc).enabled }}
+    - {name: grpc, containerPort: {{ int .Values.grpc.port }}, protocol: TCP}
+    {{- end }}
     {{- if (.Values.website).enabled }}
     - {name: website, containerPort: {{ int (.Values.website).port }}, protocol: TCP}
     {{- end }}

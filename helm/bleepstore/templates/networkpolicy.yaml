@@ -28,6 +28,9 @@ spec:
         {{- if .Values.console.enabled }}
         - {port: console, protocol: TCP}
         {{- end }}
+        {{- if (.Values.grpc).enabled }}
+        - {port: grpc, protocol: TCP}
+        {{- end }}
         {{- if (.Values.website).enabled }}
         - {port: website, protocol: TCP}
         {{- end }}

@@ -29,6 +29,13 @@ spec:
       protocol: TCP
       appProtocol: {{ include "bleepstore.scheme" . }}
     {{- end }}
+    {{- if (.Values.grpc).enabled }}
+    - name: grpc
+      port: {{ int .Values.grpc.port }}
+      targetPort: grpc
+      protocol: TCP
+      appProtocol: https
+    {{- end }}
     {{- if (.Values.website).enabled }}
     - name: website
       port: {{ int (.Values.website).port }}
