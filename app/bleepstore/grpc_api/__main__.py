@@ -89,6 +89,8 @@ def _options(settings: Settings) -> dict[str, int]:
         "grpc.absolute_max_metadata_size": METADATA_MAX_BYTES,
         "grpc.server_handshake_timeout_ms": settings.request_timeout_ms,
         "grpc.max_connection_idle_ms": settings.idle_timeout_ms,
+        "grpc.keepalive_time_ms": settings.send_timeout_ms,  # pings end the calls of a client that has vanished
+        "grpc.keepalive_timeout_ms": settings.send_timeout_ms,
         "grpc.http2.bdp_probe": 0,  # otherwise the window, and so a call's memory, grows with the network's speed
         "grpc.http2.lookahead_bytes": WINDOW_BYTES,
         "grpc.compression_enabled_algorithms_bitset": 1,  # none: a small message must not expand into a large one

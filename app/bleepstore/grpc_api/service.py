@@ -55,28 +55,33 @@ class ObjectStore:
 
     async def _serve(self, method: Any, _requests: object, context: Any) -> Any:
         call = Call(context, getattr(pb, method.input_type.name), self._relay, self.settings)
-        try:
-            response = await self._run(method.name, call)
-        except (S3Error, Rejected) as error:
-            code, status = error.code, status_of(error)
-        else:
-            context.set_trailing_metadata((("x-request-id", call.request_id),))
-            return None if response is None else response.SerializeToString()
-        if not call.request_id:
-            _log.info("grpc.refused", extra={"operation": method.name, "code": code, "remote_address": call.address})
-        return await context.abort(*status, (("x-request-id", call.request_id), ("x-error-code", code)))
-
-    async def _run(self, name: str, call: Call) -> Any:
         if self._calls >= min(CALLS_MAX, self.settings.connections_max):
-            raise SlowDown(f"The server is already serving {self._calls} gRPC calls.")
-        self._calls += 1
+            busy = SlowDown(f"The server is already serving {self._calls} gRPC calls.")
+            return await _abort(method.name, call, context, busy)
+        self._calls += 1  # until the status has been sent, because an unsent message before it takes memory
         try:
-            return await _METHODS[name](call, await call.receive_first())
-        except (S3Error, Rejected):
-            raise
-        except Exception:  # grpcio would send the exception's text to the client
-            _log.exception("grpc.failed", extra={"operation": name, "request_id": call.request_id})
-            raise InternalError from None
+            response = await _run(method.name, call)
+        except (S3Error, Rejected) as error:
+            return await _abort(method.name, call, context, error)
         finally:
             self._calls -= 1
-            call.close()
+        context.set_trailing_metadata((("x-request-id", call.request_id),))
+        return None if response is None else response.SerializeToString()
+
+
+async def _run(name: str, call: Call) -> Any:
+    try:
+        return await _METHODS[name](call, await call.receive_first())
+    except (S3Error, Rejected):
+        raise
+    except Exception:  # grpcio would send the exception's text to the client
+        _log.exception("grpc.failed", extra={"operation": name, "request_id": call.request_id})
+        raise InternalError from None
+    finally:
+        call.close()
+
+
+async def _abort(name: str, call: Call, context: Any, error: S3Error | Rejected) -> Any:
+    if not call.request_id:
+        _log.info("grpc.refused", extra={"operation": name, "code": error.code, "remote_address": call.address})
+    return await context.abort(*status_of(error), (("x-request-id", call.request_id), ("x-error-code", error.code)))
