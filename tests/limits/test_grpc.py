@@ -10,6 +10,7 @@ from typing import Any
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.limits.peak_memory import MemoryWatch
+from tests.server.grpc_api.conftest import status_of, unfinished_upload
 from tests.support.components import require_python
 from tests.support.grpc_client import MIB, connect, grpc_pid, pb
 from tests.support.ports import free_port
@@ -44,3 +45,22 @@ def test_memory_stays_bounded_while_5_gib_are_streamed(start_server: StartServer
         whose = "the gRPC process's" if pid == grpc_pid(server) else "a worker's"
         what = f"{whose} peak RSS while a gRPC client uploads and downloads 5 GiB"
         figure(what, peak.resident / MIB, "MiB", at_most=PROCESS_MAX_MIB)
+
+
+def test_failed_calls_leave_no_messages_in_memory(start_server: StartServer, figure: Figure) -> None:
+    require_python("grpc_reflection", "bleepstore[grpc]")
+    port = free_port()
+    server = start_server("--server.grpc_bind", f"127.0.0.1:{port}", "--server.default_buckets", "large")
+    first = {"header": {"bucket": "large", "key": "k"}, "data": bytes(3 * MIB)}
+    with connect(port, server.access_key, server.secret_key) as client, MemoryWatch([grpc_pid(server)]) as watch:
+        client.put("large", "k", bytes(32 * MIB))
+        for _ in range(100):
+            assert status_of(lambda: client.anonymous.upload(first | {"finish": True})) == "PERMISSION_DENIED"
+            assert status_of(lambda: client.upload(first)) == "INVALID_ARGUMENT"
+            with unfinished_upload(client, "large", "k") as (upload, _):
+                upload.cancel()
+            download = client.call("GetObject", bucket="large", key="k")
+            next(download)
+            download.cancel()
+    (peak,) = watch.peaks.values()
+    figure("the gRPC process's peak RSS during 400 failed calls", peak.resident / MIB, "MiB", at_most=PROCESS_MAX_MIB)

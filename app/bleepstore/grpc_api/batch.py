@@ -6,7 +6,8 @@ Source: specs/archives.md. `tarfile` cannot read asynchronously, and would take 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
+import struct
+from collections.abc import Sequence
 from typing import Final
 
 from bleepstore.domain.archives import BLOCK_BYTES, member_name
@@ -14,14 +15,13 @@ from bleepstore.domain.errors import InvalidArgument, OperationAborted
 from bleepstore.domain.names import check_key
 from bleepstore.grpc_api.call import Call
 from bleepstore.grpc_api.fields import bucket_target
-from bleepstore.grpc_api.relay import CHUNK_BYTES, BrokenOff, Exchange
+from bleepstore.grpc_api.relay import CHUNK_BYTES, BrokenOff
 from bleepstore.grpc_api.v1 import object_store_pb2 as pb
 
 KEYS_MAX: Final = 10_000
-MESSAGE_BYTES: Final = 1 << 19  # a message ends with the chunk that reaches this size
 
-_INCOMPLETE: Final = "ARCHIVE-IS-INCOMPLETE.txt"  # the truncated last file of a failed archive, which says why
-_NAME, _SIZE, _TYPE = slice(0, 100), slice(124, 135), slice(156, 157)  # in a tar header
+_INCOMPLETE: Final = b"ARCHIVE-IS-INCOMPLETE.txt\0"  # the truncated last file of a failed archive, which says why
+_HEADER: Final = struct.Struct("100s24x11s21xc")  # a file's name, its size in octal, and its type
 
 
 async def batch_get(call: Call, request: pb.BatchGetRequest) -> None:
@@ -31,7 +31,16 @@ async def batch_get(call: Call, request: pb.BatchGetRequest) -> None:
     target = bucket_target(request.bucket, query)
     for keys in _unambiguous_runs(request.keys) if request.skip_unreadable else [list(request.keys)]:
         archive = await call.forward("POST", target, body=json.dumps(keys, ensure_ascii=False).encode())
-        await _repack(call, archive, iter(keys))
+        repacker = Repacker(keys)
+        try:
+            while data := await archive.read(CHUNK_BYTES):
+                if (message := repacker.feed(data)).chunks:
+                    await call.send(message)
+        except BrokenOff as error:
+            repacker.feed(error.received)
+            if repacker.failure:
+                raise OperationAborted(repacker.failure) from None
+            raise
 
 
 def _unambiguous_runs(keys: Sequence[str]) -> list[list[str]]:
@@ -51,51 +60,67 @@ def _unambiguous_runs(keys: Sequence[str]) -> list[list[str]]:
     return runs
 
 
-async def _repack(call: Call, archive: Exchange, keys: Iterator[str]) -> None:
-    message, message_bytes = pb.BatchGetResponse(), 0
-    while member := await _next_member(archive):
-        name, size_bytes = member
-        key = _key_of(name, size_bytes, keys)
-        for offset in range(0, size_bytes or 1, CHUNK_BYTES):
-            try:
-                data = await archive.read(min(size_bytes - offset, CHUNK_BYTES))
-            except BrokenOff as error:
-                if name == _INCOMPLETE:
-                    raise OperationAborted(error.received.decode(errors="replace").strip()) from None
-                raise
-            assert key is not None, "the archive has a file that was not requested"
-            message.chunks.add(key=key, size_bytes=size_bytes, offset=offset, data=data)
-            message_bytes += len(key) + len(data)
-            if message_bytes >= MESSAGE_BYTES:
-                await call.send(message)
-                message, message_bytes = pb.BatchGetResponse(), 0
-        await archive.read(-size_bytes % BLOCK_BYTES)
-    await archive.read(CHUNK_BYTES)  # to the end, so that the worker does not log a lost client
-    if message_bytes:
-        await call.send(message)
+class Repacker:
+    """Turns the pieces of a tar archive into messages. The files must be among `keys`, and in the same order."""
+
+    def __init__(self, keys: Sequence[str]) -> None:
+        self._keys = iter(keys)
+        self._rest = b""  # begins with the headers of the current file, followed by its bytes from `_offset` on
+        self._key, self._offset = "", 0
+
+    @property
+    def failure(self) -> str:
+        """The reason that a truncated archive gives, or "" if it gives none."""
+        is_explained = self._rest.startswith(_INCOMPLETE)
+        return self._rest[BLOCK_BYTES:].decode(errors="replace").strip() if is_explained else ""
+
+    def feed(self, piece: bytes) -> pb.BatchGetResponse:
+        """Return a message with the chunks that this piece completes."""
+        message, data, at = pb.BatchGetResponse(), self._rest + piece, 0
+        add = message.chunks.add
+        while member := _member_at(data, at):
+            name, size_bytes, start = member
+            offset = self._offset
+            is_last = size_bytes - offset <= CHUNK_BYTES
+            end = start + (size_bytes - offset if is_last else CHUNK_BYTES)
+            padded = end + -end % BLOCK_BYTES
+            if padded > len(data):
+                break
+            if not offset:
+                self._key = self._key_of(name, size_bytes)
+            add(key=self._key, size_bytes=size_bytes, offset=offset, data=data[start:end])
+            if is_last:
+                at, self._offset = padded, 0
+            else:
+                data, at, self._offset = data[at:start] + data[end:], 0, offset + CHUNK_BYTES
+        self._rest = data[at:]
+        return message
+
+    def _key_of(self, name: str, size_bytes: int) -> str:
+        """Return the key of the next file, passing over the keys that the worker has skipped."""
+        for key in self._keys:
+            if key == name or member_name(key, size_bytes).rstrip("\0") == name:  # tar pads names with NUL
+                return key
+        raise AssertionError("the archive has a file that was not requested")
 
 
-def _key_of(name: str, size_bytes: int, keys: Iterator[str]) -> str | None:
-    """Return the key of an archive's next file, passing over the keys that the worker has skipped."""
-    for key in keys:
-        if member_name(key, size_bytes).rstrip("\0") == name:  # tar pads names with NUL
-            return key
-    return None
-
-
-async def _next_member(archive: Exchange) -> tuple[str, int] | None:
-    """Read the headers of the next file. Return its name and size, or None at the end of the archive."""
-    header = await archive.read(BLOCK_BYTES)
-    if header[_TYPE] == b"\0":
+def _member_at(data: bytes, at: int) -> tuple[str, int, int] | None:
+    """Return a file's name, its size and the position of its bytes, or None if no complete headers begin at `at`."""
+    start = at + BLOCK_BYTES
+    if start > len(data):
         return None
-    extended = {}
-    if header[_TYPE] == b"x":
-        size_bytes = int(header[_SIZE], 8)
-        records = (await archive.read(size_bytes + -size_bytes % BLOCK_BYTES))[:size_bytes]
-        while records:  # each is "LENGTH NAME=VALUE\n", and LENGTH covers all of it
-            digits = records.partition(b" ")[0]
-            field, _, value = records[len(digits) + 1 : int(digits) - 1].partition(b"=")
-            extended[field], records = value, records[int(digits) :]
-        header = await archive.read(BLOCK_BYTES)
-    name = extended.get(b"path", header[_NAME]).rstrip(b"\0")
-    return name.decode(), int(extended.get(b"size", 0)) or int(header[_SIZE], 8)
+    name, size, kind = _HEADER.unpack_from(data, at)
+    if kind == b"\0":  # the end of the archive
+        return None
+    size_bytes = int(size, 8)
+    if kind != b"x":
+        return name.rstrip(b"\0").decode(), size_bytes, start
+    # A pax header overrides fields of the next header. Each record is "LENGTH FIELD=VALUE\n", of LENGTH bytes.
+    if (member := _member_at(data, start + size_bytes + -size_bytes % BLOCK_BYTES)) is None:
+        return None
+    fields, records = {}, data[start : start + size_bytes]
+    while records:
+        digits = records.partition(b" ")[0]
+        field, _, value = records[len(digits) + 1 : int(digits) - 1].decode().partition("=")
+        fields[field], records = value, records[int(digits) :]
+    return fields.get("path", member[0]).rstrip("\0"), int(fields.get("size", member[1])), member[2]

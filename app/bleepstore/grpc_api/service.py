@@ -82,6 +82,8 @@ async def _run(name: str, call: Call) -> Any:
 
 
 async def _abort(name: str, call: Call, context: Any, error: S3Error | Rejected) -> Any:
+    # grpcio keeps the error in a reference cycle, where its frames would hold messages until a garbage collection.
+    error.__traceback__ = error.__context__ = None
     if not call.request_id:
         _log.info("grpc.refused", extra={"operation": name, "code": error.code, "remote_address": call.address})
     return await context.abort(*status_of(error), (("x-request-id", call.request_id), ("x-error-code", error.code)))

@@ -30,6 +30,12 @@ if TYPE_CHECKING:
 START_MAX_S: Final = 120.0
 # The prefixes of the variables that the child inherits. Others may hold secrets, and GRPC_TRACE would log the callers'.
 _INHERITED: Final = ("PYTHON", "LD_", "LANG", "LC_", "TZ", "MALLOC_")
+# By default, glibc returns each message's buffers to the kernel. The page faults triple the CPU time of a download.
+_MALLOC: Final = {
+    "MALLOC_MMAP_THRESHOLD_": f"{8 << 20}",
+    "MALLOC_TRIM_THRESHOLD_": f"{16 << 20}",
+    "MALLOC_ARENA_MAX": "1",
+}
 
 _log = getLogger("bleepstore.server")
 
@@ -96,7 +102,7 @@ class GrpcProcess:
 
     def _spawn(self) -> None:
         self._back_off.started()
-        environ = {name: value for name, value in os.environ.items() if name.startswith(_INHERITED)}
+        environ = _MALLOC | {name: value for name, value in os.environ.items() if name.startswith(_INHERITED)}
         environ["PYTHONPATH"] = os.pathsep.join(sys.path)  # gunicorn.conf.py extends the path
         self._control, childs_control = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with childs_control:

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from bleepstore.domain import archives
 from tests.server.grpc_api.conftest import fails, logged, status_of, unfinished_upload
 from tests.support.grpc_client import MIB, Client
 from tests.support.servers import RunningServer
@@ -223,3 +224,17 @@ def test_a_batch_names_or_skips_a_missing_key(client: Client, bucket: str) -> No
     for count in (0, 10_001):
         with fails("INVALID_ARGUMENT", "InvalidArgument", "1 to 10000 keys"):
             client.batch(bucket, ["k"] * count)
+
+
+def test_an_archive_is_repacked_wherever_its_pieces_end() -> None:
+    from bleepstore.grpc_api.batch import Repacker
+
+    def header(key: str, size: int) -> bytes:
+        return archives.tar_header(archives.ArchiveMember(archives.member_name(key, size), size, 0))
+
+    archive = b"".join(header(key, 3) + b"abc" + archives.tar_padding(3) for key in ODD_KEYS)
+    repacker = Repacker([*ODD_KEYS, "huge"])
+    chunks = [chunk for byte in archive for chunk in repacker.feed(bytes([byte])).chunks]
+    assert [(each.key, each.data) for each in chunks] == [(key, b"abc") for key in ODD_KEYS]
+    chunks = repacker.feed(header("huge", 1 << 40) + bytes(2 * MIB + 1)).chunks  # its size needs a pax header
+    assert [(each.size_bytes, each.offset) for each in chunks] == [(1 << 40, 0), (1 << 40, MIB)]

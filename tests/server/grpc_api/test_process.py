@@ -86,7 +86,7 @@ def test_a_download_that_fails_midway_does_not_end_with_ok(start: Start) -> None
     client.put("photos", "filler", bytes(MIB))
     client.put("photos", "last", bytes(2 * MIB))
     # Flow control keeps the worker far from the end of each batch until the client reads on.
-    batch = client.call("BatchGet", bucket="photos", keys=["filler"] * 300 + ["last"])
+    batch = client.call("BatchGet", bucket="photos", keys=["filler"] * 200 + ["last"])
     next(batch)
     client.call("DeleteObject", bucket="photos", key="last")
     with fails("ABORTED", "OperationAborted", "NoSuchKey"):
