@@ -22,13 +22,14 @@ from loadtests.scenarios.links import Presigned
 from loadtests.scenarios.listing import ListHeavy
 from loadtests.scenarios.options import add_options
 from loadtests.scenarios.parts import Checkpoint, Multipart
-from loadtests.scenarios.shuffle import MLShuffle
+from loadtests.scenarios.shuffle import MLBatches, MLShuffle
 from loadtests.scenarios.small import Mixed, ReadHeavy, WriteHeavy
 
 __all__ = [
     "Backup",
     "Checkpoint",
     "ListHeavy",
+    "MLBatches",
     "MLShuffle",
     "Mixed",
     "Multipart",

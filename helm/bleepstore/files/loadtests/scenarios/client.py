@@ -150,9 +150,9 @@ class S3User(FastHttpUser):
         sampled = self.dice.random() < ETAG_SAMPLE
         self.ask("PUT", f"{what} {size_text(size)}", key, body=body, check=_has_md5_of(body) if sampled else _anything)
 
-    def get(self, what: str, key: str, size: int) -> None:
+    def get(self, what: str, key: str, size: int) -> Answer:
         body = self.ground.body(key, size)
-        self.ask("GET", f"{what} {size_text(size)}", key, check=lambda answer: answer.content == body)
+        return self.ask("GET", f"{what} {size_text(size)}", key, check=lambda answer: answer.content == body)
 
     def head(self, what: str, key: str, size: int) -> None:
         self.ask("HEAD", what, key, check=lambda answer: answer.headers.get("content-length") == str(size))
