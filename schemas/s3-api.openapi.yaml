@@ -2521,17 +2521,37 @@ paths:
       - {$ref: '#/components/parameters/ExpectedBucketOwner'}
     post:
       operationId: SelectObjectContent
-      tags: [Not configured]
+      tags: [Objects]
       summary: SelectObjectContent
       x-iam-action: s3:GetObject
-      x-status: unconfigured
-      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
-      parameters: [{$ref: '#/components/parameters/SelectType'}]
+      x-iam-version-action: s3:GetObjectVersion
+      description: Run an SQL query on a CSV, JSON or Parquet object. See specs/select.md.
+      parameters:
+        - {$ref: '#/components/parameters/SelectType'}
+        - {$ref: '#/components/parameters/VersionIdQuery'}
+        - {$ref: '#/components/parameters/CustomerAlgorithm'}
+        - {$ref: '#/components/parameters/CustomerKey'}
+        - {$ref: '#/components/parameters/CustomerKeyMd5'}
+      requestBody:
+        required: true
+        content: {application/xml: {schema: {$ref: '#/components/schemas/SelectObjectContentRequest'}}}
       responses:
+        '200':
+          description: An event stream, which ends with an End event or with an error.
+          content: {application/octet-stream: {schema: {type: string, format: binary}}}
+        '400': {$ref: '#/components/responses/BadRequest'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
         '501': {$ref: '#/components/responses/NotImplemented'}
         default: {$ref: '#/components/responses/Error'}
-      x-errors: [NoSuchBucket, NotImplemented]
+      x-errors: [AmbiguousFieldName, BadDigest, CSVParsingError, CastFailed, EvaluatorInvalidArguments,
+        EvaluatorInvalidTimestampFormatPattern, ExpressionTooLong, IncompleteBody, IntegerOverflow, InvalidColumnIndex,
+        InvalidCompressionFormat, InvalidDataType, InvalidDigest, InvalidExpressionType, InvalidFileHeaderInfo, InvalidJsonType,
+        InvalidKeyPath, InvalidQuoteFields, InvalidRequestParameter, InvalidTextEncoding, JSONParsingError, MalformedXML,
+        MaxMessageLengthExceeded, MethodNotAllowed, MissingHeaderName, MissingRequiredParameter, NoSuchBucket, NoSuchKey,
+        NoSuchVersion, NotImplemented, ObjectSerializationConflict, OverMaxColumn, OverMaxParquetBlockSize, OverMaxRecordSize,
+        ParquetParsingError, ParseUnexpectedToken, QueryLimitExceeded, TruncatedInput, UnsupportedFunction,
+        UnsupportedScanRangeInput, UnsupportedSqlStructure, XAmzContentSHA256Mismatch]
 
   /{bucket}/{key}?torrent:
     parameters:
@@ -3742,6 +3762,43 @@ components:
           type: object
           required: [DaysAfterInitiation]
           properties: {DaysAfterInitiation: {type: integer, minimum: 1}}
+    SelectObjectContentRequest:
+      type: object
+      xml: {name: SelectObjectContentRequest}
+      required: [Expression, ExpressionType, InputSerialization, OutputSerialization]
+      properties:
+        Expression: {type: string, maxLength: 262144}
+        ExpressionType: {type: string, enum: [SQL]}
+        RequestProgress: {type: object, properties: {Enabled: {type: boolean}}}
+        InputSerialization:
+          type: object
+          properties:
+            CompressionType: {type: string, enum: [NONE, GZIP, BZIP2]}
+            CSV:
+              type: object
+              properties:
+                FileHeaderInfo: {type: string, enum: [NONE, USE, IGNORE]}
+                Comments: {type: string, maxLength: 1}
+                FieldDelimiter: {type: string, maxLength: 1}
+                RecordDelimiter: {type: string, maxLength: 2}
+                QuoteCharacter: {type: string, maxLength: 1}
+                QuoteEscapeCharacter: {type: string, maxLength: 1}
+                AllowQuotedRecordDelimiter: {type: boolean}
+            JSON: {type: object, properties: {Type: {type: string, enum: [DOCUMENT, LINES]}}}
+            Parquet: {type: object}
+        OutputSerialization:
+          type: object
+          properties:
+            CSV:
+              type: object
+              properties:
+                QuoteFields: {type: string, enum: [ASNEEDED, ALWAYS]}
+                FieldDelimiter: {type: string, maxLength: 1}
+                RecordDelimiter: {type: string, maxLength: 2}
+                QuoteCharacter: {type: string, maxLength: 1}
+                QuoteEscapeCharacter: {type: string, maxLength: 1}
+            JSON: {type: object, properties: {RecordDelimiter: {type: string, maxLength: 2}}}
+        ScanRange: {type: object, properties: {Start: {type: integer, minimum: 0}, End: {type: integer, minimum: 0}}}
     RestoreRequest:
       type: object
       description: Other elements, such as the tier, have no effect.

@@ -147,6 +147,7 @@ ON_VERSION = {
     "HeadObject": "GetObjectVersion",
     "PutObjectAcl": "PutObjectVersionAcl",
     "PutObjectTagging": "PutObjectVersionTagging",
+    "SelectObjectContent": "GetObjectVersion",  # AWS has no `versionId` here
 }
 
 # "Anonymous users cannot initiate multipart uploads". The other operations here must also be signed, whatever a policy

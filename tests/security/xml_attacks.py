@@ -31,6 +31,7 @@ ROOTS = {
     "PutObjectLegalHold": "LegalHold",
     "PutObjectRetention": "Retention",
     "RestoreObject": "RestoreRequest",
+    "SelectObjectContent": "SelectObjectContentRequest",
     "DeleteObjects": "Delete",
     "CompleteMultipartUpload": "CompleteMultipartUpload",
 }

@@ -88,6 +88,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         identities=identities or no_identities,
         local_clock=clock,
         cluster_status=_cluster_status(config, metadata),
+        select=config.select,
         targets=config.notifications.targets,
         feed=FeedState(config.feed.keep_hours * 3_600_000, config.feed.backlog_max, required),
     )

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
+from bleepstore.config.select import Select
 from bleepstore.core.access_logs.spool import Spool
 from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.encryption.data_keys import Keys
@@ -108,6 +109,8 @@ class Store:
     feed: FeedState = field(default_factory=FeedState)
     targets: Sequence[TargetSettings] = ()  # where buckets may send notifications
     unstarted_tasks: dict[str, Callable[[], object]] = field(default_factory=dict)  # see tasks.py
+    select: Select = Select()
+    running_queries: set[object] = field(default_factory=set)  # of S3 Select, in this worker
 
     def date_ms(self) -> int:
         """Return a conservative estimate of the current time, which is never later than the real time.

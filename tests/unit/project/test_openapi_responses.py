@@ -186,6 +186,7 @@ def scenario(world: World) -> None:
     ask("PUT", "/vault", x_amz_bucket_object_lock_enabled="true")
     of_locks(world)
     of_restores(world)
+    of_select(world)
     of_encryption(world)
     of_configurations(world)
     of_objects(world, acl, tags)
@@ -336,6 +337,13 @@ def of_locks(world: World) -> None:
     ask("GET", "/vault/k", if_none_match=ask("HEAD", "/vault/k").headers["ETag"])
     ask("PUT", "/vault?versioning", tagged("VersioningConfiguration", "<Status>Suspended</Status>"))
     ask("DELETE", "/vault/k?versionId=" + ask("GET", "/vault/k").headers["x-amz-version-id"])
+
+
+def of_select(world: World) -> None:
+    """A valid query needs the extra `select`, so only tests/s3/test_select.py sends one."""
+    world.ask("PUT", "/box2/table", b"a")
+    assert world.ask("POST", "/box2/table?select&select-type=2", tagged("SelectRequest", "")).status == 400
+    world.ask("DELETE", "/box2/table")
 
 
 def of_restores(world: World) -> None:

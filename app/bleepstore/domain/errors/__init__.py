@@ -10,3 +10,4 @@ from bleepstore.domain.errors.access import *
 from bleepstore.domain.errors.base import *
 from bleepstore.domain.errors.buckets import *
 from bleepstore.domain.errors.objects import *
+from bleepstore.domain.errors.select import *

@@ -93,12 +93,11 @@ _BUCKET_TABLE: tuple[Row, ...] = (
 
 _OBJECT_TABLE: tuple[tuple[str, str, str, str, View, Needs], ...] = (
     ("PUT", "encryption", "UpdateObjectEncryption", "UpdateObjectEncryption", refused, Needs.VERSION),
-    ("POST", "select", "SelectObjectContent", "GetObject", refused, Needs.VERSION),
     ("GET", "torrent", "GetObjectTorrent", "GetObjectTorrent", refused, Needs.VERSION),
 )
 
 _WITH_ID = frozenset({"intelligent-tiering"})
-_PARAMETERS = {"encryption": ("versionId",), "select": ("select-type",)}
+_PARAMETERS = {"encryption": ("versionId",)}
 
 
 def _bucket_parameters(method: str, subresource: str) -> tuple[str, ...]:

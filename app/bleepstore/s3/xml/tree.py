@@ -25,7 +25,7 @@ CHILDREN_MAX = 10_100  # per element; the longest list has 10,000 parts, and the
 ATTRIBUTES_MAX = 16  # per element; only a grantee's xsi:type attribute is ever used
 # The maximum length of a namespace URI, which lxml copies into the name of every element and attribute that uses it.
 NAMESPACE_MAX = 1_024
-TEXT_MAX = 65_536  # characters in one element; the longest useful text is a key of 1,024 bytes
+TEXT_MAX = 65_536  # default limit on the characters in one element
 CHUNK_BYTES = 65_536  # bytes fed to the parser at a time
 IDLE_READERS_MAX = 8
 # The maximum size of one tag, comment or processing instruction. lxml rescans unfinished markup with every chunk.
@@ -84,7 +84,9 @@ class Element:
         return None if child is None else child.text.strip()
 
 
-def parse(document: bytes, root_name: str, max_bytes: int, max_elements: int = ELEMENTS_MAX) -> Element:
+def parse(
+    document: bytes, root_name: str, max_bytes: int, max_elements: int = ELEMENTS_MAX, max_text: int = TEXT_MAX
+) -> Element:
     """Parse an XML document and return its root element, which must be called `root_name`. The namespace is ignored.
 
     Raises: MaxMessageLengthExceeded, MalformedXML.
@@ -101,7 +103,7 @@ def parse(document: bytes, root_name: str, max_bytes: int, max_elements: int = E
         reader = _idle.pop()
     except IndexError:
         reader = _Reader()
-    root = reader.read(document, max_elements)  # if this raises, the reader is not returned to the pool
+    root = reader.read(document, max_elements, max_text)  # if this raises, the reader is not returned to the pool
     _idle.append(reader)
     if root is None or root.name != root_name:
         raise MalformedXML
@@ -124,9 +126,9 @@ class _Reader:
         )
         self._error = etree.XMLSyntaxError
 
-    def read(self, document: bytes, max_elements: int) -> Element | None:
+    def read(self, document: bytes, max_elements: int, max_text: int) -> Element | None:
         """Parse a document and return its root element. Raises: MalformedXML."""
-        self._builder.begin(max_elements)
+        self._builder.begin(max_elements, max_text)
         try:
             self._feed(document)
             self._parser.close()
@@ -160,7 +162,8 @@ class _Builder:
     def __init__(self) -> None:
         self.begin(0)
 
-    def begin(self, max_elements: int) -> None:
+    def begin(self, max_elements: int, max_text: int = 0) -> None:
+        self._max_text = max_text
         self._left = max_elements
         self.events = 0  # the number of parser events received
         self.root: Element | None = None
@@ -203,7 +206,7 @@ class _Builder:
         self.events += 1
         self._text_chunks.append(text)
         self._chars += len(text)
-        if self._chars > TEXT_MAX:
+        if self._chars > self._max_text:
             raise MalformedXML
 
     def _take_text(self) -> str:

@@ -1,0 +1,72 @@
+"""The program that runs one query. Its standard input is a socket to the worker (see protocol.py)."""
+
+from __future__ import annotations
+
+import os
+import pickle
+import resource
+import select
+import signal
+import socket
+import threading
+from contextlib import suppress
+from pathlib import Path
+
+from bleepstore.config.select import Select
+from bleepstore.core.select.engine.execution import execute
+from bleepstore.core.select.formats.base import MEMORY_FILES_SHARE, Source
+from bleepstore.core.select.protocol import HEADER, MESSAGE_MAX_CHARS, PAYLOAD_MAX_BYTES, RANGE, Frame
+from bleepstore.domain.errors import S3Error
+
+
+def main() -> None:
+    connection = socket.socket(fileno=0)
+    threading.Thread(target=_exit_with_worker, args=(connection,), daemon=True).start()
+    incoming = connection.makefile("rb")
+    query, size_bytes, settings = pickle.load(incoming)  # noqa: S301 - written by the worker
+    _limit(settings)
+
+    def send(kind: Frame, payload: bytes = b"") -> None:
+        connection.sendall(HEADER.pack(kind, len(payload), source.scanned_bytes, source.processed_bytes) + payload)
+
+    def fetch(start: int, length: int, stop: int) -> bytes:
+        send(Frame.READ, RANGE.pack(start, length, stop))
+        return incoming.read(length)
+
+    source = Source(fetch, size_bytes)
+    try:
+        for records in execute(query, source, settings.memory_bytes):
+            for at in range(0, len(records) or 1, PAYLOAD_MAX_BYTES):
+                send(Frame.RECORDS, records[at : at + PAYLOAD_MAX_BYTES])
+        send(Frame.END)
+    except S3Error as error:
+        message = "".join(each if each.isprintable() else " " for each in error.message[:MESSAGE_MAX_CHARS])
+        send(Frame.ERROR, f"{error.code} {message}".encode())
+
+
+def _exit_with_worker(connection: socket.socket) -> None:
+    poll = select.poll()
+    poll.register(connection, select.POLLHUP)
+    poll.poll()
+    os._exit(1)
+
+
+def _limit(settings: Select) -> None:
+    # What the libraries have reserved so far does not count, because it may include a stack for every CPU.
+    reserved_bytes = int(Path("/proc/self/statm").read_text().split()[5]) * resource.getpagesize()
+    heap_bytes = reserved_bytes + int(settings.memory_bytes * (1 - MEMORY_FILES_SHARE))
+    with suppress(ValueError):  # the server itself has a lower limit
+        resource.setrlimit(resource.RLIMIT_DATA, (heap_bytes, heap_bytes))
+    # The worker enforces the time limit too, but not while it waits for a slow client.
+    signal.alarm(settings.timeout_s + 1)
+    # A core dump would put plaintext on a disk. The filter also covers dumps to a program, which ignore the limit.
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    with suppress(OSError):
+        Path("/proc/self/coredump_filter").write_text("0")
+    with suppress(OSError):  # if the machine runs out of memory, the kernel kills a query and not a worker
+        Path("/proc/self/oom_score_adj").write_text("1000")
+
+
+if __name__ == "__main__":
+    with suppress(ConnectionError, EOFError):  # the worker has ended
+        main()

@@ -1,0 +1,114 @@
+"""Typed fragments of DuckDB's SQL, and the conversions between the types. macros.sql has the functions they call."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from enum import Enum
+from typing import Final, NamedTuple
+
+from bleepstore.domain.errors import InvalidDataType
+
+
+class Type(Enum):
+    """The types of expressions, each with its representation in DuckDB."""
+
+    NULL = "INTEGER"
+    BOOL = "BOOLEAN"
+    STRING = "VARCHAR"
+    INT = "BIGINT"
+    DECIMAL = "DECIMAL(38, 10)"
+    FLOAT = "DOUBLE"
+    # A number whose type is known only at run time. `i` is NULL unless it is an integer.
+    NUMBER = "STRUCT(f DOUBLE, i BIGINT)"
+    TIMESTAMP = "STRUCT(utc TIMESTAMP, offset_min BIGINT)"
+    JSON = "JSON"  # any value, whose type is known only at run time
+
+
+NUMERIC: Final = (Type.INT, Type.DECIMAL, Type.NUMBER, Type.FLOAT)  # an operation on two of these gives the later one
+
+
+class Value(NamedTuple):
+    """An expression. `sql` is NULL for both NULL and MISSING, and the condition `is_missing` tells them apart."""
+
+    sql: str
+    type: Type
+    is_missing: str = "false"
+
+
+NULL: Final = Value("NULL", Type.NULL)
+MISSING: Final = Value("NULL", Type.NULL, "true")
+
+# The macro for each conversion. An empty name stands for DuckDB's own cast.
+_CONVERSIONS: Final = {
+    Type.BOOL: {Type.STRING: "", Type.INT: "", Type.DECIMAL: "", Type.FLOAT: "", Type.JSON: "to_json"},
+    Type.STRING: {
+        Type.BOOL: "", Type.INT: "parse_int", Type.DECIMAL: "parse_decimal", Type.FLOAT: "parse_float",
+        Type.NUMBER: "parse_number", Type.TIMESTAMP: "parse_timestamp", Type.JSON: "to_json",
+    },
+    Type.INT: {
+        Type.BOOL: "", Type.STRING: "", Type.DECIMAL: "", Type.FLOAT: "", Type.NUMBER: "int_number",
+        Type.JSON: "to_json",
+    },
+    Type.DECIMAL: {
+        Type.BOOL: "", Type.STRING: "decimal_text", Type.INT: "truncated", Type.FLOAT: "", Type.NUMBER: "float_number",
+        Type.JSON: "decimal_json",
+    },
+    Type.FLOAT: {
+        Type.BOOL: "", Type.STRING: "", Type.INT: "truncated", Type.DECIMAL: "", Type.NUMBER: "float_number",
+        Type.JSON: "float_json",
+    },
+    Type.NUMBER: {
+        Type.STRING: "number_text", Type.INT: "number_int", Type.FLOAT: "number_float", Type.JSON: "number_json",
+    },
+    Type.TIMESTAMP: {Type.STRING: "timestamp_text", Type.JSON: "timestamp_json"},
+    Type.JSON: {Type.STRING: "json_text", Type.INT: "json_int"},
+}  # fmt: skip
+_ATOM: Final = re.compile(r"\w+|'[^']*'(::\w+)?")
+
+
+def literal(text: str) -> str:
+    return "'" + text.replace("'", "''") + "'"
+
+
+def call(macro: str, *arguments: str) -> str:
+    """Return a call that evaluates each argument once.
+
+    DuckDB expands a macro by copying its arguments, so nested calls would grow exponentially. A lambda binds them.
+    """
+    bound = {index: each for index, each in enumerate(arguments) if not _ATOM.fullmatch(each)}
+    body = f"{macro}({', '.join(f'arg.a{index}' if index in bound else each for index, each in enumerate(arguments))})"
+    fields = ", ".join(f"a{index}: {each}" for index, each in bound.items())
+    return f"list_transform([{{{fields}}}], lambda arg: {body})[1]" if bound else body
+
+
+def convert(value: Value, to: Type) -> str:
+    """Return the SQL for a value in another type. Raises: InvalidDataType."""
+    if value.type is to:
+        return value.sql
+    macro = "" if value.type is Type.NULL else _CONVERSIONS[value.type].get(to)
+    if macro is not None:
+        return call(macro, value.sql) if macro else f"CAST({value.sql} AS {to.value})"
+    if value.type in (Type.JSON, Type.NUMBER):
+        return convert(Value(convert(value, Type.STRING), Type.STRING), to)
+    raise InvalidDataType(f"A value of type {value.type.name} cannot be used as {to.name}.")
+
+
+def numeric_type(*values: Value) -> Type:
+    """Return the type in which to calculate with these values."""
+    return max((each.type if each.type in NUMERIC else Type.NUMBER for each in values), key=NUMERIC.index)
+
+
+def as_number(value: Value, to: Type) -> str:
+    """Convert an operand that has no CAST. An empty string counts as NULL."""
+    if value.type is Type.STRING and to is Type.FLOAT:
+        return call("parse_optional_float", value.sql)
+    return convert(value, to)
+
+
+def common_type(values: Sequence[Value]) -> Type:
+    """Return a type that can hold any of the values."""
+    types = {each.type for each in values} - {Type.NULL}
+    if len(types) <= 1:
+        return types.pop() if types else Type.NULL
+    return max(types, key=NUMERIC.index) if types.issubset(NUMERIC) else Type.JSON

@@ -1,0 +1,71 @@
+"""Parquet as the input of S3 Select."""
+
+from __future__ import annotations
+
+import io
+import random
+from datetime import UTC, date, datetime
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from bleepstore.core.select.query import CsvOutput, ParquetInput, ScanRange
+from tests.support.components import require_python
+from tests.unit.core.select.engine import ALL, failure, run, shrink_batches, source_of
+
+pytestmark = pytest.mark.full
+
+
+def parquet(columns: dict[str, Any], **options: Any) -> bytes:
+    file = io.BytesIO()
+    require_python("pyarrow.parquet", "pyarrow").write_table(require_python("pyarrow").table(columns), file, **options)
+    return file.getvalue()
+
+
+@pytest.mark.parametrize("compression", ["snappy", "gzip", "zstd"])
+def test_types(compression: str) -> None:
+    row = {
+        "s": {"p": 1, "q": ["x"]}, "a": 1, "A": 0.5, "d": Decimal("0.10"), "day": date(2024, 1, 2),
+        "t": datetime(2024, 1, 2, 3, tzinfo=UTC), "b": "é".encode(), "ok": True, "none": None,
+    }  # fmt: skip
+    data = parquet({name: [value] for name, value in row.items()}, compression=compression)
+    assert run(ALL, data, ParquetInput()) == (
+        '{"s":{"p":1,"q":["x"]},"a":1,"A":0.5,"d":0.1,"day":"2024-01-02T00:00:00Z","t":"2024-01-02T03:00:00Z",'
+        '"b":"é","ok":true,"none":null}'
+    )
+    sql = "SELECT o.s.q[0], \"A\", d, other FROM S3Object o WHERE ok AND t > '2024-01-02' AND d < 12345"
+    assert run(sql, data, ParquetInput(), CsvOutput()) == "x,0.5,0.1,"
+
+
+def test_only_the_needed_columns_and_row_groups_are_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    shrink_batches(monkeypatch, 1_000)
+    rng = random.Random(1)
+    columns = {"large": [rng.randbytes(500).hex() for _ in range(1_000)], "n": range(1_000)}
+    data = parquet(columns, row_group_size=100, write_page_index=True)
+    source, sql = source_of(data), "SELECT n FROM S3Object"
+    whole = run(sql, source, ParquetInput(), CsvOutput()).split()
+    assert whole == [str(n) for n in range(1_000)]
+    assert source.scanned_bytes < len(data) / 10
+    ranges = ScanRange(0, 4), ScanRange(5, 6), ScanRange(7, 500_000), ScanRange(500_001, None)
+    parts = [run(sql, data, ParquetInput(), CsvOutput(), scan_range=each).split() for each in ranges]
+    assert parts == [whole[:100], [], whole[100:500], whole[500:]]
+    assert run("SELECT COUNT(*) FROM S3Object", data, ParquetInput(), CsvOutput(), scan_range=ranges[2]) == "400"
+
+
+@pytest.mark.ci
+def test_a_file_with_bloom_filters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    shrink_batches(monkeypatch, 1)
+    with require_python("duckdb").connect() as database:
+        rows = "SELECT range AS n, 'v' || range % 10 AS v FROM range(10000)"
+        database.execute(f"COPY ({rows}) TO '{tmp_path}/f' (FORMAT parquet, ROW_GROUP_SIZE 2048)")
+    sql = "SELECT COUNT(*), MAX(n) FROM S3Object WHERE v = 'v3'"
+    assert run(sql, (tmp_path / "f").read_bytes(), ParquetInput(), CsvOutput()) == "1000,9993"
+
+
+def test_empty_and_damaged_files() -> None:
+    assert run(ALL, parquet({"n": []}), ParquetInput()) == ""
+    data = parquet({"n": range(100)})
+    for damaged in (b"", data[:-1], data[-20:], data[:4] + bytes(50) + data[54:], bytes(len(data)) + data[-8:]):
+        assert failure(ALL, damaged, ParquetInput()).startswith("ParquetParsingError")
