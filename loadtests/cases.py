@@ -124,9 +124,9 @@ def chosen(patterns: Sequence[str] = (), *, everything: bool = False) -> list[Ca
 
 
 def _uncached(clients: int) -> Iterator[Case]:
-    for label in UNCACHED:
+    for label, (size_bytes, _) in UNCACHED.items():
         yield Case("GET", label, clients, is_fresh=True, is_uncached=True)
-        if clients <= CLIENTS_ABOVE_MAX:
+        if clients <= CLIENTS_ABOVE_MAX and size_bytes * BATCH_KEYS <= MIB:  # a round ends too soon for larger batches
             yield Case("GET", label, clients, is_fresh=True, is_uncached=True, is_batched=True)
 
 

@@ -150,9 +150,13 @@ def seaweedfs(directory: Path, program: str) -> Iterator[Server]:
         "-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
         *(f"-{name}={port}" for name, port in ports.items()),
     ]  # fmt: skip
-    with _process(command, directory, {}, ports["s3.port"]) as pid:
-        description = f"SeaweedFS {_said(program, 'version').split()[2]}, does not sync"
-        yield _local("seaweedfs", description, ports["s3.port"], pid, ACCESS_KEY, secret_key)
+    try:
+        with _process(command, directory, {}, ports["s3.port"]) as pid:
+            description = f"SeaweedFS {_said(program, 'version').split()[2]}, does not sync"
+            yield _local("seaweedfs", description, ports["s3.port"], pid, ACCESS_KEY, secret_key)
+    finally:
+        for service in services:  # it leaves these sockets behind
+            Path(f"/tmp/seaweedfs-{service}-grpc-{ports[f'{service}.port.grpc']}.sock").unlink(missing_ok=True)
 
 
 @contextmanager
