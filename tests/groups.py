@@ -62,7 +62,7 @@ def in_cluster(condition: str) -> Group:
     return Group("s3", f"{USUAL} and not needs_sqlite", {on_cluster.VARIABLE: condition}, is_serial=True)
 
 
-QUICK = "admin conformance contract iam released s3 security server unit"
+QUICK = "admin conformance contract iam released s3 security server tiering unit"
 SMOKE = "clients/test_boto3.py"
 CI_MARKS = f"ci and not full and {USUAL}"
 QUICK_MARKS = f"not full and not ci and {USUAL}"
@@ -73,6 +73,7 @@ BACKENDS = (
     "memory",
     "sqlite",
     "erasure",
+    "tiered",
     "aws",
     "aws-moto+metadata-postgres",
     "gcp+metadata-raft",
@@ -89,6 +90,7 @@ FULL = {
     "released": Group("released"),
     "reliability": Group("reliability"),
     "cluster": Group("cluster"),
+    "tiering": Group("tiering"),
     "mutants": Group("mutants"),
     "clients": Group("clients"),
     "helm": Group("helm"),

@@ -64,6 +64,7 @@ METADATA_STORES = {
 OBJECT_STORAGES = {
     "local": Entry("bleepstore.storage.local.backend:LocalStorage"),
     "erasure": Entry("bleepstore.storage.erasure.backend:ErasureStorage"),
+    "tiered": Entry("bleepstore.tiering.backend:TieredStorage"),
     "memory": Entry("bleepstore.storage.memory.backend:MemoryStorage"),
     "sqlite": Entry("bleepstore.storage.sqlite.backend:SqliteStorage"),
     "aws": Entry("bleepstore.storage.aws.backend:AwsStorage", extra="aws"),
@@ -88,10 +89,13 @@ def object_storage(name: str, config: Config) -> ObjectStorage:
     return cast("ObjectStorage", plugin.from_config(config))  # type: ignore[attr-defined]  # checked by _load
 
 
-def object_storages(config: Config, watch_for: WatchFor | None = None, guard: Guard | None = None) -> ObjectStorage:
+def object_storages(
+    config: Config, watch_for: WatchFor | None = None, guard: Guard | None = None, main: ObjectStorage | None = None
+) -> ObjectStorage:
     """Build one `ObjectStorage` from the main backend and any additional backends in `storage.backends`.
 
-    The backends are not opened. The two optional callbacks are called for each backend:
+    `main` is the main backend, if the caller has built it. The backends are not opened. The two optional callbacks are
+    called for each backend:
 
      * `watch_for(name)` returns the backend's metrics recorder.
      * `guard(name, backend)` wraps the backend in a check that its storage location belongs to this installation.
@@ -103,7 +107,7 @@ def object_storages(config: Config, watch_for: WatchFor | None = None, guard: Gu
         watched = _watched(storage, name, watch_for)
         return watched if guard is None else guard(name, watched)
 
-    main = wrapped(MAIN, object_storage(config.storage.backend, config))
+    main = wrapped(MAIN, main or object_storage(config.storage.backend, config))
     if not config.storage.backends:
         return main
     from bleepstore.storage.multi import MultiBackend

@@ -38,7 +38,7 @@ class WithoutFileSync(LocalStorage):
 
 class SyncsBeforeTheMove(LocalStorage):
     def move_in(self, temporary: str, ref: BlobRef) -> None:
-        directory = os.path.dirname(self._path(ref))
+        directory = os.path.dirname(self.path(ref))
         os.makedirs(directory, exist_ok=True)
         super()._sync_directory(directory)
         os.rename(temporary, os.path.join(directory, ref))

@@ -23,7 +23,7 @@ from bleepstore.domain.config.reports import OPTIONAL_FIELDS
 from tests.reliability.aftermath import NO_GRACE, run, sweep
 from tests.s3 import kinds, notified, report_files
 from tests.s3.kinds import BUCKETS, COLD, CURRENT, FOLDER, Held
-from tests.support import engines, replication, storages
+from tests.support import engines, replication, storages, tiers
 from tests.support.data_files import blob_files
 from tests.support.databases import Database, Redis, Rqlite
 from tests.support.jobs import Jobs, generated
@@ -40,6 +40,7 @@ pytestmark = [
 
 ENGINES: dict[str, type[Database] | None] = {"sqlite": None, "redis": Redis, "rqlite": Rqlite}
 ERASURE = "erasure"  # SQLite, with a main backend of 4+2 that loses a disk before the tool runs
+TIERED = "tiered"  # SQLite, with all blobs evicted before the tool runs, and with a rebuild afterwards
 
 
 class Site:
@@ -48,8 +49,9 @@ class Site:
     `expected` is the content that the server must have. A tool that changes objects on purpose updates it.
     """
 
-    def __init__(self, folder: Path, engine: type[Database] | None, stack: ExitStack, *, is_erasure: bool) -> None:
-        self._is_erasure = is_erasure
+    def __init__(self, folder: Path, engine: type[Database] | None, stack: ExitStack, backend: str) -> None:
+        self._is_erasure = backend == ERASURE
+        self.service = stack.enter_context(storages.running("aws", folder)) if backend == TIERED else None
         self.folder, self._engine, self._stack = folder, engine, stack
         self.database: Database | None = None
         self._databases = 0
@@ -60,8 +62,12 @@ class Site:
         self.s3 = self.server.start().client()
         kinds.fill(self.s3)
         self.expected: Held = kinds.read_all(self.s3)
-        if is_erasure:
+        if self._is_erasure:
             (folder / "data-disk1").rename(folder / "unplugged")
+        if self.service:
+            tiers.command(self.server, "tier", "flush")
+            for path in folder.glob("data/objects/blobs/*/*/*"):
+                path.unlink()
 
     def use_empty_storage(self, name: str) -> None:
         self.server.data_dir = self.folder / name
@@ -75,6 +81,9 @@ class Site:
         }
         backends["cold"]["storage_class"] = COLD
         self._set({"BLEEPSTORE_STORAGE_BACKENDS": json.dumps(backends), "BLEEPSTORE_ENCRYPTION_KEYS": f"k:{'A' * 43}="})
+        if self.service:
+            own = {"BLEEPSTORE_STORAGE_AWS_PREFIX": f"{name}/", "BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "65536"}
+            self._set(tiers.tiered(self.service, keep_hours=0) | own)
         if self._is_erasure:
             disks = f"{self.server.data_dir}-disk{{1...6}}"
             self._set({"BLEEPSTORE_STORAGE_BACKEND": "erasure", "BLEEPSTORE_STORAGE_ERASURE_DISKS": disks})
@@ -101,7 +110,19 @@ class Site:
         A store suspends deletes while it suspects that its metadata is incomplete.
         """
         self.server.start()
+        if self.service and "--storage.adopt" in (fence := tiers.command(self.server, "tier", "flush", code=None)):
+            tiers.adopt(self.server, fence)
         self.run("fsck", "--adopt", *NO_GRACE)
+
+    def check_rebuild(self) -> None:
+        """Replay the whole log, which must give the same rows. Then delete all that the cold tier no longer needs."""
+        self.server.kill9()
+        tiers.command(self.server, "tier", "flush")
+        copy = tiers.rebuilt(self.server, self.folder / "rebuilt", "--read-only")
+        database = Path(self.server.environ[f"{METADATA_PREFIX}SQLITE_PATH"])
+        assert tiers.tables(copy.data_dir / "metadata.db") == tiers.tables(database)
+        tiers.command(self.server, "tier", "flush", "--checkpoint")
+        self.server.start()
 
 
 def export_and_import(site: Site) -> None:
@@ -270,19 +291,21 @@ IN_EVERY_RUN = ("sqlite", export_and_import)
 @pytest.fixture
 def site(engine: str, tmp_path: Path) -> Iterator[Site]:
     with ExitStack() as stack:
-        yield Site(tmp_path, ENGINES.get(engine), stack, is_erasure=engine == ERASURE)
+        yield Site(tmp_path, ENGINES.get(engine), stack, engine)
 
 
 @pytest.mark.parametrize(
     ("engine", "tool"),
     [
         pytest.param(engine, tool, marks=() if (engine, tool) == IN_EVERY_RUN else pytest.mark.full)
-        for engine in (*ENGINES, ERASURE)
+        for engine in (*ENGINES, ERASURE, TIERED)
         for tool in TOOLS
     ],
 )
 def test_every_kind_of_object_survives_each_tool_and_the_sweep(site: Site, tool: Callable[[Site], None]) -> None:
     tool(site)
     sweep(site.server)
+    if site.service:
+        site.check_rebuild()
     assert kinds.read_all(site.s3) == site.expected
     assert "errors 0, orphans 0, young orphans 0" in site.run("fsck")

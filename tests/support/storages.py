@@ -54,6 +54,12 @@ def _bleepstore(directory: Path) -> Iterator[Environment]:
 
 
 @contextlib.contextmanager
+def _tiered(directory: Path) -> Iterator[Environment]:
+    with _bleepstore(directory) as service:
+        yield {**service, "BACKEND": "tiered"}
+
+
+@contextlib.contextmanager
 def _moto(directory: Path) -> Iterator[Environment]:
     with emulators.moto() as endpoint:
         yield _aws(endpoint)
@@ -89,6 +95,7 @@ SERVICES: dict[str, Callable[[Path], Running]] = {
     "memory": lambda _: _own("memory"),
     "sqlite": lambda _: _own("sqlite"),
     "erasure": _erasure,
+    "tiered": _tiered,
     "aws": _bleepstore,
     "aws-moto": _moto,
     "gcp": _gcp,

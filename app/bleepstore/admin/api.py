@@ -91,7 +91,12 @@ def _operation() -> str:
 
 def _end(response: flask.Response) -> flask.Response:
     """Add the common response headers and log the request."""
-    outcome = call().outcome
+    outcome, tiered = call().outcome, call().server.store.tiered
+    if tiered is not None and outcome.method not in ("GET", "HEAD") and response.status_code < 300:
+        try:
+            tiered.acknowledge()
+        except S3Error as error:
+            response = _error_response(error)
     response.headers["x-amz-request-id"] = outcome.request_id
     response.headers.extend(SERVICE_HEADERS)
     outcome.status = response.status_code

@@ -172,6 +172,10 @@ def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
         from bleepstore.healing.metrics import PoolCollector
 
         metrics.register(PoolCollector(config, store))
+    if store.tiered is not None:
+        from bleepstore.tiering.status import TierCollector
+
+        metrics.register(TierCollector(store))
     if config.is_cluster:
         from bleepstore.cluster.metrics import ClusterCollector
 
@@ -197,6 +201,11 @@ def _health_checks(config: Config, store: Store) -> HealthChecks:
 
         checks["queue"] = partial(health, store)
         optional.append("queue")  # its events wait in the feed, so the server can still accept writes
+    if store.tiered is not None:
+        from bleepstore.tiering.status import health as health_of_tier
+
+        checks["tier"] = partial(health_of_tier, store)
+        optional.append("tier")  # the hot tier goes on serving
     return HealthChecks(checks, optional=optional, obstacles=lambda: status()["obstacles"] if status else ())
 
 

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from bleepstore.metadata.base import MetadataStore
     from bleepstore.observe.metrics.registry import Metrics, NoMetrics
     from bleepstore.storage.base import ObjectStorage
+    from bleepstore.tiering.backend import TieredStorage
 
 DEFAULT_REGION = "us-east-1"
 
@@ -50,7 +51,8 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         metadata.watch = metrics.sqlite()
     monitor = _ownership_monitor(config, metadata) if metadata.keeps_notes else None
     guard = None if monitor is None else _guard(config, monitor)
-    storage = registry.object_storages(config, None if metrics is None else metrics.backend, guard)
+    tiered = _tiered(config, metadata, metrics)
+    storage = registry.object_storages(config, None if metrics is None else metrics.backend, guard, tiered)
     rules = [
         Rule(each.name, each.buckets, each.location, each.is_default, each.storage_class)
         for each in config.storage.backends
@@ -91,7 +93,19 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         select=config.select,
         targets=config.notifications.targets,
         feed=FeedState(config.feed.keep_hours * 3_600_000, config.feed.backlog_max, required),
+        tiered=tiered,
     )
+
+
+def check_tiered(config: Config, store: Store) -> None:
+    """Refuse to open a tiered store with another backend, which would lack the evicted blobs. Raises: S3Error."""
+    if store.tiered is None and store.metadata.is_tiered:
+        from bleepstore.domain.errors import ServiceUnavailable
+
+        raise ServiceUnavailable(
+            f"{config.metadata.path} belongs to a tiered store, but storage.backend is {config.storage.backend}. Use "
+            "the store's settings. To leave the tiered backend, first run `bleepstore tier detach` with them."
+        )
 
 
 def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True, records: bool = True) -> None:
@@ -141,6 +155,20 @@ def if_enabled(counters: Metrics | NoMetrics | None) -> Metrics | None:
     from bleepstore.observe.metrics.registry import NoMetrics
 
     return None if isinstance(counters, NoMetrics) else counters
+
+
+def _tiered(config: Config, metadata: MetadataStore, metrics: Metrics | None) -> TieredStorage | None:
+    if config.storage.backend != "tiered":
+        return None
+    from bleepstore.metadata.sqlite.store import SqliteStore
+    from bleepstore.tiering import startup
+    from bleepstore.tiering.backend import TieredStorage
+    from bleepstore.tiering.log import CommitLog
+
+    storage = TieredStorage.from_config(config, None if metrics is None else metrics.backend("cold_tier"))
+    if isinstance(metadata, SqliteStore):  # `config check` tries a new store with the memory engine
+        storage.log, metadata.prepare = CommitLog(metadata), partial(startup.prepare, config)
+    return storage
 
 
 def _cluster_status(config: Config, metadata: MetadataStore) -> StatusReader | None:

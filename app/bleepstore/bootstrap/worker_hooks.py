@@ -97,6 +97,8 @@ class Lifecycle:
         for name, worker in (("sweep", Sweeper), ("lifecycle", LifecycleRunner)):
             watch = None if counters is None else counters.background(name)
             runtime.spawn(worker(self.store, holder, watch=watch).run_forever)
+        if self.store.tiered is not None:
+            self.store.tiered.start_serving()
         if self._start_healing is not None:
             self._start_healing(holder)
         tasks.start_when_announced(self.store, {name: partial(task, holder) for name, task in self._tasks.items()})

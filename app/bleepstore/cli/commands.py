@@ -134,6 +134,12 @@ def disk(invocation: Invocation) -> int:
     return disk.COMMANDS[invocation.options.action](invocation)
 
 
+def tier(invocation: Invocation) -> int:
+    from bleepstore.cli import tier
+
+    return tier.run(invocation)
+
+
 def cluster(invocation: Invocation) -> int:
     from bleepstore.cli import cluster
 
@@ -220,10 +226,10 @@ def config_show(invocation: Invocation) -> int:
 # -- The parser --------------------------------------------------------------------------------------------------
 
 
-def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk")) -> argparse.ArgumentParser:
+def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -> argparse.ArgumentParser:
     """Build the parser for all commands.
 
-    The subcommands of `admin`, `cluster` and `disk` are omitted unless `groups` has that name, because building their
+    The subcommands of a group, such as `admin`, are omitted unless `groups` has that name, because building their
     parsers slows down startup. If `groups` names `serve` or `server`, all other commands are omitted, because a server
     would keep their parsers in memory.
     """
@@ -280,6 +286,11 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk")) -> argpar
         from bleepstore.cli import disk_options
 
         disk_options.add_commands(group, partial(add, command=disk))
+    group = commands.add_parser("tier", help="Inspect, flush and rebuild the tiered backend.", allow_abbrev=False)
+    if "tier" in groups:
+        from bleepstore.cli import tier_options
+
+        tier_options.add_commands(group, partial(add, command=tier))
     group = commands.add_parser("cluster", help="Inspect and change a cluster. Run on a node.", allow_abbrev=False)
     if "cluster" in groups:
         from bleepstore.cli import cluster_options

@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap.app_factory import create_app
-from bleepstore.bootstrap.store_factory import build_store, check_master_keys
+from bleepstore.bootstrap.store_factory import build_store, check_master_keys, check_tiered
 from bleepstore.cli import config_show
 from bleepstore.cli.failures import reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
@@ -54,6 +54,7 @@ def check(invocation: Invocation) -> int:
     problems = [] if invocation.options.offline else [*_machine_problems(config), *_data_problems(config)]
     if not invocation.options.offline:
         _warn_about_targets(config)
+        _warn_about_cold_tier(config)
     for problem in problems:
         print(f"bleepstore: the server would not start: {problem}", file=sys.stderr)
     if not problems:
@@ -71,6 +72,18 @@ def _warn_about_targets(config: Config) -> None:
                 target.check()
         except TargetError as error:
             _warn(f"events for {settings.name} would wait, because {error.reason}")
+
+
+def _warn_about_cold_tier(config: Config) -> None:
+    if config.storage.backend == "tiered":
+        from bleepstore.tiering import backend, cold
+
+        tier = backend.TieredStorage.from_config(config).cold
+        try:
+            if tier.storage.read_mark() is not None and not os.path.exists(config.metadata.path):
+                _warn(f"{tier.address} belongs to another store. To get that store back, run `bleepstore tier rebuild`")
+        except S3Error as error:
+            _warn(f"nothing would reach {tier.address}: {cold.reason_of(error)}")
 
 
 def _machine_problems(config: Config) -> Iterator[str]:
@@ -160,6 +173,7 @@ def _check_store(config: Config, store: Store) -> None:
     metadata = store.metadata
     _check_server(metadata)
     require_finished(metadata)
+    check_tiered(config, store)
     unavailable = store.delete_gate.dry_run_start() if isinstance(store.delete_gate, OwnershipMonitor) else {}
     for text in backend_warnings(unavailable):
         _warn(text)

@@ -69,7 +69,7 @@ def _is_store_file(config: Config, path: str) -> bool:
     target = os.path.realpath(path)
     if config.metadata.path and target.startswith(os.path.realpath(config.metadata.path)):
         return True
-    directories = [config.storage.local.root_dir] if config.storage.backend == "local" else config.storage.erasure.disks
+    directories = [config.storage.local.root_dir] if config.storage.uses_root_dir else config.storage.erasure.disks
     return any(Path(target).is_relative_to(Path(each).resolve()) for each in directories)
 
 

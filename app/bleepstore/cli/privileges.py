@@ -172,7 +172,7 @@ def _warn_of_unwritable_paths(config: Config, store: str) -> None:
 def _written_paths(config: Config) -> list[str]:
     """Return the absolute paths of the local backends' data and of the audit file."""
     storage = config.storage
-    paths = [{"local": storage.local.root_dir, "sqlite": storage.sqlite.path}.get(storage.backend)]
+    paths = [storage.local.root_dir if storage.uses_root_dir else {"sqlite": storage.sqlite.path}.get(storage.backend)]
     paths += storage.erasure.disks
     paths += [str(dict(each.values).get(STORAGE_PATHS.get(each.kind, ""), "")) for each in storage.backends]
     return [os.path.abspath(path) for path in (*paths, config.observability.audit_file) if path]

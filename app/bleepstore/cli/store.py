@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, TypeAlias
 
-from bleepstore.bootstrap.store_factory import build_store
+from bleepstore.bootstrap.store_factory import build_store, check_tiered
 from bleepstore.cli.failures import print_error, reason_of
 from bleepstore.cli.suspend import deferring_suspend
 from bleepstore.config.kinds import ConfigError
@@ -241,6 +241,11 @@ def opened(config: Config) -> Iterator[Store]:
                 engine.open()
                 opened.callback(engine.close)
             store.metadata.note(STORE_NOTE)  # fails here if the database server is unavailable
+            check_tiered(config, store)
+            if store.tiered is not None and not store.metadata.is_tiered:
+                raise ConfigError(
+                    f"storage.backend: {path} is not tiered yet; start the server once with these settings"
+                )
             StoreClock(store).peek()
         except S3Error as error:
             is_on_disks = config.manages_rqlite and not config.is_cluster and isinstance(error, MetadataUnavailable)

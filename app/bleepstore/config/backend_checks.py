@@ -39,10 +39,29 @@ def check(config: Config, source: str) -> None:
     _check_locations(config, source)
     _check_classes(config, source)
     for backend in backends:
-        if backend.kind == "erasure":
-            raise ConfigError(f"{source}: {backend.name}: erasure can only be the main backend (storage.backend)")
+        if backend.kind in ("erasure", "tiered"):
+            raise ConfigError(
+                f"{source}: {backend.name}: {backend.kind} can only be the main backend (storage.backend)"
+            )
         _check_paths(backend, source)
     _check_storage_locations(config, source)
+    if config.storage.backend == "tiered":
+        _check_tiered(config)
+
+
+def _check_tiered(config: Config) -> None:
+    metadata, tiered = config.metadata, config.storage.tiered
+    if metadata.engine != "sqlite":
+        raise ConfigError(f"storage.backend: tiered needs metadata.engine: sqlite, but the engine is {metadata.engine}")
+    if metadata.sqlite.synchronous != "full":
+        raise ConfigError(
+            "storage.backend: tiered needs metadata.sqlite.synchronous: full, or a power cut could undo shipped commits"
+        )
+    if tiered.lag_limit_bytes > tiered.hot.max_bytes:
+        raise ConfigError(
+            "storage.tiered.lag_max_bytes: must not exceed storage.tiered.hot.max_bytes, because the hot tier holds "
+            "what waits"
+        )
 
 
 def _check_locations(config: Config, source: str) -> None:
@@ -82,6 +101,8 @@ def _check_paths(backend: Backend, source: str) -> None:
 def _check_storage_locations(config: Config, source: str) -> None:
     seen: dict[tuple[object, ...], str] = {}
     storages = {RESERVED: config.storage}
+    if config.storage.backend == "tiered":
+        storages["the cold tier"] = replace(config.storage, backend=config.storage.tiered.cold)
     storages |= {backend.name: config_of(config, backend).storage for backend in config.storage.backends}
     for name, storage in storages.items():
         where = _storage_location_of(storage)
@@ -96,8 +117,8 @@ def _check_storage_locations(config: Config, source: str) -> None:
 def _storage_location_of(storage: Storage) -> tuple[object, ...] | None:
     """Return a tuple that identifies where a backend stores its blobs, or None if that is unknown for its type."""
     kind = storage.backend
-    if kind == "local":
-        return kind, os.path.realpath(storage.local.root_dir)
+    if storage.uses_root_dir:
+        return "local", os.path.realpath(storage.local.root_dir)
     if kind == "sqlite":
         return kind, os.path.realpath(storage.sqlite.path)
     if kind == "memory" and storage.memory.persistence:

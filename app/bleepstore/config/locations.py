@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
@@ -27,10 +28,12 @@ _METADATA_SERVICES: Final = {
 def describe_locations(config: Config) -> dict[str, str]:
     """Return the configured locations of the metadata and of each backend's blobs.
 
-    The keys of the result are "metadata", "storage", and "storage.NAME" for each named backend. Each value
+    The keys of the result are "metadata", "storage", "cold_tier", and "storage.NAME" for each named backend. Each value
     describes one location, such as an absolute path, a database server, or a cloud bucket with a key prefix.
     """
     found = {"metadata": _metadata(config.metadata), "storage": _location(config.storage)}
+    if config.storage.backend == "tiered":
+        found["cold_tier"] = _location(replace(config.storage, backend=config.storage.tiered.cold))
     if config.is_cluster:  # the same on every node
         found["storage"] = "the cluster's pool of disks"
     for backend in config.storage.backends:
@@ -56,6 +59,9 @@ def origins(config: Config, given: Mapping[str, str]) -> dict[str, str]:
         settings["metadata"] = "cluster.peers" if config.is_cluster else "storage.erasure.disks"
     if storage.backend == "erasure":
         settings["storage"] = "cluster.peers" if config.is_cluster else "storage.erasure.disks"
+    elif storage.backend == "tiered":
+        cold = storage.tiered.cold
+        settings["cold_tier"] = f"storage.{cold}.{'container' if cold == 'azure' else 'bucket'}"
     elif storage.backend == "azure":
         settings["storage"] = "storage.azure.container"
     elif storage.backend == "memory" and not storage.memory.persistence:
@@ -83,7 +89,7 @@ def _metadata(metadata: Metadata) -> str:
 
 def _location(storage: Storage) -> str:
     match storage.backend:
-        case "local":
+        case "local" | "tiered":
             return os.path.abspath(storage.local.root_dir)
         case "erasure":
             return ", ".join(sorted(map(os.path.abspath, storage.erasure.disks)))

@@ -46,6 +46,7 @@ from bleepstore.config.paths import DataPath, FilePath
 from bleepstore.config.queue import Queue
 from bleepstore.config.select import Select
 from bleepstore.config.storage import Aws, Azure, Gcp, Local, Memory, SqliteObjects, endpoint
+from bleepstore.config.tiered import Tiered
 from bleepstore.config.users import User, Users
 
 DEFAULT_SECRET_KEY = "bleepstore-secret"
@@ -289,7 +290,7 @@ def entry_settings() -> dict[str, Setting]:
 
 @dataclass(frozen=True, slots=True)
 class Storage:
-    backend: str = setting("local", Text(), "storage backend: local, erasure, memory, sqlite, aws, gcp, azure")
+    backend: str = setting("local", Text(), "storage backend: local, erasure, tiered, memory, sqlite, aws, gcp, azure")
     inline_max_bytes: int = setting(
         65_536, Size(0, INLINE_MAX_BYTES), "objects up to this size are stored inline in the metadata; 0: disabled"
     )
@@ -336,11 +337,17 @@ class Storage:
     )
     local: Local = Local()
     erasure: Erasure = Erasure()
+    tiered: Tiered = Tiered()
     memory: Memory = Memory()
     sqlite: SqliteObjects = SqliteObjects()
     aws: Aws = Aws()
     gcp: Gcp = Gcp()
     azure: Azure = Azure()
+
+    @property
+    def uses_root_dir(self) -> bool:
+        """Whether the backend keeps blobs in `local.root_dir`."""
+        return self.backend in ("local", "tiered")
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,7 @@ METADATA_PATHS: Final = {
 }
 STORAGE_PATHS: Final = {
     "local": "storage.local.root_dir",
+    "tiered": "storage.local.root_dir",
     "sqlite": "storage.sqlite.path",
     "memory": "storage.memory.snapshot_path",
 }

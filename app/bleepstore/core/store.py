@@ -77,6 +77,14 @@ class KnownUsers:
         return id_or_name in self.names or id_or_name in self.names.values() or self.is_kept(id_or_name)
 
 
+class TieredBackend(Protocol):
+    def start_serving(self) -> None:
+        """Make this process's reads refill the hot tier, and count as uses of their blobs."""
+
+    def acknowledge(self) -> None:
+        """Wait until the commits so far may be acknowledged. Raises: ServiceUnavailable."""
+
+
 def no_identities() -> Identities:
     raise S3NotImplemented("This server's metadata engine keeps no users.")
 
@@ -111,6 +119,7 @@ class Store:
     unstarted_tasks: dict[str, Callable[[], object]] = field(default_factory=dict)  # see tasks.py
     select: Select = Select()
     running_queries: set[object] = field(default_factory=set)  # of S3 Select, in this worker
+    tiered: TieredBackend | None = None  # the main backend without its wrappers, if it is `tiered`
 
     def date_ms(self) -> int:
         """Return a conservative estimate of the current time, which is never later than the real time.

@@ -139,6 +139,11 @@ class MetadataStore(
         and the process may be killed during it. Raises: ServiceUnavailable, OSError.
         """
 
+    @property
+    def is_tiered(self) -> bool:
+        """Whether the open database records its commits for the cold tier of the `tiered` backend."""
+        return False
+
     def trouble(self) -> str:
         """Return a log message that explains why writes are failing, or "" if they work.
 

@@ -507,9 +507,17 @@ def _write(request: S3Request) -> S3Response:
     token = REQUEST.set(request)
     try:
         response: S3Response = request.rule.view(request)
+        if request.store.tiered is not None and not _only_reads(request):
+            request.store.tiered.acknowledge()
         return response
     finally:
         REQUEST.reset(token)
+
+
+def _only_reads(request: S3Request) -> bool:
+    """Return whether a POST changes nothing, as with S3 Select, STS and many calls of IAM."""
+    is_query = (request.operation or "").startswith(("Assume", "Get", "List", "Simulate"))
+    return is_query or request.rule.action == "s3:GetObject"
 
 
 def _add_vary(response: S3Response, found: Lookup | None, origins: tuple[str, ...]) -> None:

@@ -126,6 +126,10 @@ class MasterHooks:
             importlib.import_module(name)
         _share_modules(server, self.config)
         announce(self.config, server.cfg.bind)
+        if self.config.storage.backend == "tiered":
+            from bleepstore.server.shipper_process import ShipperProcess
+
+            ShipperProcess(self.config, server.master_state.server_id, server.master_state.lifeline_read).attach(server)
         if self.supervision is not None:
             self.supervision.report_listening()
         _freeze()

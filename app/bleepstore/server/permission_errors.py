@@ -34,7 +34,7 @@ def write_problem(config: Config) -> str | None:
         if text is not None:
             return text
     root = os.path.abspath(config.storage.local.root_dir)
-    return _check_new_directory(root) if config.storage.backend == "local" and not os.path.isdir(root) else None
+    return _check_new_directory(root) if config.storage.uses_root_dir and not os.path.isdir(root) else None
 
 
 def with_path(reason: str, error: Exception) -> str:

@@ -14,7 +14,7 @@ import traceback
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from bleepstore.bootstrap.store_factory import build_store, check_master_keys, ensure_default_buckets
+from bleepstore.bootstrap.store_factory import build_store, check_master_keys, check_tiered, ensure_default_buckets
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.export.import_state import require_finished
 from bleepstore.core.ownership.check import PlaceForeign
@@ -56,6 +56,7 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
     store.metadata.open()
     try:
         require_finished(store.metadata)
+        check_tiered(config, store)
         if store.metadata.is_remote:
             from bleepstore.core.backup.restore_marker import require_no_restore
 

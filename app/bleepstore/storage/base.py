@@ -283,6 +283,10 @@ class ObjectStorage(ABC):
         Raises: BlobMissing; InternalError if the range extends past the end of the blob.
         """
 
+    def threads_for(self, ref: BlobRef) -> runtime.Threads:
+        """Return the thread pool in which the server reads this blob."""
+        return self.threads
+
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
         """Read like `read()`, but return None if the read would block or take long, or if the blob is missing.
 

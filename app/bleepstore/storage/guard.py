@@ -106,6 +106,9 @@ class GuardedBackend(ObjectStorage):
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
         return self._call(lambda below: below.read(ref, start, length))
 
+    def threads_for(self, ref: BlobRef) -> runtime.Threads:
+        return self._below.threads_for(ref)
+
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
         return self._below.read_at_once(ref, start, length) if self._is_available else None
 

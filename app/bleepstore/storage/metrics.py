@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, TypeVar
 
+from bleepstore import runtime
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage
@@ -78,6 +79,9 @@ class Measured(ObjectStorage):
 
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
         return counted(self._watch, "get", self._below.read, ref, start, length)
+
+    def threads_for(self, ref: BlobRef) -> runtime.Threads:
+        return self._below.threads_for(ref)
 
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
         began_s = _monotonic()

@@ -43,6 +43,7 @@ ALONE = [
         "cluster.read_consistency",
         "cluster.peers",
         "storage.erasure.disks",
+        "notifications.targets",
     )
 ]
 

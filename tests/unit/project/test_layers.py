@@ -1,7 +1,7 @@
 """Which package may import which, and which third-party packages an embedded server may load.
 
     util <- domain <- config, runtime <- observe, metadata, storage, keys, auth <- managed_rqlite
-         <- registry, core <- healing <- cluster <- s3, console, cli <- iam, admin <- bootstrap <- server
+         <- registry, core <- healing, tiering <- cluster <- s3, console, cli <- iam, admin <- bootstrap <- server
 
 A package may import those to its left, and never its siblings. The tests read every import statement, including those
 inside functions and under TYPE_CHECKING, because an import for a type is a dependency too.
@@ -29,7 +29,7 @@ LAYERS = (
     ("observe", "metadata", "storage", "keys", "auth"),
     ("managed_rqlite",),
     ("registry", "core"),
-    ("healing",),
+    ("healing", "tiering"),
     ("cluster",),
     ("s3", "console", "cli"),
     ("iam", "admin"),

@@ -102,7 +102,7 @@ def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
 
 def reject_data_directory(repository: str, config: Config) -> None:
     """Reject a backup repository that is the store's own data or objects directory. Raises: ConfigError."""
-    own = {config.data_dir, config.storage.local.root_dir if config.storage.backend == "local" else None} - {None}
+    own = {config.data_dir, config.storage.local.root_dir if config.storage.uses_root_dir else None} - {None}
     disks = config.storage.erasure.disks
     if any(os.path.realpath(repository) == os.path.realpath(str(each)) for each in (*own, *disks)):
         raise ConfigError(

@@ -40,7 +40,7 @@ def save(storage: ObjectStorage, blob: RequiredBlob, repository: Repository) -> 
         except BlobMissing:
             raise Gone("its bytes are missing") from None
         try:
-            repository.put(blob.name, _verified(_readable(chunks), blob), blob.size_bytes)
+            repository.put(blob.name, verified(readable(chunks), blob.size_bytes, blob.digest), blob.size_bytes)
         finally:
             chunks.close()
         return blob.size_bytes
@@ -57,7 +57,7 @@ def load(repository: Repository, blob: RequiredBlob, storage: ObjectStorage) -> 
 
     def attempt() -> int:
         with storage.holder(ref).restore(ref, blob.size_bytes) as writer:
-            for chunk in _verified(_stored(repository, blob.name), blob):
+            for chunk in verified(_stored(repository, blob.name), blob.size_bytes, blob.digest):
                 writer.write(chunk)
             writer.commit()
         return blob.size_bytes
@@ -69,7 +69,7 @@ def check(repository: Repository, blob: RequiredBlob) -> int:
     """Verify a blob in the repository and return its size. Raises: Damaged, RepositoryError."""
 
     def attempt() -> int:
-        return sum(len(chunk) for chunk in _verified(_stored(repository, blob.name), blob))
+        return sum(len(chunk) for chunk in verified(_stored(repository, blob.name), blob.size_bytes, blob.digest))
 
     return _with_retries(attempt)
 
@@ -83,7 +83,7 @@ def is_there(storage: ObjectStorage, blob: RequiredBlob) -> bool:
     except BlobMissing:
         return False
     try:
-        for _ in _verified(_readable(chunks), blob):
+        for _ in verified(readable(chunks), blob.size_bytes, blob.digest):
             pass
     except Damaged:
         holder.delete(ref)
@@ -102,7 +102,7 @@ def _stored(repository: Repository, name: str) -> Iterator[bytes]:
         raise Damaged(str(error)) from error
 
 
-def _readable(chunks: Iterator[bytes]) -> Iterator[bytes]:
+def readable(chunks: Iterator[bytes]) -> Iterator[bytes]:
     """Yield a blob's chunks, and convert read errors to Damaged.
 
     A backup reads the blob and writes it to the repository in one call. The conversion lets the caller tell a failed
@@ -116,19 +116,19 @@ def _readable(chunks: Iterator[bytes]) -> Iterator[bytes]:
         raise Damaged(f"its bytes cannot be read: {error}") from error
 
 
-def _verified(chunks: Iterable[bytes], blob: RequiredBlob) -> Iterator[bytes]:
+def verified(chunks: Iterable[bytes], size_bytes: int, digest: str) -> Iterator[bytes]:
     """Yield a blob's chunks, and then raise Damaged if their size or digest is wrong.
 
     The error reaches the consumer before the iteration ends, so the consumer never commits a bad copy.
     """
-    algorithm, _, expected = blob.digest.rpartition(":")
+    algorithm, _, expected = digest.rpartition(":")
     computed = Digests((algorithm,) if algorithm else ())
     update = computed.update_others if algorithm else computed.update
     for chunk in chunks:
         update(chunk)
         yield chunk
-    if computed.size_bytes != blob.size_bytes:
-        raise Damaged(f"it has {computed.size_bytes} bytes, not {blob.size_bytes}")
+    if computed.size_bytes != size_bytes:
+        raise Damaged(f"it has {computed.size_bytes} bytes, not {size_bytes}")
     found = computed.checksum(algorithm) if algorithm else computed.md5_hex()
     if expected and found != expected:
         raise Damaged(f"its {algorithm or 'MD5'} is {found}, not {expected}")
@@ -148,4 +148,4 @@ def _with_retries(attempt: Callable[[], T]) -> T:
     return attempt()
 
 
-__all__ = ["Damaged", "Gone", "check", "is_digest", "is_there", "load", "save"]
+__all__ = ["Damaged", "Gone", "check", "is_digest", "is_there", "load", "readable", "save", "verified"]

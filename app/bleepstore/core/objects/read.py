@@ -158,16 +158,16 @@ def _open_blob(store: Store, blob: StoredBlob, start: int, length: int, data_key
             raise InternalError
         from bleepstore.core.encryption.cipher import opened
 
-        body: Body = storage.threads.offload(
-            opened, storage, blob.ref, data_key, blob.seal, blob.size_bytes, start, length
-        )
-        return OpenBody(body, storage.threads, is_slow=True)
+        threads = storage.threads_for(blob.ref)
+        body: Body = threads.offload(opened, storage, blob.ref, data_key, blob.seal, blob.size_bytes, start, length)
+        return OpenBody(body, threads, is_slow=True)
     found = None if storage.verifies_reads else storage.read_at_once(blob.ref, start, length)
+    threads = storage.threads_for(blob.ref) if found is None else storage.threads
     if found is None and length == blob.size_bytes:
-        found = storage.threads.offload(read_whole, storage, blob.ref, length, blob.etag, blob.checksum)
+        found = threads.offload(read_whole, storage, blob.ref, length, blob.etag, blob.checksum)
     elif found is None:
-        found = storage.threads.offload(storage.read, blob.ref, start, length)
-    return OpenBody(found, storage.threads, storage.reads_ahead)
+        found = threads.offload(storage.read, blob.ref, start, length)
+    return OpenBody(found, threads, storage.reads_ahead)
 
 
 def _part_bodies(

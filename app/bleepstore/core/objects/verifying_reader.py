@@ -29,7 +29,12 @@ def read_whole(storage: ObjectStorage, ref: BlobRef, length: int, etag: str, che
     Raises: InternalError if the bytes do not match, and any error of `storage.read`.
     """
     body = storage.read(ref, 0, length)
-    expected = _comparable(etag, checksum) if storage.verifies_reads else None
+    return verifying(body, ref, length, etag, checksum) if storage.verifies_reads else body
+
+
+def verifying(body: Body, ref: BlobRef, length: int, etag: str, checksum: Checksum | None) -> Body:
+    """Verify the body of a whole blob, as `read_whole` describes."""
+    expected = _comparable(etag, checksum)
     if expected is None or isinstance(body, FileSpan):
         return body
     verified = VerifyingReader(iter((body,)) if isinstance(body, bytes) else body, ref, expected)

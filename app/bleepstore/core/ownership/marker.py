@@ -60,6 +60,7 @@ class OwnershipMarker(NamedTuple):
     # The id of the cluster into which `bleepstore cluster init` has converted the store. Such a marker has the format 2,
     # so that releases without this field refuse it too.
     cluster: str = ""
+    timeline: str = ""  # set in the cold tier of a tiered store (tiering/ownership.py), also with the format 2
 
 
 class ServerRun(NamedTuple):
@@ -126,6 +127,8 @@ def parse_marker(text: bytes | None) -> OwnershipMarker | None:
         raise UnreadableMark(
             "this store has been converted into a cluster: start it with the `cluster` settings of that cluster's node"
         )
+    if marker.timeline:
+        raise UnreadableMark("this is the cold tier of a store with storage.backend: tiered")
     if marker.format > FORMAT:
         raise UnreadableMark("its identity.json was written by a newer version of BleepStore: run that version")
     return marker

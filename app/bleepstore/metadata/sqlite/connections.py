@@ -98,6 +98,11 @@ def schema_version(connection: apsw.Connection) -> int:
     return int(connection.execute("PRAGMA user_version").get)
 
 
+def has_commit_log(connection: apsw.Connection) -> bool:
+    """Return whether this is the database of a tiered store (commit_log.py)."""
+    return connection.table_exists("main", "tier_log")
+
+
 def check_schema(path: str, version: int) -> None:
     """Check that `version` is the current schema version. Raises: SchemaMismatch."""
     if version > SCHEMA_VERSION:

@@ -14,12 +14,12 @@ import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sqlite import checksums
-from bleepstore.metadata.sqlite.migrate import migrate
+from bleepstore.metadata.sqlite.migrate import Prepare, migrate
 
 UNUSABLE = (apsw.NotADBError, apsw.CorruptError, apsw.IOError, apsw.CantOpenError, apsw.ReadOnlyError)
 
 
-def create_or_migrate(path: str, ballast: str) -> None:
+def create_or_migrate(path: str, ballast: str, prepare: Prepare | None = None) -> None:
     """Create or migrate the database. Raises: SchemaMismatch, ServiceUnavailable.
 
     `ballast` is the path of the ballast file, which reserves disk space for emergencies. If the disk is full, that file
@@ -27,12 +27,12 @@ def create_or_migrate(path: str, ballast: str) -> None:
     """
     try:
         try:
-            migrate(path)
+            migrate(path, prepare=prepare)
         except apsw.FullError:
             if not os.path.exists(ballast):
                 raise
             os.unlink(ballast)
-            migrate(path)
+            migrate(path, prepare=prepare)
     except apsw.FullError as error:
         raise ServiceUnavailable(
             f"{path}: the disk is full, so the database cannot be created or converted. Nothing was changed. "

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import secrets
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 import apsw
@@ -22,11 +22,13 @@ from bleepstore.metadata.sqlite.open_files import OWN_SUFFIXES, SQLITE_SUFFIXES
 from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.util import file_modes, sqlite_files
 
+Prepare = Callable[[apsw.Connection], object]
 
-def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS) -> None:
+
+def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS, prepare: Prepare | None = None) -> None:
     """Create the database file if there is none, and migrate it to the newest schema.
 
-    Each migration is one transaction.
+    Each migration is one transaction. `prepare` runs after them, and may create or drop further tables.
 
     Raises: SchemaMismatch if a newer release wrote the file, ForeignLog if the write-ahead log belongs to a different
     database file, apsw.Error.
@@ -44,14 +46,14 @@ def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS) -> None
         # an empty file as a new database.
         if not os.path.exists(path):
             os.close(file_modes.open_file(path, os.O_RDWR))
-        _migrate(path, migrations, state)
+        _migrate(path, migrations, state, prepare)
     finally:
         state.close()
     for each in (directory, os.path.dirname(os.path.abspath(directory))):
         _sync_directory(each)
 
 
-def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile) -> None:
+def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile, prepare: Prepare | None) -> None:
     can_check = checksums.load()
     connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE)
     try:
@@ -75,6 +77,8 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile) -
         _apply(connection, migrations)
         if len(migrations) >= SCHEMA_VERSION:
             connection.execute(KEEP_NOTE, {"name": STORE_NOTE, "body": secrets.token_hex(STORE_ID_BYTES)})
+            if prepare is not None:
+                prepare(connection)
             _begin_epoch(connection, state)
     finally:
         connection.close()

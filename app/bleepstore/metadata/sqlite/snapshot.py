@@ -14,6 +14,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing
 from typing import Final
 
 import apsw
@@ -26,8 +27,8 @@ from bleepstore.metadata.features.snapshot import CopiedBlob, MetadataCopy
 from bleepstore.metadata.sql import move
 from bleepstore.metadata.sql.properties import named_blobs
 from bleepstore.metadata.sql.verify import problems
-from bleepstore.metadata.sqlite import checksums
-from bleepstore.metadata.sqlite.connections import open_reader, retry_while_busy
+from bleepstore.metadata.sqlite import checksums, commit_log
+from bleepstore.metadata.sqlite.connections import has_commit_log, open_reader, retry_while_busy
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.wal_check import open_without_log
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
@@ -128,7 +129,9 @@ class SqliteCopy(MetadataCopy):
         _remove(self._path)
 
 
-def copy(path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], object]) -> SqliteCopy:
+def copy(
+    path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], object], *, keeps_commit_log: bool = False
+) -> SqliteCopy:
     """Copy the database at `path` to the new file `to`. `progress` is called with the fraction done, up to 1.
 
     Raises: ServiceUnavailable.
@@ -136,6 +139,8 @@ def copy(path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], o
     for _ in range(TRIES_MAX):
         try:
             if _copy_pages(path, to, wal_limit_bytes, progress):
+                if not keeps_commit_log:
+                    _drop_commit_log(to)
                 made = SqliteCopy(to, progress)
                 made.check()
                 return made
@@ -185,6 +190,13 @@ def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[fl
         write_lock.close()
 
 
+def _drop_commit_log(path: str) -> None:
+    with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)) as connection:
+        if has_commit_log(connection):
+            commit_log.drop(connection)
+            connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
+
+
 def _begin_with_checksums(target: apsw.Connection, page_size: int) -> None:
     """Enable page checksums in the empty target database, before any pages are copied into it.
 
@@ -227,13 +239,17 @@ class _Log:
         return file_size(self._path) - self._began_bytes
 
 
-def restore(path: str, chunks: Iterable[bytes], edit_notes: EditNotes) -> None:
+def restore(
+    path: str, chunks: Iterable[bytes], edit_notes: EditNotes, replay: Callable[[str], object] | None = None
+) -> None:
     """Restore a snapshot of the database to `path`, atomically and durably. `path` must not exist yet.
 
     The snapshot's leases are dropped, because the processes that held them are gone.
 
     The callback `edit_notes` can change the system properties, which are named strings that the store keeps about
     itself, such as its id. It receives the snapshot's properties and returns the ones to store.
+
+    `replay` may change the unfinished file, whose path it gets, before that file is migrated and checked.
 
     Raises: SchemaMismatch if a newer release made the snapshot; ServiceUnavailable.
     """
@@ -248,6 +264,8 @@ def restore(path: str, chunks: Iterable[bytes], edit_notes: EditNotes) -> None:
             _remove(each)
         with open(file_modes.open_file(unfinished, os.O_WRONLY | os.O_EXCL), "wb") as file:
             file.writelines(chunks)
+        if replay is not None:
+            replay(unfinished)
         migrate(unfinished)
         _prepare_restored(unfinished, edit_notes)
         _sync(unfinished)

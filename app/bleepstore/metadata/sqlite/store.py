@@ -17,7 +17,7 @@ from bleepstore.metadata.base import EditNotes
 from bleepstore.metadata.sql import properties, verify
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import GenerationCounters
-from bleepstore.metadata.sql.mutation import Mutation, Step
+from bleepstore.metadata.sql.mutation import Mutation, Params, Step
 from bleepstore.metadata.sql.store import SqlStore
 from bleepstore.metadata.sqlite.cache import PointCache
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
@@ -25,7 +25,7 @@ from bleepstore.metadata.sqlite.checkpoint_thread import CheckpointThread
 from bleepstore.metadata.sqlite.connections import open_writer
 from bleepstore.metadata.sqlite.create import UNUSABLE, create_or_migrate, unusable
 from bleepstore.metadata.sqlite.final_checkpoint import settle
-from bleepstore.metadata.sqlite.migrate import end_leases
+from bleepstore.metadata.sqlite.migrate import Prepare, end_leases
 from bleepstore.metadata.sqlite.open_files import OpenFiles
 from bleepstore.metadata.sqlite.readers import Reader
 from bleepstore.metadata.sqlite.space import DiskSpace, ballast_of
@@ -71,6 +71,7 @@ class SqliteStore(SqlStore):
         self._wait_max_s = wait_max_s
         self._cache_max_bytes = cache_max_bytes
         self.watch: WriterObserver | None = None  # receives the writer's measurements; set it before `open`
+        self.prepare: Prepare | None = None  # runs at the end of `migrate`
         self._files: OpenFiles | None = None
         self._generations: GenerationCounters | None = None
         self._reader: Reader | None = None
@@ -108,7 +109,7 @@ class SqliteStore(SqlStore):
 
         Raises: SchemaMismatch, ServiceUnavailable.
         """
-        create_or_migrate(self.path, ballast_of(self.path))
+        create_or_migrate(self.path, ballast_of(self.path), self.prepare)
         end_leases(self.path)
 
     def settle(self, max_s: float) -> None:
@@ -222,6 +223,14 @@ class SqliteStore(SqlStore):
             raise ServiceUnavailable("The metadata engine is not open.")
         return self._reader
 
+    @property
+    def is_tiered(self) -> bool:
+        return self._opened_writer.recorder is not None
+
+    def rows(self, sql: str, named: Params) -> list[Any]:
+        """Run a query in the calling thread."""
+        return self._opened.rows(sql, named)
+
     def submit(self, request: Request) -> Any:
         return self._opened_writer.submit(request)
 
@@ -265,15 +274,16 @@ class SqliteStore(SqlStore):
         paths = {"database": self.path, "wal": f"{self.path}-wal"}
         return {name: os.stat(path).st_size if os.path.exists(path) else 0 for name, path in paths.items()}
 
-    def copy(self, path: str, progress: Callable[[float], object]) -> SqliteCopy:
+    def copy(self, path: str, progress: Callable[[float], object], *, keeps_commit_log: bool = False) -> SqliteCopy:
         """Write a consistent snapshot of the database to the new file `path`, as `MetadataStore.copy` specifies.
 
-        This works even if the engine is not open.
+        This works even if the engine is not open. A backup leaves out the commit log of a tiered store, so that it can
+        be restored to any backend.
         """
         from bleepstore.metadata.sqlite import snapshot  # only backups need it
 
         bounds = DiskSpace(self.path, self._reserve_bytes).bounds
-        return snapshot.copy(self.path, path, bounds.wal_limit_bytes, progress)
+        return snapshot.copy(self.path, path, bounds.wal_limit_bytes, progress, keeps_commit_log=keeps_commit_log)
 
     def restore(self, pieces: Iterable[bytes], edit_notes: EditNotes = dict) -> None:
         from bleepstore.metadata.sqlite import snapshot

@@ -19,7 +19,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import apsw
 
@@ -31,13 +31,16 @@ from bleepstore.metadata.sql.execution import Request, execute
 from bleepstore.metadata.sql.generations import IDENTITIES_COUNTER, GenerationCounters
 from bleepstore.metadata.sql.mutation import Outcome
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
-from bleepstore.metadata.sqlite.connections import sync_log
+from bleepstore.metadata.sqlite.connections import has_commit_log, sync_log
 from bleepstore.metadata.sqlite.failures import Ticket, TransactionLost, error_of, fail, outcome_unknown, rejection_for
 from bleepstore.metadata.sqlite.housekeeping import Housekeeping
 from bleepstore.metadata.sqlite.open_files import FilesReplaced, OpenFiles
 from bleepstore.metadata.sqlite.simple_writes import SimpleWriter
 from bleepstore.metadata.sqlite.space import DiskSpace
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
+
+if TYPE_CHECKING:
+    from bleepstore.metadata.sqlite.commit_log import CommitRecorder
 
 # A group has at most GROUP_ROWS_MAX requests. When a transaction exceeds GROUP_BYTES_MAX or GROUP_MS_MAX, the writer
 # commits it, and continues the group in a new transaction without releasing the write lock.
@@ -100,6 +103,7 @@ class Writer:
         self._rejection: Exception | None = None  # if set, every request of this group fails with it
         self._shortage: str | None = None  # if set, why requests that need disk space are rejected
         self._is_logging = False
+        self.recorder: CommitRecorder | None = None  # only in a tiered store
         self._sequence = 0  # the last sequence number assigned before this transaction
         self._busy_since_s: float | None = None
         self._last_failure = ""  # the last failure; empty again after a successful commit
@@ -220,6 +224,8 @@ class Writer:
                 if time.monotonic() > until_s:
                     return SlowDown("Another program has locked the metadata database.")
             runtime.sleep(BEGIN_NAP_S)
+        if self.recorder is not None:
+            self.recorder.begin()
         has_consumers, can_trim, self._sequence = connection.execute(changes.HAS_CONSUMERS).get
         self._is_logging = bool(has_consumers)
         if can_trim:
@@ -279,6 +285,8 @@ class Writer:
                     break
             if simple_writer is not None:
                 simple_writer.settle()
+            if self.recorder is not None:
+                self.recorder.finish(now_ms)
         except TransactionLost as lost:
             return self._start_over(tickets, lost.error, may_retry)
         except Exception as error:
@@ -303,6 +311,8 @@ class Writer:
         """
         if self._shortage is not None and request.mutation.grows:
             return SlowDown(self._shortage)
+        if self.recorder is not None and (rejection := self.recorder.rejection(request)) is not None:
+            return rejection
         if simple_writer is not None:
             # The result is None if the request is not a simple write.
             outcome = request.execute_simple(simple_writer)
@@ -445,6 +455,10 @@ class Writer:
     def _open(self) -> apsw.Connection:
         self._connection = self._connect()
         self._keeper.watch(self._connection)
+        if has_commit_log(self._connection):
+            from bleepstore.metadata.sqlite.commit_log import CommitRecorder
+
+            self.recorder = CommitRecorder(self._connection)
         return self._connection
 
     def _discard_connection(self) -> None:

@@ -85,7 +85,7 @@ def disks_of(config: Config) -> dict[str, str]:
     storages = {"storage": config.storage}
     storages |= {f"storage.{each.name}": config_of(config, each).storage for each in config.storage.backends}
     for name, storage in storages.items():
-        if storage.backend == "local":
+        if storage.uses_root_dir:
             found[name] = storage.local.root_dir
         elif storage.backend == "sqlite":
             found[name] = os.path.dirname(storage.sqlite.path)

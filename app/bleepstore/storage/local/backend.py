@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Self
 from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, FileSpan, Health
-from bleepstore.storage.base import MARK_MAX_BYTES, BlobInfo, BlobMissing, ObjectStorage
+from bleepstore.storage.base import MARK_MAX_BYTES, BlobInfo, BlobMissing, BlobWriter, ObjectStorage
 from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.local import files
 from bleepstore.storage.local.cached_open import open_cached
@@ -152,17 +152,17 @@ class LocalStorage(ObjectStorage):
         with self._location.as_s3_errors():
             self._location.write_mark(mark, new_reference())
 
-    def create(self, size_hint: int | None = None) -> LocalWriter:
+    def create(self, size_hint: int | None = None) -> BlobWriter:
         return self.restore(new_reference(), size_hint)
 
-    def restore(self, ref: BlobRef, size_hint: int | None = None) -> LocalWriter:
-        self._path(ref)
+    def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:
+        self.path(ref)
         with self._location.as_s3_errors():
             self.require_space(size_hint or 0)
             return LocalWriter(self, ref, *self._location.create(ref), size_hint or 0)
 
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
-        path = self._path(ref)
+        path = self.path(ref)
         with self._location.as_s3_errors():
             try:
                 fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
@@ -172,7 +172,7 @@ class LocalStorage(ObjectStorage):
             return _span(fd, ref, start, length)
 
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
-        fd = open_cached(self._path(ref))
+        fd = open_cached(self.path(ref))
         if fd is None:
             return None
         with as_s3_errors():
@@ -180,7 +180,7 @@ class LocalStorage(ObjectStorage):
 
     def delete(self, ref: BlobRef) -> None:
         # The directory is not fsynced. If a power cut brings the blob back, the sweep finds it as an orphan.
-        path = self._path(ref)
+        path = self.path(ref)
         with self._location.as_s3_errors():
             try:
                 os.unlink(path)
@@ -214,12 +214,12 @@ class LocalStorage(ObjectStorage):
 
         A blob must be durable before it becomes visible (invariant I2 in app/DESIGN.md).
         """
-        self._location.move_in(temporary, self._path(ref))
+        self._location.move_in(temporary, self.path(ref))
 
     def _sync_directory(self, directory: str) -> None:
         files.sync_directory(directory)
 
-    def _path(self, ref: BlobRef) -> str:
+    def path(self, ref: BlobRef) -> str:
         if not _REFERENCE.fullmatch(ref):
             raise BlobMissing("not a reference of this backend")
         return os.path.join(self._location.blobs, ref[0], ref[1], ref)

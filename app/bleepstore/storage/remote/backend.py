@@ -17,7 +17,8 @@ import re
 import secrets
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from functools import partial
 
 from bleepstore import runtime
 from bleepstore.config.kinds import ConfigError
@@ -28,7 +29,7 @@ from bleepstore.storage.remote.download import ENDS_EARLY, RemoteBody
 from bleepstore.storage.remote.part_memory import PartMemory
 from bleepstore.storage.remote.probe import Probe
 from bleepstore.storage.remote.retry import Calls, Kind, NoWatch, Trouble, UpstreamError, Watch, describe
-from bleepstore.storage.remote.upstream import Upstream
+from bleepstore.storage.remote.upstream import Entry, Upstream
 from bleepstore.storage.remote.writer import RemoteWriter
 
 GARBAGE_GRACE_S = 3_600  # a slow reader may still open a blob this long after the metadata stopped referring to it
@@ -144,13 +145,30 @@ class RemoteStorage(ObjectStorage):
             pass
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
+        for entry in self.list_files("blobs/"):
+            if entry.modified_ms < before_ms and self.is_blob(self.prefix + entry.name):
+                yield BlobInfo(BlobRef(entry.name[-32:]), entry.size_bytes, entry.modified_ms)
+
+    def size(self, ref: BlobRef) -> int:
+        return self.calls.run("size", self.upstream.size, self._name(ref))
+
+    def create_file(self, name: str, size_hint: int | None = None) -> RemoteWriter:
+        """Return a writer for a *file*: an object whose name below the prefix the caller chooses."""
+        return RemoteWriter(self.calls, self.upstream, self._memory, BlobRef(name), self.prefix + name, size_hint)
+
+    def read_file(self, name: str) -> RemoteBody:
+        return RemoteBody(self.calls, partial(self.upstream.get, self.prefix + name), 0, None)
+
+    def delete_file(self, name: str) -> None:
+        with suppress(BlobMissing):
+            self.calls.run("delete", self.upstream.delete, self.prefix + name)
+
+    def list_files(self, directory: str) -> Iterator[Entry]:
         cursor: str | None = None
         with self._connected() as (upstream, calls):
             for _ in range(SCAN_PAGES_MAX):
-                page = calls.run("list", upstream.page, f"{self.prefix}blobs/", cursor)
-                for entry in page.entries:
-                    if entry.modified_ms < before_ms and self.is_blob(entry.name):
-                        yield BlobInfo(BlobRef(entry.name[-32:]), entry.size_bytes, entry.modified_ms)
+                page = calls.run("list", upstream.page, self.prefix + directory, cursor)
+                yield from (entry._replace(name=entry.name.removeprefix(self.prefix)) for entry in page.entries)
                 cursor = page.cursor
                 if cursor is None:
                     return

@@ -195,7 +195,9 @@ class Calls:
             },
         )  # fmt: skip
         error_class, message = _S3_ERRORS[kind]
-        raise error_class(message) from None
+        error = error_class(message)
+        error.add_note(str(trouble))
+        raise error from None
 
 
 class Attempts:

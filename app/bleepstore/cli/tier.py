@@ -1,0 +1,143 @@
+"""`bleepstore tier status`, `flush`, `rebuild` and `detach`."""
+
+from __future__ import annotations
+
+import json
+import logging
+import os
+import sys
+import time
+from functools import partial
+from typing import Final
+
+from bleepstore.cli.exclusive import exclusive_use
+from bleepstore.cli.failures import print_error
+from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
+from bleepstore.cli.store import opened
+from bleepstore.cli.tables import size
+from bleepstore.config.kinds import ConfigError
+from bleepstore.domain.dates import iso_date
+from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable
+from bleepstore.metadata.sqlite import commit_log
+from bleepstore.metadata.sqlite.migrate import migrate
+from bleepstore.server.locks import DataLocked
+from bleepstore.tiering import rebuild, startup
+from bleepstore.tiering.backend import TieredStorage
+from bleepstore.tiering.cold import reason_of
+from bleepstore.tiering.compactor import Compactor
+from bleepstore.tiering.shipper import Shipper
+from bleepstore.tiering.status import read_status
+from bleepstore.tiering.tier import Tier
+
+POLL_S: Final = 0.05
+
+
+def run(invocation: Invocation) -> int:
+    backend = invocation.config.storage.backend
+    if backend != "tiered":
+        raise ConfigError(
+            f"storage.backend is {backend}, but this command needs the tiered backend. Give it the server's settings, "
+            "for example with --config"
+        )
+    logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
+    command = {"status": _status, "flush": _flush, "rebuild": _rebuild, "detach": _detach}[invocation.options.action]
+    try:
+        return command(invocation)
+    except S3Error as error:
+        return print_error(ServiceUnavailable(reason_of(error)))
+    except (DataLocked, OSError) as error:
+        return print_error(error)
+
+
+def _status(invocation: Invocation) -> int:
+    with opened(invocation.config) as store:
+        tier = Tier.of(store)
+        status = read_status(tier)
+    if invocation.options.json:
+        print(json.dumps(status._asdict(), indent=2))
+    else:
+        print(f"hot tier     {size(status.hot_bytes)} of {size(status.hot_max_bytes)} in {tier.hot.root_dir}")
+        print(f"cold tier    {tier.cold.address}")
+        print(f"committed    position {status.lwm} (LWM)")
+        print(f"shipped      position {status.hwm} (HWM)")
+        print(f"lag          {size(status.lag_bytes)} of {size(status.lag_max_bytes)}, {status.lag_seconds:.0f} s")
+        print(f"checkpoint   {'none yet' if status.checkpoint_ms is None else iso_date(status.checkpoint_ms)}")
+        for kind, text in status.problems.items():
+            print(f"{kind}: {text}")
+    return PROBLEMS if status.problems else OK
+
+
+def _flush(invocation: Invocation) -> int:
+    with opened(invocation.config) as store:
+        tier = Tier.of(store)
+        await_shipped = partial(_await_shipped, tier, Shipper(tier), invocation.options.timeout)
+        await_shipped(tier.log.state().lwm)
+        if invocation.options.checkpoint:
+            Compactor(tier, await_shipped).step(forces_checkpoint=True)
+            await_shipped(tier.log.state().lwm)
+        state, lost = tier.log.state(), tier.log.count_lost()
+        tier.ownership.require(state.timeline)
+    if lost:
+        raise ServiceUnavailable(
+            f"The log is shipped, but {lost} blobs are lost. `bleepstore fsck` names their objects."
+        )
+    print(f"tier flush: {tier.cold.address} has everything up to position {state.hwm}")
+    return OK
+
+
+def _await_shipped(tier: Tier, shipper: Shipper, timeout_s: float, position: int) -> None:
+    """Wait for the server's shipper, or do its work if none runs."""
+    until_s = time.monotonic() + timeout_s
+    while True:
+        with tier.hot.lock("shipper") as is_alone:
+            if is_alone:
+                shipper.step()
+                tier.log.update(shipping_error="")
+        state = tier.log.state()
+        if state.fence:
+            raise ServiceUnavailable(state.fence)
+        if state.hwm >= position and not state.next_timeline:
+            return
+        if time.monotonic() > until_s:
+            reason = state.shipping_error or "The shipper is still working."
+            raise ServiceUnavailable(f"After {timeout_s:g} s, {position - state.hwm} commits are not shipped. {reason}")
+        time.sleep(POLL_S)
+
+
+def _rebuild(invocation: Invocation) -> int:
+    config, options = invocation.config, invocation.options
+    path, cold = config.metadata.sqlite.path, TieredStorage.from_config(config).cold
+    if os.path.lexists(path):
+        raise ServiceUnavailable(f"{path} exists already. Rebuild into an empty directory, with --data-dir.")
+    with exclusive_use(config):
+        point = rebuild.rebuild(cold, path, options.time, _report, is_read_only=options.read_only)
+        migrate(path, prepare=partial(startup.prepare, config))
+    print(
+        f"tier rebuild: {config.data_dir} has the state of {iso_date(point.committed_ms)} (position {point.position})"
+    )
+    if not options.read_only:
+        print(f"A server that starts with it takes over {cold.address}. Stop any other server that uses it first.")
+    return OK
+
+
+def _detach(invocation: Invocation) -> int:
+    config = invocation.config
+    with exclusive_use(config):
+        with opened(config) as store:
+            tier, backend, after = Tier.of(store), store.tiered, ""
+            assert isinstance(backend, TieredStorage)
+            if not (health := store.storage.check()).ok:
+                raise ServiceUnavailable(health.detail)
+            while page := tier.log.following(after):
+                try:
+                    tier.concurrently(backend.fetch, [blob for blob in page if not (blob.is_dropped or blob.is_lost)])
+                except BlobMissing as error:
+                    raise ServiceUnavailable(f"{tier.cold.address} lacks a blob. Run `bleepstore fsck`.") from error
+                after = page[-1].ref
+        migrate(config.metadata.sqlite.path, prepare=commit_log.drop)
+    print(f"tier detach: {tier.hot.root_dir} has all data. Set storage.backend to local. The cold tier is unchanged.")
+    return OK
+
+
+def _report(text: str) -> None:
+    print(f"… {text}", file=sys.stderr, flush=True)

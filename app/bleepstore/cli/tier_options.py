@@ -1,0 +1,45 @@
+"""The command lines of `bleepstore tier`. The commands are in tier.py."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable
+from datetime import datetime
+
+
+def add_commands(group: argparse.ArgumentParser, add: Callable[..., argparse.ArgumentParser]) -> None:
+    """Add the subcommands to the parser `group`. The callback `add` creates the parser for one of them."""
+    to = group.add_subparsers(metavar="COMMAND", required=True)
+
+    def command(action: str, text: str) -> argparse.ArgumentParser:
+        parser = add(action, text=text, to=to, prefix="tier ")
+        parser.set_defaults(action=action, is_anonymous=True)
+        return parser
+
+    parser = command("status", "Show how far the cold tier is behind. The exit code is 0 if all is well.")
+    parser.add_argument("--json", action="store_true", help="print the status as JSON")
+    parser = command("flush", "Wait until the cold tier has every write so far. Works with or without a server.")
+    parser.add_argument("--timeout", type=float, default=600, metavar="SECONDS", help="give up then; default: 600")
+    parser.add_argument(
+        "--checkpoint", action="store_true", help="then take a checkpoint, and do the cold tier's other maintenance"
+    )
+    parser = command("rebuild", "Recreate the store in an empty data directory, from the cold tier alone.")
+    parser.add_argument(
+        "--time", type=_time_ms, metavar="TIME", help="rebuild an earlier state, such as 2026-03-01T14:30:00Z"
+    )
+    parser.add_argument(
+        "--read-only", action="store_true", help="make a copy that leaves the cold tier to the server that uses it"
+    )
+    command("detach", "Copy all data to the local disk, and turn the store into one of the local backend.")
+
+
+def _time_ms(text: str) -> int:
+    try:
+        moment = datetime.fromisoformat(text.strip())
+        if moment.tzinfo is None:
+            raise ValueError
+    except ValueError:
+        raise argparse.ArgumentTypeError(
+            f"expected a time with its zone, such as 2026-03-01T14:30:00Z or 2026-03-01T15:30+01:00, not {text!r}"
+        ) from None
+    return round(moment.timestamp() * 1_000)

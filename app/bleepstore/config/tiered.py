@@ -1,0 +1,37 @@
+"""The settings of the `tiered` backend. Its hot tier also uses `storage.local`, and its cold tier that service's."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from bleepstore.config.kinds import Auto, AutoOr, Choice, Flag, Integer, Size, chosen, setting
+
+SIZE = Size(1 << 20, 1 << 50)
+
+
+@dataclass(frozen=True, slots=True)
+class Hot:
+    max_bytes: int = setting(10 << 30, SIZE, "maximum size of the hot tier, which is in storage.local.root_dir")
+
+
+@dataclass(frozen=True, slots=True)
+class Tiered:
+    cold: str = setting("aws", Choice(("aws", "gcp", "azure")), "backend of the cold tier: aws, gcp or azure")
+    ack: str = setting(
+        "hot", Choice(("hot", "cold")), "acknowledge a write when it is on the local disk (hot) or in both tiers (cold)"
+    )
+    ack_timeout_s: int = setting(45, Integer(1, 3_600), "with ack: cold, seconds that a write waits for the cold tier")
+    lag_max_bytes: int | Auto = setting(
+        "auto", AutoOr(SIZE), "reject uploads while this much waits for the cold tier; auto: 95% of hot.max_bytes"
+    )
+    keep_hours: int = setting(
+        168, Integer(0, 87_600), "how far back `tier rebuild` can go; deleted data stays in the cold tier that long"
+    )
+    read_back: bool = setting(
+        True, Flag(), "download each blob after its upload to verify it; false: rely on the service's checksum"
+    )
+    hot: Hot = Hot()
+
+    @property
+    def lag_limit_bytes(self) -> int:
+        return chosen(self.lag_max_bytes, self.hot.max_bytes * 95 // 100)

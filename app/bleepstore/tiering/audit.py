@@ -1,0 +1,45 @@
+"""Compares the listing of the cold tier's blobs with the blobs that it should have."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from heapq import merge
+from itertools import groupby, islice
+
+from bleepstore.core.ownership.check import FAR_FUTURE_MS
+from bleepstore.storage.base import BlobInfo
+from bleepstore.tiering.log import PAGE_ROWS, Blob, State
+from bleepstore.tiering.tier import Tier
+from bleepstore.tiering.uploads import ship_blob
+
+
+def audit_blobs(tier: Tier, state: State) -> None:
+    """Upload again the blobs that are missing or lost, and let unknown ones expire.
+
+    Unknown blobs come from commits that a lost machine did not finish shipping, or that a rebuild has left out.
+    """
+    differences = _differences(tier, state.hwm)
+    while page := list(islice(differences, PAGE_ROWS)):
+        tier.ownership.require(state.timeline)
+        tier.log.add_strays({each.ref: each.size_bytes for each in page if isinstance(each, BlobInfo)})
+        tier.concurrently(partial(ship_blob, tier, state.timeline), [each for each in page if isinstance(each, Blob)])
+
+
+def _differences(tier: Tier, hwm: int) -> Iterator[Blob | BlobInfo]:
+    """Join the two lists. A service that lists out of order causes false differences, which cost only time."""
+    sources: list[Iterator[Blob | BlobInfo]] = [_expected(tier), tier.cold.storage.scan(FAR_FUTURE_MS)]
+    for _, (first, *listed) in groupby(merge(*sources, key=lambda each: each.ref), key=lambda each: each.ref):
+        if isinstance(first, BlobInfo):
+            yield first
+            continue
+        is_there = any(each.size_bytes == first.size_bytes for each in listed)
+        if first.position <= hwm and not first.is_dropped and (first.is_lost or not is_there):
+            yield first
+
+
+def _expected(tier: Tier) -> Iterator[Blob]:
+    after = ""
+    while page := tier.log.following(after):
+        yield from page
+        after = page[-1].ref

@@ -1,0 +1,185 @@
+"""The `tiered` backend: the `local` backend, whose missing blobs are read from the cold tier."""
+
+from __future__ import annotations
+
+import os
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import islice
+from typing import TYPE_CHECKING, Final, Self
+
+from bleepstore import registry, runtime
+from bleepstore.config.kinds import chosen
+from bleepstore.config.locations import describe_locations
+from bleepstore.core.backup.blob_copy import Damaged
+from bleepstore.core.objects.verifying_reader import verifying
+from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, SlowDown
+from bleepstore.domain.types import BlobRef, Body, Checksum
+from bleepstore.storage.base import BlobInfo, BlobWriter
+from bleepstore.storage.local import files
+from bleepstore.storage.local.backend import GARBAGE_GRACE_S, LocalStorage, new_reference
+from bleepstore.storage.remote.backend import RemoteStorage
+from bleepstore.storage.remote.retry import Watch
+from bleepstore.tiering.acknowledgement import await_cold
+from bleepstore.tiering.cold import ColdTier, rereading, write_all
+from bleepstore.tiering.hot import HotTier
+from bleepstore.tiering.log import PAGE_ROWS, Blob, CommitLog
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+REFILL_WAIT_MAX_BYTES: Final = 64 << 20  # a reader does not wait until a larger blob is in the hot tier
+REFILL_SHARE: Final = 4  # a blob that exceeds this fraction of the hot tier would displace too many others
+BACKGROUND_REFILLS_MAX: Final = 2
+EVICTION_WAIT_MAX_S: Final = 5.0
+EVICTION_POLL_S: Final = 0.01
+SAVE_READS_EVERY_S: Final = 2.0
+
+
+class TieredStorage(LocalStorage):
+    """The ownership marker, the health check and `scan` concern the hot tier, so none of them waits for the service.
+
+    `log` is None while a backup is being restored, because the metadata comes last.
+    """
+
+    name = "tiered"
+
+    def __init__(self, config: Config, cold: RemoteStorage) -> None:
+        storage = config.storage
+        super().__init__(
+            storage.local.root_dir,
+            reserve_bytes=chosen(storage.reserve_bytes, None),
+            garbage_grace_s=chosen(storage.garbage_grace_s, GARBAGE_GRACE_S),
+            writes_directly=storage.local.direct_writes,
+        )
+        self.settings = storage.tiered
+        self.hot = HotTier(storage.local.root_dir, config.data_dir or ".", storage.tiered.hot.max_bytes)
+        self.cold = ColdTier(cold, describe_locations(config)["cold_tier"])
+        self.log: CommitLog | None = None
+        self.refills = False  # only workers refill, so that a backup or fsck does not displace what clients read
+        self._background_refills = threading.Semaphore(BACKGROUND_REFILLS_MAX)
+
+    @classmethod
+    def from_config(cls, config: Config, watch: Watch | None = None) -> Self:
+        cold = registry.object_storage(config.storage.tiered.cold, config)
+        assert isinstance(cold, RemoteStorage)
+        cold.watch = watch or cold.watch
+        return cls(config, cold)
+
+    def start_serving(self) -> None:
+        def save_reads() -> None:
+            while True:
+                time.sleep(SAVE_READS_EVERY_S)
+                self.hot.save_reads()
+
+        self.refills = True
+        runtime.start_thread(save_reads)
+
+    def acknowledge(self) -> None:
+        if self.settings.ack == "cold" and self.log is not None:
+            await_cold(self.log, self.settings.ack_timeout_s)
+
+    def create(self, size_hint: int | None = None) -> BlobWriter:
+        if self.log is not None:
+            self.log.require_room()
+        until_s = time.monotonic() + EVICTION_WAIT_MAX_S
+        while self.hot.used_bytes >= self.hot.max_bytes:
+            if time.monotonic() > until_s:
+                raise SlowDown(
+                    "The hot tier is full of data that the cold tier lacks. Please reduce your request rate."
+                )
+            runtime.sleep(EVICTION_POLL_S)
+        return super().restore(new_reference(), size_hint)
+
+    def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:
+        """Write directly to the cold tier, because a backup may be much larger than the hot one."""
+        return self.cold.storage.restore(ref, size_hint)
+
+    def move_in(self, temporary: str, ref: BlobRef) -> None:
+        self.hot.count(os.stat(temporary).st_size)
+        super().move_in(temporary, ref)
+
+    def threads_for(self, ref: BlobRef) -> runtime.Threads:
+        return self.threads if self.threads.offload(self.hot.has, ref) else self.cold.threads
+
+    def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
+        if self.refills:
+            self.hot.note_read(ref)
+        return super().read_at_once(ref, start, length)
+
+    def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
+        if self.refills:
+            self.hot.note_read(ref)
+        try:
+            return super().read(ref, start, length)
+        except BlobMissing:
+            if not self._location.is_open:
+                raise  # the check of ownership wants to know what this disk has
+            if self.log is None:
+                return self.cold.storage.read(ref, start, length)
+            if not (found := self.log.blobs([ref])):
+                raise
+        return self._read_cold(found[0], start, length)
+
+    def delete(self, ref: BlobRef) -> None:
+        """Remove the hot copy, unless the shipper still needs it. The compactor deletes the cold copy."""
+        found = [] if self.log is None else self.log.blobs([ref])
+        if not found:
+            super().delete(ref)
+        elif found[0].is_shipped:
+            with files.as_s3_errors():
+                self.hot.remove(found)
+
+    def scan(self, before_ms: int) -> Iterator[BlobInfo]:
+        """Scan the hot tier. A deleted blob that waits to be shipped is left out, because it is no orphan."""
+        found = super().scan(before_ms)
+        while page := list(islice(found, PAGE_ROWS)):
+            known = self.log.blobs([each.ref for each in page]) if self.log and self.log.metadata.is_tiered else []
+            dropped = {blob.ref for blob in known if blob.is_dropped}
+            yield from (each for each in page if each.ref not in dropped)
+
+    def fetch(self, blob: Blob) -> None:
+        """Copy a blob to the hot tier, unless it is there. Raises: S3Error."""
+        if not self.hot.has(blob.ref):
+            cold, create = self.cold, super().restore
+            try:
+                rereading(lambda: write_all(create(blob.ref, blob.size_bytes), cold.read_blob(blob)))
+            except Damaged as error:
+                raise InternalError(f"The blob {blob.ref} is damaged in the cold tier: {error}.") from error
+
+    def _read_cold(self, blob: Blob, start: int, length: int | None) -> Body:
+        hot = self.hot
+        fits = hot.used_bytes < hot.max_bytes and blob.size_bytes <= hot.max_bytes // REFILL_SHARE
+        if self.refills and fits and not blob.is_dropped:
+            if blob.size_bytes <= REFILL_WAIT_MAX_BYTES:
+                with suppress(BlobMissing, SlowDown, OSError):  # a full disk must not prevent a read
+                    self._refill(blob)
+                    return super().read(blob.ref, start, length)
+            elif self._background_refills.acquire(blocking=False):
+                runtime.start_thread(lambda: self._refill_in_background(blob))
+        body = self.cold.storage.read(blob.ref, start, length)
+        if length != blob.size_bytes:
+            return body
+        algorithm, _, value = blob.digest.rpartition(":")
+        return verifying(body, blob.ref, blob.size_bytes, value, Checksum(algorithm, value) if algorithm else None)
+
+    def _refill(self, blob: Blob) -> None:
+        """Fetch a blob, or wait for the reader in any process that is fetching it."""
+        with self.hot.lock(blob.ref) as is_first:
+            try:
+                if is_first:
+                    self.fetch(blob)
+                else:
+                    with self.hot.lock(blob.ref, waits=True):
+                        pass
+            finally:
+                files.unlink(self.hot.state_path(f"{blob.ref}.lock"))
+
+    def _refill_in_background(self, blob: Blob) -> None:
+        try:
+            with suppress(S3Error, OSError):  # the reader's own download meets the same fault, and reports it
+                self._refill(blob)
+        finally:
+            self._background_refills.release()

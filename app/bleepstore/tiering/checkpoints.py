@@ -1,0 +1,44 @@
+"""Copies the whole database to the cold tier."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shutil
+from collections.abc import Callable
+from contextlib import closing
+
+from bleepstore.core.clock.store_clock import StoreClock
+from bleepstore.domain.errors import SlowDown
+from bleepstore.metadata.sqlite.commit_log import LAST_COMMIT
+from bleepstore.metadata.sqlite.wal_check import open_without_log
+from bleepstore.storage.base import CHUNK_MAX_BYTES
+from bleepstore.storage.local.files import unlink
+from bleepstore.tiering.history import CHECKPOINT, LogFile
+from bleepstore.tiering.log import Checkpoint
+from bleepstore.tiering.tier import Tier
+
+
+def upload_checkpoint(tier: Tier, timeline: str, scratch_name: str, ship_blobs: Callable[[int], object]) -> LogFile:
+    """Take a snapshot while writes go on, and upload it.
+
+    `ship_blobs` gets the snapshot's position, and returns when the cold tier has all blobs up to there (T4).
+    """
+    metadata, path = tier.log.metadata, tier.hot.state_path(scratch_name)
+    unlink(path)  # a killed process may have left it
+    if shutil.disk_usage(os.path.dirname(path)).free < (needed_bytes := sum(metadata.file_bytes().values())):
+        raise SlowDown(f"A checkpoint needs {needed_bytes} free bytes in {os.path.dirname(path)}.")
+    with metadata.copy(path, lambda _: None, keeps_commit_log=True) as copy:
+        with closing(open_without_log(path)) as connection:
+            position, committed_ms = connection.execute(f"SELECT position, committed_ms FROM {LAST_COMMIT}").get  # noqa: S608
+        with open(path, "rb") as contents:
+            sha256 = hashlib.file_digest(contents, "sha256").hexdigest()
+        ship_blobs(position)
+        file = LogFile(timeline, position, position, committed_ms, committed_ms, copy.size_bytes, sha256, CHECKPOINT)
+        tier.cold.put(file, copy.pieces(CHUNK_MAX_BYTES))
+    return file
+
+
+def record_checkpoint(tier: Tier, file: LogFile) -> None:
+    """Let a checkpoint replace the history before it, in time. The high-water mark must have reached it."""
+    tier.log.add_checkpoint(Checkpoint(file.last, file.name, StoreClock(tier.store).peek().steady_ms))

@@ -1,0 +1,63 @@
+"""Keeps the hot tier within its size, by removing the least recently read blobs that the cold tier has."""
+
+from __future__ import annotations
+
+import heapq
+import shutil
+from collections.abc import Iterator
+from typing import Final
+
+from bleepstore.core.ownership.check import FAR_FUTURE_MS
+from bleepstore.domain.types import BlobRef
+from bleepstore.storage.local.files import default_reserve_bytes
+from bleepstore.tiering.log import PAGE_ROWS
+from bleepstore.tiering.tier import Tier
+
+# Eviction starts before the tier is full, so that writers need not wait. It frees enough to pay for its scan.
+START_SHARE: Final = 0.9
+STOP_SHARE: Final = 0.8
+CANDIDATES_MAX: Final = 100_000  # per scan
+
+
+class Evictor:
+    """`reserve_bytes` is the free space below which the backend rejects writes, or None for the default."""
+
+    def __init__(self, tier: Tier, reserve_bytes: int | None = None) -> None:
+        self._tier = tier
+        self._reserve_bytes = reserve_bytes
+
+    def is_due(self) -> bool:
+        return self._tier.hot.used_bytes > START_SHARE * self._budget_bytes()
+
+    def step(self) -> bool:
+        """Measure the hot tier, and evict if it is nearly full. Return False if too little could be evicted."""
+        hot, log = self._tier.hot, self._tier.log
+        oldest = [ref for _, ref in heapq.nsmallest(CANDIDATES_MAX, self._scan())]
+        if not self.is_due() or log.state().fence:
+            return not self.is_due()
+        goal_bytes = STOP_SHARE * self._budget_bytes()
+        for start in range(0, len(oldest), PAGE_ROWS):
+            page = oldest[start : start + PAGE_ROWS]
+            # The blob of an upload in progress has no row, and is kept like one beyond the high-water mark (T5).
+            safe = {blob.ref: blob for blob in log.blobs(page) if blob.is_shipped and not blob.is_lost}
+            for ref in filter(safe.__contains__, page):
+                if hot.used_bytes <= goal_bytes:
+                    return True
+                hot.remove([safe[ref]])
+        return not self.is_due()
+
+    def _scan(self) -> Iterator[tuple[int, BlobRef]]:
+        hot = self._tier.hot
+        error_bytes = -hot.used_bytes
+        for blob in hot.files.scan(FAR_FUTURE_MS):
+            error_bytes += blob.size_bytes
+            yield blob.modified_ms, blob.ref
+        hot.count(error_bytes)
+
+    def _budget_bytes(self) -> int:
+        """Return `hot.max_bytes`, or less if the disk would otherwise have no room for writes and a checkpoint."""
+        hot = self._tier.hot
+        disk = shutil.disk_usage(hot.root_dir)
+        reserve_bytes = default_reserve_bytes(disk.total) if self._reserve_bytes is None else self._reserve_bytes
+        needed_bytes = reserve_bytes + sum(self._tier.log.metadata.file_bytes().values())
+        return min(hot.max_bytes, hot.used_bytes + disk.free - needed_bytes)

@@ -1,0 +1,184 @@
+"""Reads the commit log, and keeps the tier's state. The tables are in metadata/sqlite/commit_log.py."""
+# ruff: noqa: S608 - the statements are built from constants
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Sequence
+from typing import Any, Final, NamedTuple
+
+from bleepstore.domain.types import BlobRef
+from bleepstore.metadata.sql.mutation import Mutation, Step, Value
+from bleepstore.metadata.sqlite.commit_log import LAG_BYTES, LAST_COMMIT, NEXT_POSITION, READ_LIMITS, Fenced, Lagging
+from bleepstore.metadata.sqlite.store import SqliteStore
+
+PAGE_ROWS: Final = 1_000
+
+_REFS: Final = "ref IN (SELECT value FROM json_each(:refs))"
+_BLOBS: Final = """
+SELECT ref, size_bytes, digest, position, dropped IS NOT NULL, is_lost, position <= hwm FROM tier_blobs, tier_state
+"""
+
+
+class State(NamedTuple):
+    hwm: int  # the last position that the cold tier has, or 0
+    lwm: int  # the position of the last commit
+    lag_bytes: int
+    lag_max_bytes: int
+    timeline: str  # the timeline in which the cold tier has `hwm`
+    next_timeline: str  # set while a takeover is under way
+    is_owner: bool  # whether this database began `timeline`, and is not a rebuilt copy
+    fence: str  # why the store must not use the cold tier, or ""
+    token: str  # the value of `storage.adopt` that lifts the fence
+    approved_token: str  # identifies the state of the cold tier that this store may take over
+    shipping_error: str
+    compaction_error: str
+
+
+class Commit(NamedTuple):
+    position: int
+    committed_ms: int
+    sequence: int  # the metadata's last sequence number after this commit
+    changes: bytes
+
+
+class Blob(NamedTuple):
+    ref: BlobRef
+    size_bytes: int
+    digest: str
+    position: int
+    is_dropped: bool
+    is_lost: bool
+    is_shipped: bool  # whether the high-water mark has passed it, which it also does if the blob is lost
+
+
+class Checkpoint(NamedTuple):
+    position: int
+    name: str
+    steady_ms: int
+
+
+_READ_STATE: Final = f"""
+SELECT hwm, last.position, {LAG_BYTES}, {", ".join(State._fields[3:])} FROM tier_state, {LAST_COMMIT}
+"""
+
+
+class CommitLog:
+    """The tier's tables in an open database. Thread-safe. Every method raises the errors of the metadata engine."""
+
+    def __init__(self, metadata: SqliteStore) -> None:
+        self.metadata = metadata
+
+    def state(self) -> State:
+        return State(*self._read(_READ_STATE)[0])
+
+    def require_room(self) -> None:
+        """Check that the store may accept more data. Raises: Fenced, Lagging."""
+        is_fenced, is_lagging = self._read(READ_LIMITS)[0]
+        if is_fenced or is_lagging:
+            raise Fenced if is_fenced else Lagging
+
+    def update(self, **columns: Value) -> None:
+        self._write(f"UPDATE tier_state SET {_assigned(columns)}", **columns)
+
+    def swap(self, before: State, **columns: Value) -> bool:
+        """Change the state unless its watermark or its timelines have changed, and trim the log (T1, T8)."""
+        unchanged = "(hwm, timeline, next_timeline) = (:was_hwm, :was_timeline, :was_next)"
+        trim = Step(f"DELETE FROM tier_log WHERE position < (SELECT :hwm FROM tier_state WHERE {unchanged})")
+        result = f"UPDATE tier_state SET {_assigned(columns)} WHERE {unchanged} RETURNING 1"
+        columns |= {"was_hwm": before.hwm, "was_timeline": before.timeline, "was_next": before.next_timeline}
+        return bool(self.metadata.write(Mutation("", None, (trim,), result), {"hwm": 0, **columns}).rows)
+
+    def committed_ms(self, position: int) -> int | None:
+        rows = self._read("SELECT committed_ms FROM tier_log WHERE position = :position", position=position)
+        return int(rows[0][0]) if rows else None
+
+    def commits(self, after: int, changes_max_bytes: int, total_max_bytes: int) -> list[Commit]:
+        """Return the commits that follow a position, until they reach a limit or a barrier.
+
+        The result is empty if a barrier comes first, or if another shipper has trimmed the log beyond `after`.
+        """
+        sizes = self._read(
+            "SELECT position, length(changes), total_bytes - (SELECT total_bytes FROM tier_log WHERE position = :after) "
+            f"FROM tier_log WHERE position > :after ORDER BY position LIMIT {PAGE_ROWS}",
+            after=after,
+        )
+        last = after
+        for position, changes_bytes, total_bytes in sizes:
+            if changes_bytes is None or total_bytes is None:
+                break
+            last, changes_max_bytes = position, changes_max_bytes - changes_bytes
+            if changes_max_bytes <= 0 or total_bytes >= total_max_bytes:
+                break
+        rows = self._read(
+            f"SELECT {', '.join(Commit._fields)} FROM tier_log WHERE position > :after AND position <= :last "
+            "ORDER BY position",
+            after=after,
+            last=last,
+        )
+        return [Commit(*row) for row in rows] if len(rows) == last - after else []
+
+    def blobs(self, refs: Sequence[BlobRef]) -> list[Blob]:
+        return self._blobs(_REFS, refs=json.dumps(refs))
+
+    def published(self, after: int, last: int, limit: int = -1) -> list[Blob]:
+        """Return the blobs that the commits (after, last] have published."""
+        return self._blobs("position > :after AND position <= :last LIMIT :limit", after=after, last=last, limit=limit)
+
+    def following(self, ref: str) -> list[Blob]:
+        """Return a page of blobs in the order of their references."""
+        return self._blobs(f"ref > :ref ORDER BY ref LIMIT {PAGE_ROWS}", ref=ref)
+
+    def expired(self, position: int) -> list[Blob]:
+        """Return a page of the blobs that no state from `position` on refers to."""
+        return self._blobs(
+            "dropped <= :position AND NOT EXISTS (SELECT 1 FROM versions WHERE blob = ref) "
+            f"AND NOT EXISTS (SELECT 1 FROM parts WHERE blob = ref) LIMIT {PAGE_ROWS}",
+            position=position,
+        )
+
+    def count_lost(self) -> int:
+        return int(self._read("SELECT count(*) FROM tier_blobs WHERE is_lost AND dropped IS NULL")[0][0])
+
+    def mark(self, blobs: Sequence[Blob], **columns: Value) -> None:
+        if blobs:
+            self._write(f"UPDATE tier_blobs SET {_assigned(columns)} WHERE {_REFS}", refs=_refs(blobs), **columns)
+
+    def forget(self, blobs: Sequence[Blob]) -> None:
+        self._write(f"DELETE FROM tier_blobs WHERE {_REFS} AND dropped IS NOT NULL", refs=_refs(blobs))
+
+    def add_strays(self, sizes: dict[BlobRef, int]) -> None:
+        """Record unknown blobs of the cold tier as dropped now, so that they expire like those of deleted objects."""
+        self._write(
+            "INSERT OR IGNORE INTO tier_blobs (ref, size_bytes, digest, position, dropped) "
+            f"SELECT key, value, '', 0, {NEXT_POSITION} FROM json_each(:sizes)",
+            sizes=json.dumps(sizes),
+        )
+
+    def checkpoints(self) -> list[Checkpoint]:
+        """Return this database's checkpoints, oldest first."""
+        rows = self._read("SELECT position, name, steady_ms FROM tier_checkpoints ORDER BY position")
+        return [Checkpoint(*row) for row in rows]
+
+    def add_checkpoint(self, checkpoint: Checkpoint) -> None:
+        self._write("REPLACE INTO tier_checkpoints VALUES (:position, :name, :steady_ms)", **checkpoint._asdict())
+
+    def forget_checkpoints(self, before: int) -> None:
+        self._write("DELETE FROM tier_checkpoints WHERE position < :before", before=before)
+
+    def _blobs(self, where: str, **named: Value) -> list[Blob]:
+        return [Blob(*row) for row in self._read(f"{_BLOBS} WHERE {where}", **named)]
+
+    def _read(self, sql: str, **named: Value) -> list[Any]:
+        return self.metadata.rows(sql, named)
+
+    def _write(self, sql: str, **named: Value) -> None:
+        self.metadata.write(Mutation("", None, (Step(sql),)), named)
+
+
+def _assigned(columns: Iterable[str]) -> str:
+    return ", ".join(f"{name} = :{name}" for name in columns)
+
+
+def _refs(blobs: Iterable[Blob]) -> str:
+    return json.dumps([blob.ref for blob in blobs])

@@ -1,0 +1,142 @@
+"""Creates a store's database from its cold tier. This changes nothing in the cold tier."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from functools import partial
+from typing import Final, NamedTuple
+
+import apsw
+
+from bleepstore.core.backup.blob_copy import Damaged
+from bleepstore.core.backup.restore import notes_for_metadata_restore
+from bleepstore.core.ownership.marker import record_key
+from bleepstore.domain.dates import iso_date
+from bleepstore.domain.errors import BlobMissing, ServiceUnavailable
+from bleepstore.metadata.sqlite import checksums, snapshot
+from bleepstore.storage.base import MAIN
+from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier, rereading
+from bleepstore.tiering.history import CHECKPOINT, SEGMENT, Gap, LogFile, Replay, route
+from bleepstore.tiering.log import Commit
+from bleepstore.tiering.ownership import read_marker, takeover_token
+
+DETOURS_MAX: Final = 10  # damaged or vanished files that one rebuild tries to get around
+READ_ONLY: Final = "This store was rebuilt with --read-only."
+
+# The schema version 0 makes the first start add a barrier, which covers the system properties that a rebuild edits.
+_RESET: Final = """
+DELETE FROM tier_log; DELETE FROM tier_state; DELETE FROM tier_checkpoints;
+INSERT INTO tier_log SELECT :position, :committed_ms, sequence, 0, x'' FROM plan;
+INSERT INTO tier_state (one, hwm, timeline, approved_token, fence) VALUES (1, :position, :timeline, :token, :fence);
+"""
+
+
+class Point(NamedTuple):
+    timeline: str
+    position: int
+    committed_ms: int
+
+
+class _Unusable(Exception):
+    def __init__(self, file: LogFile) -> None:
+        self.file = file
+
+
+def rebuild(
+    cold: ColdTier, path: str, time_ms: int | None, report: Callable[[str], object], *, is_read_only: bool = False
+) -> Point:
+    """Create the database `path` with the state at `time_ms`, or with the newest state. Raises: S3Error.
+
+    The database appears only when it is complete. Unless `is_read_only`, its first server takes over the cold tier,
+    provided that nothing has been shipped there in the meantime.
+    """
+    marker, files = read_marker(cold), cold.files()
+    token = "" if is_read_only else takeover_token(marker, files)
+    timeline, position = _target(cold, files, time_ms)
+    unusable: list[LogFile] = []
+    for _ in range(DETOURS_MAX):
+        checkpoint, replays = route([file for file in files if file not in unusable], timeline, position)
+        report(f"reading the checkpoint of {iso_date(checkpoint.last_ms)} and {len(replays)} segments")
+        try:
+            with _blaming(checkpoint):
+                return rereading(partial(_restore, cold, path, checkpoint, replays, timeline, token))
+        except _Unusable as error:
+            report(f"{error.file.name} is damaged or gone")
+            unusable.append(error.file)
+            files = cold.files()  # a running server may have merged the file into another
+    raise Gap(f"{DETOURS_MAX} files of the cold tier are damaged or gone.")
+
+
+def _target(cold: ColdTier, files: Sequence[LogFile], time_ms: int | None) -> tuple[str, int]:
+    oldest = next((file for file in files if file.kind == CHECKPOINT), None)
+    if oldest is None:
+        raise Gap(f"{cold.address} has no checkpoint of a tiered store. Check the bucket and the prefix.")
+    if time_ms is None:
+        return files[-1].timeline, files[-1].last
+    if time_ms < oldest.last_ms:
+        raise Gap(f"The oldest state that the cold tier has kept is that of {iso_date(oldest.last_ms)}.")
+    file = max(file for file in files if file.first_ms <= time_ms)
+    if file.kind != SEGMENT or file.last_ms <= time_ms:
+        return file.timeline, file.last
+    try:
+        return file.timeline, max(each.position for each in cold.commits(file) if each.committed_ms <= time_ms)
+    except (Damaged, BlobMissing) as error:
+        raise Gap(f"{file.name} is damaged or gone. Choose a time before {iso_date(file.first_ms)}.") from error
+
+
+def _restore(
+    cold: ColdTier, path: str, checkpoint: LogFile, replays: Sequence[Replay], timeline: str, token: str
+) -> Point:
+    point = Point(timeline, checkpoint.last, checkpoint.last_ms)
+
+    def replay(unfinished: str) -> None:
+        nonlocal point
+        checksums.load()
+        with closing(apsw.Connection(unfinished)) as connection:
+            connection.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)  # the log has the rows that they changed
+            connection.execute("PRAGMA synchronous = OFF")  # the finished file is synced once
+            for commits in _download(cold, replays):
+                _apply(connection, commits)
+                point = Point(timeline, commits[-1].position, commits[-1].committed_ms)
+            connection.execute(_RESET, {**point._asdict(), "token": token, "fence": "" if token else READ_ONLY})
+
+    snapshot.restore(path, cold.read(checkpoint), _notes, replay)
+    return point
+
+
+def _download(cold: ColdTier, replays: Sequence[Replay]) -> Iterator[list[Commit]]:
+    def commits(replay: Replay) -> list[Commit]:
+        with _blaming(replay.segment):
+            return [each for each in cold.commits(replay.segment) if replay.after < each.position <= replay.last]
+
+    with ThreadPoolExecutor(TRANSFERS_MAX) as pool:
+        for start in range(0, len(replays), TRANSFERS_MAX):
+            yield from pool.map(commits, replays[start : start + TRANSFERS_MAX])
+
+
+def _apply(connection: apsw.Connection, commits: Sequence[Commit]) -> None:
+    with connection:
+        for commit in commits:
+            try:
+                apsw.Changeset.apply(commit.changes, connection)
+            except apsw.AbortError as error:
+                raise ServiceUnavailable(
+                    f"The commit at position {commit.position} does not fit the state before it. Has another program "
+                    f"changed the database? Choose a time before {iso_date(commit.committed_ms)}."
+                ) from error
+        connection.execute("UPDATE plan SET sequence = ?", (commits[-1].sequence,))
+
+
+@contextmanager
+def _blaming(file: LogFile) -> Iterator[None]:
+    try:
+        yield
+    except (Damaged, BlobMissing) as error:
+        raise _Unusable(file) from error
+
+
+def _notes(notes: Mapping[str, str]) -> dict[str, str]:
+    """Forget the old hot tier. Further backends may have newer blobs, so they are treated as after a restore."""
+    return {name: text for name, text in notes_for_metadata_restore(notes).items() if name != record_key(MAIN)}

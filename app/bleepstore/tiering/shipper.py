@@ -1,0 +1,87 @@
+"""Copies the commit log and its blobs to the cold tier, and advances the high-water mark."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from bleepstore.domain.types import BlobRef
+from bleepstore.tiering.checkpoints import record_checkpoint, upload_checkpoint
+from bleepstore.tiering.log import PAGE_ROWS, Blob, State
+from bleepstore.tiering.ownership import Overtaken
+from bleepstore.tiering.tier import Tier
+from bleepstore.tiering.uploads import ship_blob
+
+SEGMENT_BYTES: Final = 4 << 20  # a segment ends with the commit that reaches this size
+BATCH_BYTES: Final = 256 << 20  # or with the commit at which it and its blobs reach this size
+
+
+class Shipper:
+    """Use an instance from one thread. A second shipper wastes work, but does no harm."""
+
+    def __init__(self, tier: Tier) -> None:
+        # The lag falls only at the end of a batch, so a batch must be much smaller than the limit of the lag.
+        self.batch_bytes = min(BATCH_BYTES, tier.settings.lag_limit_bytes // 4)
+        self.is_owner = False
+        self._tier = tier
+        self._shipped: set[BlobRef] = set()  # of the current batch, so that a retry skips them
+
+    def step(self) -> None:
+        """Ship one batch, if any commit waits. Raises: Fenced, S3Error, OSError."""
+        tier = self._tier
+        try:
+            if not self.is_owner:
+                self._shipped.clear()
+                tier.ownership.take_over()
+                self.is_owner = True
+            state = tier.log.state()
+            if state.next_timeline or state.fence:
+                raise Overtaken
+            if state.hwm == state.lwm:
+                tier.ownership.require(state.timeline)
+            elif commits := tier.log.commits(state.hwm, SEGMENT_BYTES, self.batch_bytes):
+                blobs = tier.log.published(state.hwm, commits[-1].position)
+                tier.concurrently(partial(self._ship, state), blobs)
+                tier.cold.put_segment(state.timeline, commits)
+                self._advance(state, commits[-1].position)
+                # The sweep has left these files alone, because the history needs them.
+                tier.hot.remove(each for each in tier.log.blobs([blob.ref for blob in blobs]) if each.is_dropped)
+            else:
+                self._pass_barrier(state)
+        except Overtaken:
+            self.is_owner = False
+            raise
+
+    def _pass_barrier(self, state: State) -> None:
+        """Ship changes that the log has not recorded, such as all earlier contents of the store, as a checkpoint."""
+        self._ship_through(state, state.lwm)  # this may take days, for which no snapshot should fill the disk
+        file = upload_checkpoint(self._tier, state.timeline, "barrier.db", partial(self._ship_through, state))
+        self._advance(state, file.last)
+        record_checkpoint(self._tier, file)
+
+    def _ship_through(self, state: State, last: int) -> None:
+        """Ship any number of blobs, of which the cold tier may have many already, and save the progress."""
+        tier = self._tier
+
+        def ship(blob: Blob) -> None:
+            reads = tier.settings.read_back and tier.hot.has(blob.ref)
+            if blob.ref not in self._shipped and not tier.cold.has_blob(blob, reads=reads):
+                self._ship(state, blob)
+
+        while blobs := tier.log.published(state.hwm, last, PAGE_ROWS):
+            tier.concurrently(ship, blobs)
+            tier.ownership.require(state.timeline)
+            tier.log.mark(blobs, position=0)
+            self._shipped.clear()
+
+    def _ship(self, state: State, blob: Blob) -> None:
+        if blob.ref not in self._shipped:
+            ship_blob(self._tier, state.timeline, blob)
+            self._shipped.add(blob.ref)
+
+    def _advance(self, state: State, hwm: int) -> None:
+        # This check follows the upload. Otherwise a server could take over in between, and never see the file.
+        self._tier.ownership.require(state.timeline)
+        if not self._tier.log.swap(state, hwm=hwm):
+            raise Overtaken
+        self._shipped.clear()

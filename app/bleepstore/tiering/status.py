@@ -1,0 +1,87 @@
+"""The state of a tiered store, for `tier status`, the health check and the metrics. Nothing here asks the service."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from bleepstore.core.store import Store
+from bleepstore.domain.types import Health
+from bleepstore.observe.metrics.store_collector import collect_or_skip, gauge
+from bleepstore.tiering.history import parse_name
+from bleepstore.tiering.tier import Tier
+
+if TYPE_CHECKING:
+    from prometheus_client import Metric
+
+_GAUGES: Final = {
+    "lwm": "Position of the last commit",
+    "hwm": "Position of the last commit that the cold tier has",
+    "lag_bytes": "Bytes that wait for the cold tier",
+    "lag_max_bytes": "Lag at which uploads are rejected",
+    "lag_seconds": "Age of the oldest commit that waits for the cold tier",
+    "hot_bytes": "Size of the hot tier",
+    "hot_max_bytes": "Maximum size of the hot tier",
+    "blobs_lost": "Blobs of which no tier has a good copy",
+}
+
+
+class Status(NamedTuple):
+    lwm: int
+    hwm: int
+    lag_bytes: int
+    lag_max_bytes: int
+    lag_seconds: float
+    hot_bytes: int
+    hot_max_bytes: int
+    blobs_lost: int
+    is_fenced: bool
+    checkpoint_ms: int | None  # the time of the newest checkpoint
+    problems: dict[str, str]  # by their kind
+
+
+def read_status(tier: Tier) -> Status:
+    log, state = tier.log, tier.log.state()
+    waiting_since_ms, lost = log.committed_ms(state.hwm + 1), log.count_lost()
+    newest = next((parse_name(each.name) for each in log.checkpoints()[-1:]), None)
+    problems = {
+        "fenced": state.fence,
+        "shipping fails": "" if state.fence else state.shipping_error,
+        "compaction fails": "" if state.fence else state.compaction_error,
+        "lag at its limit": "uploads get SlowDown" if state.lag_bytes >= state.lag_max_bytes else "",
+        "blobs lost": f"{lost}; `bleepstore fsck` names their objects" if lost else "",
+    }
+    return Status(
+        state.lwm,
+        state.hwm,
+        state.lag_bytes,
+        state.lag_max_bytes,
+        0 if waiting_since_ms is None else max(tier.store.now_ms() - waiting_since_ms, 0) / 1_000,
+        max(tier.hot.used_bytes, 0),
+        tier.hot.max_bytes,
+        lost,
+        bool(state.fence),
+        None if newest is None else newest.last_ms,
+        {kind: text for kind, text in problems.items() if text},
+    )
+
+
+def health(store: Store) -> Health:
+    """Name only the kinds of problems, because anyone may read the result."""
+    problems = read_status(Tier.of(store)).problems
+    return Health(not problems, f"{', '.join(problems)}: see `bleepstore tier status`" if problems else "")
+
+
+class TierCollector:
+    def __init__(self, store: Store) -> None:
+        self._tier = Tier.of(store)
+
+    def collect(self) -> Iterator[Metric]:
+        yield from collect_or_skip("tier", self._read)
+
+    def _read(self) -> list[Metric]:
+        status = read_status(self._tier)
+        return [
+            *(gauge(f"tier_{name}", text, {(): getattr(status, name)}) for name, text in _GAUGES.items()),
+            gauge("tier_problems", "Problems that `bleepstore tier status` reports", {(): len(status.problems)}),
+        ]

@@ -1,0 +1,47 @@
+"""The parts of a tiered store that its background tasks and commands work with."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from typing import Self, TypeVar
+
+from bleepstore.config.tiered import Tiered
+from bleepstore.core.store import Store
+from bleepstore.tiering.backend import TieredStorage
+from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier
+from bleepstore.tiering.hot import HotTier
+from bleepstore.tiering.log import CommitLog
+from bleepstore.tiering.ownership import Ownership
+
+T = TypeVar("T")
+R = TypeVar("R")
+
+
+@dataclass(frozen=True, slots=True)
+class Tier:
+    store: Store
+    settings: Tiered
+    log: CommitLog
+    hot: HotTier
+    cold: ColdTier
+    ownership: Ownership
+    transfers_max: int = TRANSFERS_MAX
+
+    @classmethod
+    def of(cls, store: Store) -> Self:
+        backend = store.tiered
+        assert isinstance(backend, TieredStorage)
+        assert backend.log is not None
+        seen_as = f"{backend.log.metadata.path} on {socket.gethostname()}"
+        ownership = Ownership(backend.log, backend.cold, seen_as, store.now_ms)
+        return cls(store, backend.settings, backend.log, backend.hot, backend.cold, ownership)
+
+    def concurrently(self, transfer: Callable[[T], R], items: Iterable[T]) -> list[R]:
+        """Return the results in order. After an error, the running transfers finish, and the others are cancelled."""
+        if self.transfers_max == 1:
+            return list(map(transfer, items))
+        with ThreadPoolExecutor(self.transfers_max) as pool:
+            return list(pool.map(transfer, items))

@@ -1,0 +1,205 @@
+"""A real server with a cold tier that fails, and with kills (T-02 to T-04, T-07)."""
+
+from __future__ import annotations
+
+import os
+import random
+import re
+import signal
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import pytest
+from botocore.exceptions import BotoCoreError, ClientError
+
+from bleepstore import runtime
+from bleepstore.bootstrap.store_factory import build_store
+from bleepstore.config import load_config
+from bleepstore.domain.errors import S3Error
+from bleepstore.tiering.history import route
+from bleepstore.tiering.shipper import Shipper
+from bleepstore.tiering.tier import Tier
+from tests.reliability import aftermath
+from tests.reliability.storm import Plan, Storm
+from tests.support import fault_proxy, tiers
+from tests.support.fault_proxy import ALWAYS, Fault
+from tests.support.process_tree import tree
+from tests.support.waiting import PATIENCE_S, wait_until
+from tests.tiering.conftest import BUCKET
+
+pytestmark = pytest.mark.full
+
+MIB = 1 << 20
+# The server is killed when the service has executed such a request, in the order in which a new store sends them.
+KILL_POINTS = (
+    ("PUT", "identity.json"), ("PUT", ".checkpoint"), ("GET", ".checkpoint"), ("PUT", ".fork"), ("PUT", "/blobs/"),
+    ("GET", "/blobs/"), ("PUT", ".segment"), ("GET", ".segment"), ("GET", "identity.json"),
+)  # fmt: skip
+
+
+def body(key, size_bytes=100_000):
+    return random.Random(key).randbytes(size_bytes)
+
+
+def assert_rebuilds_exactly(site):
+    site.server.kill9()
+    site.run("tier", "flush")
+    before = tiers.tables(site.server.data_dir / "metadata.db")
+    copy = tiers.rebuilt(site.server, site.folder / "rebuilt")
+    assert tiers.tables(copy.data_dir / "metadata.db") == before
+    site.use(copy)
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.nightly) for each in range(1, 20))])
+def test_a_kill_at_any_request_of_the_shipper_loses_nothing(site, seed):
+    """T-02."""
+    site.proxy.go_away()
+    site.start(hot_max_bytes=2 * MIB)
+    site.server.kill9()
+    site.proxy.come_back()
+    written = {}
+    for number, (method, target) in enumerate(KILL_POINTS):
+        fault = site.proxy.add(Fault(fault_proxy.swallow_and_hang, method, (target,), ALWAYS))
+        site.server.start()
+        if target == ".fork":  # only a store that has shipped something continues a timeline
+            site.settle()
+            site.server.restart()
+        for key in (f"{seed}-{number}-{each}" for each in range(3)):
+            site.put(key, written.setdefault(key, body(key)))
+        wait_until(lambda: fault.met, f"{method} {target}")  # noqa: B023 - called at once
+        site.server.kill9()
+        site.proxy.clear()
+    assert_rebuilds_exactly(site)
+    assert site.contents() == written
+
+
+def test_a_kill_storm_loses_nothing(site):
+    """T-02, at random moments."""
+    site.start(workers=2)
+    storm = Storm(site.server, Plan(uptime_s=(2.0, 3.0), cycles_min=4, writes_min=400))
+    assert storm.run().tally.complaints == []
+    site.run("sweep", *aftermath.NO_GRACE)
+    assert_rebuilds_exactly(site)
+    assert aftermath.complaints_of_listing(site.server, storm.history) == []
+    assert "errors 0" in site.run("fsck")
+
+
+def test_writes_go_on_during_an_outage_until_the_lag_is_at_its_limit(site):
+    """T-03."""
+    site.start(hot_max_bytes=20 * MIB)
+    written = {str(number): body(number, MIB) for number in range(29)}
+    for number, (key, data) in enumerate(written.items()):
+        if number == 10:
+            site.settle()
+            site.proxy.go_away()
+        site.put(key, data)
+    for data in (bytes(MIB), b"inline"):
+        with pytest.raises(ClientError, match="SlowDown.*cold tier"):
+            site.put("refused", data)
+    assert site.get("28") == written.pop("28")
+    site.s3.delete_object(Bucket=BUCKET, Key="28")
+    assert site.metrics()["lag_bytes"] >= 19 * MIB
+    site.run("healthcheck", "--port", str(site.server.port))
+    assert "lag at its limit" in site.run("tier", "status", code=1)
+    assert "are not shipped" in site.run("tier", "flush", "--timeout", "0", code=1)
+    site.proxy.come_back()
+    site.settle()
+    site.put("28", written.setdefault("28", b"again"))
+    assert site.contents() == written
+
+
+def test_with_ack_cold_a_write_that_is_not_shipped_is_not_acknowledged(site):
+    site.start()
+    site.proxy.go_away()
+    site.server.environ = tiers.tiered(site.gateway, ack="cold", ack_timeout_s=1)
+    site.server.restart()
+    with pytest.raises(ClientError, match="ServiceUnavailable.*has not confirmed"):
+        site.put("key", b"data")
+    assert site.get("key") == b"data"
+
+
+def test_reads_from_a_hanging_service_do_not_hold_up_writes(site):
+    site.start()
+    keys = [str(number) for number in range(runtime.DISK_THREADS + 1)]
+    for key in keys:
+        site.put(key, body(key))
+    site.settle()
+    for path in site.hot_files():
+        path.unlink()
+    released = threading.Event()
+    fault = Fault(lambda exchange: (released.wait(), fault_proxy.passing(exchange)), "GET", ("/blobs/",), len(keys))
+    site.proxy.add(fault)
+    site.s3 = site.server.client(max_pool_connections=50)
+    with ThreadPoolExecutor(len(keys)) as pool:
+        try:
+            reads = pool.map(site.get, keys)
+            wait_until(lambda: fault.met == len(keys), "more reads than the disk has threads")
+            site.put("new", body("new"))
+        finally:
+            released.set()
+        assert list(reads) == list(map(body, keys))
+
+
+def test_no_wrong_byte_passes_a_service_that_spoils_a_fifth_of_its_transfers(site):
+    """T-04."""
+    dice = random.Random(1)
+    for method, spoil in (("PUT", fault_proxy.spoil_upload), ("GET", fault_proxy.spoil_download)):
+        action = fault_proxy.sometimes(0.2, (spoil, fault_proxy.swallow, fault_proxy.answer(500)), dice)
+        for target in ("/blobs/", ".segment", ".checkpoint"):
+            site.proxy.add(Fault(action, method, (target,), ALWAYS))
+    site.start()
+    written = {str(number): body(number) for number in range(100)}
+    for key, data in written.items():
+        site.put(key, data)
+    site.settle()
+    for path in site.hot_files():
+        path.unlink()
+    for key, data in written.items():
+        with suppress(ClientError, BotoCoreError):  # four faults in a row are an error, but never wrong bytes
+            assert site.get(key, Range="bytes=1-") == data[1:]
+    site.proxy.clear()
+    assert site.contents() == written
+    assert_rebuilds_exactly(site)
+    assert site.contents() == written
+
+
+def test_a_second_shipper_leaves_no_gap(site):
+    """T-07. This shipper ignores the lock that would exclude it."""
+    site.start(ack="cold", ack_timeout_s=3_600)
+    store = build_store(load_config({"data_dir": str(site.server.data_dir)}, site.server.environ))
+    store.metadata.open()
+    store.storage.open()
+    try:
+        tier, marks = Tier.of(store), []
+        written = {str(number): body(number) for number in range(100)}
+        with ThreadPoolExecutor(4) as pool:
+            writes, shipper = [pool.submit(site.put, *each) for each in written.items()], Shipper(tier)
+            while not marks or not all(each.done() for each in writes):
+                with suppress(S3Error):
+                    shipper.step()
+                state = tier.log.state()
+                route(tier.cold.files(), state.timeline, state.hwm)
+                marks.append(state.hwm)
+    finally:
+        store.storage.close()
+        store.metadata.close()
+    assert marks == sorted(marks)
+    assert_rebuilds_exactly(site)
+    assert site.contents() == written
+
+
+def test_the_shipper_is_restarted_and_ends_with_the_master(site):
+    def shippers():
+        return [int(pid) for pid in re.findall(r"shipper.started.*pid=(\d+)", site.server.log())]
+
+    site.start()
+    site.settle()
+    os.kill(shippers()[0], signal.SIGKILL)
+    site.put("key", b"data")
+    site.settle()
+    assert shippers()[1] in tree(site.server.pid)
+    ended = os.pidfd_open(shippers()[1])
+    site.server.process.kill()
+    runtime.wait_for_socket(ended, PATIENCE_S, is_write=False)
+    os.close(ended)

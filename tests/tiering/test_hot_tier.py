@@ -1,0 +1,67 @@
+"""The size of the hot tier of a real server (T-05), and how reads refill it."""
+
+from __future__ import annotations
+
+import random
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import pytest
+
+from bleepstore.tiering.backend import REFILL_WAIT_MAX_BYTES
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.full
+
+MIB = 1 << 20
+
+
+def test_a_gibibyte_passes_through_a_hot_tier_of_64_mib(site):
+    """T-05."""
+    site.start(workers=2, hot_max_bytes="64MiB")
+    site.s3 = site.server.client(retries={"total_max_attempts": 100})  # the writers are faster than the service
+    block = random.Random(1).randbytes(2 * MIB)
+
+    def hot_bytes():
+        total = 0
+        for path in site.hot_files():  # the files that still exist after the listing have all existed at once
+            with suppress(FileNotFoundError):
+                total += path.stat().st_size
+        return total
+
+    def write(number):
+        site.put(str(number), block[number : number + MIB])
+        return hot_bytes() if number % 8 == 0 else 0
+
+    def read(number):
+        assert site.get(str(number)) == block[number : number + MIB]
+        return hot_bytes() if number % 8 == 0 else 0
+
+    with ThreadPoolExecutor(4) as pool:
+        for action in (write, read):
+            assert 32 * MIB < max(pool.map(action, range(1_024))) <= 1.1 * 64 * MIB
+
+
+def test_many_readers_in_several_workers_cause_one_download(site):
+    data = random.Random(1).randbytes(8 * MIB)
+    site.start(workers=2)
+    site.put("key", data)
+    site.settle()
+    site.hot_files()[0].unlink()
+    site.proxy.clear()
+    with ThreadPoolExecutor(10) as pool:
+        ranges = pool.map(lambda at: site.get("key", Range=f"bytes={at}-{at + 9}"), range(0, 200, 10))
+        assert b"".join(ranges) == data[:200]
+    assert site.proxy.count("GET", "/blobs/") == 1
+
+
+def test_a_large_blob_is_refilled_in_the_background_but_not_by_fsck(site):
+    data = bytes(range(256)) * (REFILL_WAIT_MAX_BYTES // 256 + 1)
+    site.start()
+    site.put("key", data)
+    site.settle()
+    site.hot_files()[0].unlink()
+    assert "errors 0" in site.run("fsck")
+    assert site.hot_files() == []
+    assert site.get("key", Range="bytes=-3") == data[-3:]
+    assert wait_until(site.hot_files, "the refill")[0].read_bytes() == data

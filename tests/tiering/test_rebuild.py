@@ -1,0 +1,157 @@
+"""T-06: a store comes back from its cold tier alone. Also the ways into and out of the tiered backend."""
+
+from __future__ import annotations
+
+import shutil
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+from botocore.exceptions import ClientError
+
+from tests.released.identities import dump_identities, fill_identities, outcomes
+from tests.support import storages, tiers
+from tests.support.servers import STORAGE_PREFIX, ServerDied
+from tests.support.waiting import let_pass, wait_until
+from tests.tiering.conftest import BUCKET
+
+OBJECTS = {"inline": b"small", "blob": b"large" * 40_000, "empty": b""}
+
+
+def fill(site):
+    for key, data in OBJECTS.items():
+        site.put(key, data)
+
+
+def test_a_stopped_server_has_shipped_everything(site):
+    site.gateway["BLEEPSTORE_SERVER_SHUTDOWN_TIMEOUT_S"] = "3600"
+    site.start()
+    fill(site)
+    assert "tier.not_redundant" in site.server.log()
+    assert site.server.terminate() == 0
+    site.lose_machine()
+    assert site.contents() == OBJECTS
+
+
+@pytest.mark.full
+def test_two_rebuilds_give_the_state_at_the_high_water_mark_with_its_users(site):
+    site.start(workers=2)
+    site.settle()
+    fill(site)
+    keys = fill_identities(site.server)
+    before = outcomes(site.server, keys), dump_identities(site.server)
+    site.run("tier", "flush")
+    export = site.run("export", "--with-secrets", "-").splitlines()[1:]
+    site.proxy.go_away()
+    site.put("unshipped", OBJECTS["blob"])
+    site.server.kill9()
+    site.proxy.come_back()
+    copies = [tiers.rebuilt(site.server, site.folder / name) for name in ("first", "second")]
+    assert [tiers.command(each, "export", "--with-secrets", "-").splitlines()[1:] for each in copies] == [export] * 2
+    site.use(copies[0])
+    assert site.contents() == OBJECTS
+    assert (outcomes(site.server, keys), dump_identities(site.server)) == before
+    assert "errors 0" in site.run("fsck")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("cold", ["aws-moto", "gcp", "azure"])
+def test_with_ack_cold_a_lost_machine_loses_nothing_on_any_service(site, cold):
+    objects = OBJECTS | {"in parts": bytes(range(256)) * 40_000}
+    with storages.running(cold, site.folder) as service:
+        site.start(environ=tiers.tiered(service, ack="cold", ack_timeout_s=3_600, keep_hours=0))
+        site.run("tier", "flush", "--checkpoint")
+        for key, data in objects.items():
+            site.put(key, data)
+        site.lose_machine()
+        assert site.contents() == objects
+
+
+@pytest.mark.full
+def test_an_earlier_state_can_be_read_beside_the_running_server(site):
+    site.start()
+    site.settle()
+    fill(site)
+    moment, owner = datetime.now(UTC).isoformat(), site.server
+    let_pass(0.01)
+    site.s3.delete_object(Bucket=BUCKET, Key="blob")
+    site.run("sweep", "--storage.garbage_grace_s", "0")
+    site.run("tier", "flush", "--checkpoint")
+    site.use(tiers.rebuilt(owner, site.folder / "copy", "--read-only", "--time", moment))
+    assert site.contents() == OBJECTS
+    with pytest.raises(ClientError, match="read-only"):
+        site.put("new", b"")
+    owner.client().put_object(Bucket=BUCKET, Key="new", Body=b"")
+    tiers.command(owner, "tier", "flush")
+
+
+@pytest.mark.full
+def test_mistakes_of_a_rebuild_are_named(site):
+    site.start()
+    site.settle()
+    empty = replace(site.server, data_dir=site.folder / "empty")
+    assert "exists already" in site.run("tier", "rebuild", code=1)
+    for flags, code, message in (
+        (("--time", "2026-03-01T14:30"), 2, "with its zone"),
+        (("--time", "2001-03-01T14:30Z"), 1, "The oldest state"),
+        (("--storage.aws.prefix", "mistyped/"), 1, "Check the bucket and the prefix"),
+        (("--storage.aws.bucket", "mistyped"), 1, "NoSuchBucket"),
+        (("--metadata.engine", "redis"), 2, "needs metadata.engine: sqlite"),
+    ):
+        assert message in tiers.command(empty, "tier", "rebuild", *flags, code=code)
+        assert not (empty.data_dir / "metadata.db").exists()
+
+
+@pytest.mark.full
+def test_the_cold_tier_replaces_a_lost_hot_disk(site):
+    site.start(ack="cold", ack_timeout_s=3_600)
+    fill(site)
+    site.server.kill9()
+    shutil.rmtree(site.server.data_dir / "objects")
+    tiers.adopt(site.server.start(), site.server.log())
+    assert site.contents() == OBJECTS
+    site.put("new", OBJECTS["blob"])
+
+
+@pytest.mark.full
+def test_a_local_store_becomes_tiered_and_local_again(site):
+    site.start(environ={})
+    fill(site)
+    settings = site.server.environ = tiers.tiered(site.gateway)
+    site.server.restart()
+    site.settle()
+    site.lose_machine()
+    site.server.environ = {}
+    with pytest.raises(ServerDied, match="tier detach"):
+        site.server.restart()
+    assert "tier detach" in site.run("sweep", code=2)
+    tiers.command(replace(site.server, environ=settings), "tier", "detach")
+    site.proxy.go_away()
+    site.server.start()
+    assert site.contents() == OBJECTS
+
+
+@pytest.mark.full
+def test_a_gateway_becomes_tiered_in_its_own_bucket(site):
+    site.start(environ=site.gateway)
+    fill(site)
+    site.server.environ = tiers.tiered(site.gateway)
+    site.server.restart()
+    tiers.adopt(site.server, wait_until(lambda: site.server.log().partition("start empty")[2][:100], "the advice"))
+    tiers.adopt(site.server, tiers.fence_of(site.server))
+    site.run("tier", "flush")
+    site.lose_machine()
+    assert site.contents() == OBJECTS
+
+
+@pytest.mark.full
+def test_a_gateway_refuses_a_cold_tier(site):
+    site.start()
+    site.settle()
+    site.server.kill9()
+    environ = site.gateway | {f"{STORAGE_PREFIX}INLINE_MAX_BYTES": "0"}
+    other = replace(site.server, data_dir=site.folder / "other", environ=environ, scanned_bytes=0).start(wait=False)
+    try:
+        wait_until(lambda: "is the cold tier" in other.log(), "the refusal")
+    finally:
+        other.kill9()
