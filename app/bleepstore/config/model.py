@@ -475,7 +475,7 @@ class Config:
         if server.admin_bind != AUTO:
             return server.admin_bind
         port = server.port + ADMIN_PORT_DISTANCE
-        others = (self.observability.metrics_bind, server.console_bind, server.website_bind)
+        others = (self.observability.metrics_bind, server.console_bind, server.website_bind, server.grpc_bind)
         is_taken = port > PORT_MAX or any(bind and host_and_port(bind)[1] == port for bind in others)
         return "" if is_taken else f"127.0.0.1:{port}"
 

@@ -217,6 +217,11 @@ def test_a_taken_port_stops_the_start(start_server: StartServer) -> None:
     assert "server.grpc_bind" in server.log()
 
 
+def test_the_automatic_admin_port_gives_way(tmp_path: Path) -> None:
+    environ = {BIND: "127.0.0.1:9002", "BLEEPSTORE_SERVER_ADMIN_BIND": "auto"}
+    assert load_config({"data_dir": str(tmp_path)}, environ).admin_address == ""
+
+
 def test_unusable_settings_are_explained(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def problem(bind: str, **environ: str) -> str:
         with pytest.raises(ConfigError) as caught:

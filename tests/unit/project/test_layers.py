@@ -1,7 +1,7 @@
 """Which package may import which, and which third-party packages an embedded server may load.
 
     util <- domain <- config, runtime <- observe, metadata, storage, keys, auth <- managed_rqlite
-         <- registry, core <- healing, tiering <- cluster <- s3, console, cli <- iam, admin <- bootstrap <- server
+         <- registry, core <- healing, tiering <- cluster <- s3, console, cli <- iam, admin, grpc_api <- bootstrap <- server
 
 A package may import those to its left, and never its siblings. The tests read every import statement, including those
 inside functions and under TYPE_CHECKING, because an import for a type is a dependency too.
@@ -32,7 +32,7 @@ LAYERS = (
     ("healing", "tiering"),
     ("cluster",),
     ("s3", "console", "cli"),
-    ("iam", "admin"),
+    ("iam", "admin", "grpc_api"),
     ("bootstrap",),
     ("server", "bleepstore"),
     ("__main__",),
@@ -54,6 +54,7 @@ FORBIDDEN_IN_SERVER = {"click", "rich", "pydantic", "boto3", "botocore", "reques
 VENDOR_ADAPTERS_IN = (
     "config/gcp_accounts.py",
     "core/targets/aws.py",
+    "grpc_api/",
     "observe/traces.py",
     "storage/",
     "metadata/",

@@ -50,7 +50,6 @@ def test_every_aws_command_has_an_endpoint_url(text: Path) -> None:
 
 # Maps each feature that the README lists as missing to an operation that the server rejects until it is added.
 NOT_THERE = {
-    "S3 Select": "SelectObjectContent",
     "intelligent tiering": "PutBucketIntelligentTieringConfiguration",
 }
 
