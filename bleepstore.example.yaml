@@ -133,7 +133,7 @@ cluster:                   # see docs/cluster.md
   read_consistency: linearizable # the raft engine also supports eventual, bounded, session, leader and strong
 
 storage:
-  backend: local           # local, erasure, memory, sqlite, aws, gcp, azure
+  backend: local           # local, erasure, tiered, memory, sqlite, aws, gcp, azure
   inline_max_bytes: 65536  # objects up to this size are stored inline in the metadata; 0: disabled
   cache_max_bytes: 16777216 # size of each worker's cache of small, frequently read objects; 0: disabled
   garbage_grace_s: auto    # seconds before the data of deleted objects is removed; auto: depends on the backend
@@ -159,6 +159,15 @@ storage:
     parity: auto           # parity fragments per blob, which is how many disks may be lost
     scrub_every_days: 30   # days between automatic scrubs of each disk; 0: disabled
     scrub_bytes_per_s: 33554432 # read rate of an automatic scrub, per disk
+  tiered:                  # see docs/tiered.md
+    cold: aws              # backend of the cold tier: aws, gcp or azure, with its settings below
+    ack: hot               # cold: acknowledge a write only when the cold tier has it
+    ack_timeout_s: 45      # how long a write waits for that
+    lag_max_bytes: auto    # uploads get SlowDown while this much waits; auto: 95 % of hot.max_bytes
+    keep_hours: 168        # how far back `bleepstore tier rebuild` can go
+    read_back: true        # download each blob after its upload to verify it
+    hot:
+      max_bytes: 10GiB     # size of the hot tier, which is in local.root_dir
   memory:
     max_size_bytes: 1073741824
     persistence: false     # write a snapshot file periodically, and load it at startup

@@ -21,7 +21,7 @@ DECIDED = (
     "auth.former_identity_key_file",
     "metadata.engine", "metadata.sqlite.path", "metadata.rocksdb.path", "metadata.local.root_dir",
     "storage.backend", "storage.local.root_dir", "storage.memory.snapshot_path", "storage.sqlite.",
-    "storage.aws.", "storage.gcp.", "storage.azure.", "storage.erasure.disks",
+    "storage.aws.", "storage.gcp.", "storage.azure.", "storage.erasure.disks", "storage.tiered.cold",
     "cluster.node_id", "cluster.peers", "cluster.discovery", "cluster.expected_nodes", "cluster.bind_addr",
     "cluster.advertise_addr", "cluster.data_dir", "cluster.secret", "cluster.secret_file",
     "encryption.keys", "encryption.keys_file",

@@ -246,4 +246,13 @@ EVENTS = Row(
     ),
 )  # fmt: skip
 
-ROWS = (UP, FAST, FAILS, USERS, FULL, WRITER, BACKENDS, WORKERS, EVENTS, CLUSTER, HEALING)
+TIERS = Row(
+    "The tiered backend",
+    (
+        Panel("Bytes waiting for the cold tier", (Query("bleepstore_tier_lag_bytes{SELECT}", "{{instance}}"),), "bytes"),
+        Panel("Age of the oldest unshipped commit", (Query("bleepstore_tier_lag_seconds{SELECT}", "{{instance}}"),), "s"),
+        Panel("Size of the hot tier", (Query("bleepstore_tier_hot_bytes{SELECT}", "{{instance}}"),), "bytes"),
+    ),
+)  # fmt: skip
+
+ROWS = (UP, FAST, FAILS, USERS, FULL, WRITER, BACKENDS, WORKERS, EVENTS, CLUSTER, HEALING, TIERS)

@@ -59,6 +59,7 @@ metadata:
 # Where objects larger than storage.inline_max_bytes are stored. Smaller objects are stored in the metadata.
 storage:
   backend: local # local, sqlite or memory in embedded mode; aws, gcp or azure in gateway mode. In cluster mode, the default stands for erasure
+  tiered: false # in gateway mode: use the pod's volume as a hot tier in front of the service; its settings are config.storage.tiered
   aws:
     bucket: ""
     prefix: ""
@@ -299,7 +300,7 @@ tests:
 loadtest:
   enabled: false
   image: {registry: "", repository: locustio/locust, tag: "2.47.0", digest: "", pullPolicy: IfNotPresent} # any image that has Locust
-  scenarios: [Mixed] # Mixed, ReadHeavy, WriteHeavy, ListHeavy, Multipart, Presigned, MLShuffle, Checkpoint, Backup
+  scenarios: [Mixed] # Mixed, ReadHeavy, WriteHeavy, ListHeavy, Multipart, Presigned, MLShuffle, MLBatches, Checkpoint, Backup
   users: 16
   spawnRate: 16
   runTime: 1m

@@ -212,7 +212,7 @@ def test_the_chart_lists_the_same_engines_and_backends_as_the_server() -> None:
         name: re.findall(r'"(\w+)"', items) for name, items in re.findall(r'"bleepstore\.(\w+)" .*\(list(.*?)\)', text)
     }
     assert lists["metadataEngines"] == list(registry.METADATA_STORES)
-    storages = lists["localStorages"] + lists["remoteStorages"] + lists["clusterStorages"]
+    storages = lists["localStorages"] + lists["remoteStorages"] + lists["clusterStorages"] + ["tiered"]
     assert sorted(storages) == sorted(registry.OBJECT_STORAGES)
     assert set(lists["sharedEngines"]) <= set(registry.METADATA_STORES)
     assert not {"sqlite", "memory"} & set(lists["sharedEngines"])

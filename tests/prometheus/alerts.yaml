@@ -369,6 +369,30 @@ tests:
       - {series: 'bleepstore_erasure_blobs_lost{job="bleepstore", instance="s3:9000"}', values: '2x10 0x20'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasLostBlobs", alertstate="firing"})', eval_time: 15m, exp_samples: []}
+  - name: BleepStoreColdTierIsBehind fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_tier_lag_seconds{job="bleepstore", instance="s3:9000"}', values: '0+60x30'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreColdTierIsBehind", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="BleepStoreColdTierIsBehind", severity="warning", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreColdTierIsBehind is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_tier_lag_seconds{job="bleepstore", instance="s3:9000"}', values: '0+60x12 0x18'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreColdTierIsBehind", alertstate="firing"})', eval_time: 20m, exp_samples: []}
+  - name: BleepStoreTierHasProblems fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_tier_problems{job="bleepstore", instance="s3:9000"}', values: '1x30'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreTierHasProblems", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="BleepStoreTierHasProblems", severity="critical", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreTierHasProblems is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_tier_problems{job="bleepstore", instance="s3:9000"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreTierHasProblems", alertstate="firing"})', eval_time: 20m, exp_samples: []}
   - name: BleepStoreEventsAreLate fires
     interval: 1m
     input_series:

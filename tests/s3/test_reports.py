@@ -167,6 +167,7 @@ def test_a_killed_run_leaves_no_manifest_and_is_repeated(start_server: StartServ
     assert left not in json.dumps(manifest)
 
 
+@pytest.mark.any_storage
 def test_reports_continue_after_an_import_into_a_new_store(start_server: StartServer, tmp_path: Path) -> None:
     old = start_server()
     s3 = old.client()

@@ -255,6 +255,25 @@ groups:
           description: "{{ $value }} blobs have too few intact fragments. Reads of their objects fail."
           runbook: specs/alerts.md#bleepstorehaslostblobs
 
+  - name: bleepstore-tier
+    rules:
+      - alert: BleepStoreColdTierIsBehind
+        expr: bleepstore_tier_lag_seconds > 600 or bleepstore_tier_lag_bytes / bleepstore_tier_lag_max_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The cold tier of BleepStore at {{ $labels.instance }} is far behind
+          description: "Writes have waited for over ten minutes, or the lag is near its limit. Only the local disk has them."
+          runbook: specs/alerts.md#bleepstorecoldtierisbehind
+      - alert: BleepStoreTierHasProblems
+        expr: bleepstore_tier_problems > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: The tiered backend of BleepStore at {{ $labels.instance }} needs attention
+          description: "`bleepstore tier status` reports {{ $value }} problems."
+          runbook: specs/alerts.md#bleepstoretierhasproblems
+
   - name: bleepstore-events
     rules:
       - alert: BleepStoreEventsAreLate

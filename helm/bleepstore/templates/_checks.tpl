@@ -55,6 +55,9 @@
 {{- $backend := .Values.storage.backend -}}
 {{- $local := include "bleepstore.localStorages" . | fromJsonArray -}}
 {{- $remote := include "bleepstore.remoteStorages" . | fromJsonArray -}}
+{{- if or (eq $backend "tiered") (and .Values.storage.tiered (or (ne .Values.mode "gateway") (ne .Values.metadata.engine "sqlite"))) -}}
+{{- fail "storage.tiered: true selects the tiered backend. It needs mode: gateway, metadata.engine: sqlite, and the cold tier's service as storage.backend" -}}
+{{- end -}}
 {{- if and (ne .Values.mode "cluster") (has $backend (include "bleepstore.clusterStorages" . | fromJsonArray)) -}}
 {{- fail (printf "storage.backend: %s needs several volumes. To use it, set mode: cluster" $backend) -}}
 {{- end -}}

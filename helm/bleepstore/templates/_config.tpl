@@ -34,6 +34,9 @@
 {{- $storage := dict "backend" (include "bleepstore.backend" .) -}}
 {{- if eq .Values.mode "gateway" -}}
 {{- $_ := set $storage .Values.storage.backend (include "bleepstore.remoteStorage" . | fromJson) -}}
+{{- if .Values.storage.tiered -}}
+{{- $storage = merge (dict "backend" "tiered" "tiered" (dict "cold" .Values.storage.backend)) $storage -}}
+{{- end -}}
 {{- end -}}
 {{- $observability := dict "health_check" true "metrics" .Values.metrics.enabled -}}
 {{- if include "bleepstore.hasMetricsPort" . -}}

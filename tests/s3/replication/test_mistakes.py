@@ -107,6 +107,7 @@ def test_changes_during_a_pause_arrive_when_the_rule_is_enabled_again(here: Site
     wait_until(lambda: contents(there.s3, replica) == contents(s3, source), "the tags and the legal hold")
 
 
+@pytest.mark.any_storage
 def test_an_imported_store_sends_what_waits_without_a_write(
     there: Site, start_server: StartServer, tmp_path: Path
 ) -> None:
@@ -126,6 +127,7 @@ def test_an_imported_store_sends_what_waits_without_a_write(
     assert listing(there.s3, replica) == listing(s3, source)
 
 
+@pytest.mark.any_storage
 def test_fsck_accepts_encrypted_replicas_with_parts_and_their_copies(here: Site, start_server: StartServer) -> None:
     there = Site(start_server(environ=settings()))
     source, replica = here.pair(there, SourceSelectionCriteria={"SseKmsEncryptedObjects": ON})

@@ -25,6 +25,10 @@ ENDS = {
         "core/queue/backlog.limit_forever",
         "observe/metrics/instruments.run_forever",
         "runtime/greenlet_pool._serve",
+        "tiering/backend.save_reads",
+        "tiering/tasks._compact",
+        "tiering/tasks._evict",
+        "tiering/tasks._ship",
     ],
     "the work that holds the lease ends": ["core/background.renew"],
     "each round consumes input or rows": [
