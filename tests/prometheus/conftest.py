@@ -12,6 +12,7 @@ import pytest
 from tests import ROOT
 from tests.prometheus.load import Load
 from tests.prometheus.running import Prometheus, prometheus
+from tests.support import tiers
 from tests.support.brokers import RedisStreams
 from tests.support.cluster import Cluster
 from tests.support.components import require_prometheus, require_python
@@ -63,10 +64,13 @@ def running_scene(directory: Path) -> Iterator[Scene]:
         proxy = stack.enter_context(FaultProxy(upstream.endpoint))
         token = ("--observability.metrics_token", TOKEN)
         gateway = RunningServer(directory / "gateway", token, environ=aws_environment(proxy.url, upstream))
-        stack.callback(gateway.kill9)
-        gateway.start()
+        cold_tier = aws_environment(upstream.endpoint, upstream, prefix="tiered/")
+        tiered = RunningServer(directory / "tiered", token, environ=tiers.tiered(cold_tier))
+        for server in (gateway, tiered):
+            stack.callback(server.kill9)
+            server.start()
         cluster = stack.enter_context(Cluster(directory, args=token).running())
-        targets = [f"127.0.0.1:{each}" for each in (port, gateway.port, cluster.nodes[0].port)]
+        targets = [f"127.0.0.1:{each}" for each in (port, gateway.port, tiered.port, cluster.nodes[0].port)]
         running = stack.enter_context(prometheus(directory, targets, rules=RULES, token=TOKEN))
         load = stack.enter_context(Load(embedded, gateway, proxy))
         yield Scene(running, embedded, port, load)
