@@ -20,7 +20,7 @@ from tests.reliability.caller import Caller, CutOff
 from tests.reliability.counting import wait_for_requests_in_flight
 from tests.s3.raw import Reply
 from tests.support.components import require_python
-from tests.support.fault_proxy import ALWAYS, Action, Fault, FaultProxy, cut_download, hang, spoil_download
+from tests.support.fault_proxy import ALWAYS, Action, Fault, FaultProxy, answer, cut_download, hang, spoil_download
 from tests.support.gateways import BUCKET, aws_environment
 from tests.support.servers import RunningServer
 from tests.support.waiting import NEVER_S, PATIENCE_S, wait_until
@@ -142,3 +142,18 @@ def use_the_metadata(gateway: RunningServer, caller: Caller) -> None:
     assert caller.call("PUT", "/bucket/small", b"small").status == 200
     assert caller.call("GET", "/bucket/small").body == b"small"
     assert ask(gateway, "/healthz") == 200
+
+
+def test_an_object_that_is_replaced_during_a_read_is_authorised_again(
+    gateway: RunningServer, proxy: FaultProxy
+) -> None:
+    s3 = gateway.start().client()
+    s3.create_bucket(Bucket="bucket", ObjectOwnership="ObjectWriter")
+    s3.put_object(Bucket="bucket", Key="key", Body=BLOB, ACL="public-read")
+
+    def replace_and_sweep(exchange):
+        s3.put_object(Bucket="bucket", Key="key", Body=b"private")
+        answer(404, b"<Error><Code>NoSuchKey</Code></Error>")(exchange)
+
+    fault = proxy.add(Fault(replace_and_sweep, "GET", ("/blobs/",)))
+    assert (ask(gateway, "/bucket/key"), fault.met) == (403, 1)

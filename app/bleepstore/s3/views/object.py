@@ -17,6 +17,7 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Checksum, Removed, Version, Versioning
+from bleepstore.s3.access.authorize import authorise
 from bleepstore.s3.access.conditional import delete_condition, write_condition
 from bleepstore.s3.access.kms import DECRYPT, require_kms
 from bleepstore.s3.access.object_lock import bypasses_governance, lock_headers
@@ -113,6 +114,7 @@ def get_object(request: S3Request) -> S3Response:
         request.looked_up = lookup.version(
             request.store, request.bucket.name, request.key, request.version_id, with_bytes=True
         )
+        authorise(request)  # its ACL and tags may differ
         version = require_object(request)
         data_key = key_of(request, version)
         selection = _select(request, version)
