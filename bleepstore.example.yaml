@@ -166,6 +166,7 @@ storage:
     lag_max_bytes: auto    # uploads get SlowDown while this much waits; auto: 95 % of hot.max_bytes
     keep_hours: 168        # how far back `bleepstore tier rebuild` can go
     read_back: true        # download each blob after its upload to verify it
+    auto_rebuild: false    # if there is no database at startup, rebuild the store that the cold tier has
     hot:
       max_bytes: 10GiB     # size of the hot tier, which is in local.root_dir
   memory:

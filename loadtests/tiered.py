@@ -84,12 +84,14 @@ def _start(stack: ExitStack, folder: Path) -> list[Stage]:
 
 
 def _serve(folder: Path, pipe: Connection) -> None:
+    os.setsid()
     os.nice(19)
     service = RunningServer(folder / "service", SERVICE_FLAGS)
     try:
         service.start().client().create_bucket(Bucket=gateways.BUCKET)
         with suppress(OSError):  # Linux may schedule each session as a group with a priority of its own
-            Path(f"/proc/{service.pid}/autogroup").write_text("19")
+            for pid in (service.pid, os.getpid()):
+                Path(f"/proc/{pid}/autogroup").write_text("19")
         with FaultProxy(service.endpoint) as proxy:
             proxy.add(Fault(late(DELAY_S), times=ALWAYS))
             pipe.send(gateways.aws_environment(proxy.url, service))

@@ -121,6 +121,7 @@ REASONED: list[tuple[dict[str, Any], str]] = [
     ({"ingress.enabled": True, "domain": "a.b", "ingress.tls": True}, "ingress.tls: no certificate is configured"),
     ({"console.hosts": ["a.b"]}, "console.enabled is false"),
     ({"console": {"enabled": True, "port": 9100}}, "console.port: 9100 is already used for S3"),
+    ({"storage.tiered": True}, "It needs mode: gateway"),
     ({"grpc.enabled": True}, "tls.enabled is needed as well"),
     (
         {"grpc": {"enabled": True, "port": 9000}, "tls": {"enabled": True, "existingSecret": "a"}},

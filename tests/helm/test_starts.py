@@ -165,6 +165,18 @@ def test_a_gateway_keeps_bytes_in_the_service_and_metadata_on_its_volume(start_p
     assert get(f"{pod.probes_at}/readyz")[0] == 200
 
 
+def test_a_tiered_gateway_keeps_bytes_on_its_volume_and_in_the_service(start_pod: Any, moto: str) -> None:
+    service = boto_client(moto, "a", "b")
+    service.create_bucket(Bucket="cold-tier")
+    values = f"storage.aws.endpointUrl={moto},storage.aws.bucket=cold-tier,storage.tiered=true"
+    pod = start_pod("gateway-aws", f"--set={values},config.storage.tiered.ack=cold")
+    s3 = boto_client(pod.endpoint, *keys_of(pod))
+    s3.create_bucket(Bucket="photos")
+    s3.put_object(Bucket="photos", Key="cat", Body=b"meow" * 50_000)
+    (hot,) = pod.sandbox.place.glob("data/objects/blobs/*/*/*")
+    assert any(each["Key"].endswith(hot.name) for each in service.list_objects_v2(Bucket="cold-tier")["Contents"])
+
+
 def test_plug_in_engine_is_used_and_the_pod_stores_no_database(start_pod: Any, moto: str) -> None:
     """The plug-in's engine persists nothing. The point is that the chart's values select a package's entry point."""
     variables = {

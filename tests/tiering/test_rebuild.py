@@ -86,6 +86,22 @@ def test_an_earlier_state_can_be_read_beside_the_running_server(site):
 
 
 @pytest.mark.full
+def test_with_auto_rebuild_an_empty_machine_never_starts_empty(site):
+    site.start(auto_rebuild=True)
+    fill(site)
+    site.settle()
+    site.server.kill9()
+    shutil.rmtree(site.server.data_dir)
+    site.proxy.go_away()
+    with pytest.raises(ServerDied, match="auto_rebuild: The storage service is not responding"):
+        site.server.start()
+    site.proxy.come_back()
+    site.server.start()
+    assert site.contents() == OBJECTS
+    site.settle()
+
+
+@pytest.mark.full
 def test_mistakes_of_a_rebuild_are_named(site):
     site.start()
     site.settle()

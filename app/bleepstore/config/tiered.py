@@ -30,6 +30,9 @@ class Tiered:
     read_back: bool = setting(
         True, Flag(), "download each blob after its upload to verify it; false: rely on the service's checksum"
     )
+    auto_rebuild: bool = setting(
+        False, Flag(), "if the data directory has no database at startup, rebuild the store that the cold tier has"
+    )
     hot: Hot = Hot()
 
     @property

@@ -52,6 +52,11 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
     """
     _refuse_data_of_node(config)
     store = build_store(config)
+    if store.tiered is not None and config.storage.tiered.auto_rebuild:
+        from bleepstore.tiering.rebuild import rebuild_if_missing
+        from bleepstore.tiering.tier import Tier
+
+        rebuild_if_missing(Tier.of(store).cold, config.metadata.path, _print)
     _migrate(store.metadata, master_pid)
     store.metadata.open()
     try:

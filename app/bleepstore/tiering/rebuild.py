@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
@@ -14,10 +15,10 @@ from bleepstore.core.backup.blob_copy import Damaged
 from bleepstore.core.backup.restore import notes_for_metadata_restore
 from bleepstore.core.ownership.marker import record_key
 from bleepstore.domain.dates import iso_date
-from bleepstore.domain.errors import BlobMissing, ServiceUnavailable
+from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable
 from bleepstore.metadata.sqlite import checksums, snapshot
 from bleepstore.storage.base import MAIN
-from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier, rereading
+from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier, reason_of, rereading
 from bleepstore.tiering.history import CHECKPOINT, SEGMENT, Gap, LogFile, Replay, route
 from bleepstore.tiering.log import Commit
 from bleepstore.tiering.ownership import read_marker, takeover_token
@@ -67,6 +68,15 @@ def rebuild(
             unusable.append(error.file)
             files = cold.files()  # a running server may have merged the file into another
     raise Gap(f"{DETOURS_MAX} files of the cold tier are damaged or gone.")
+
+
+def rebuild_if_missing(cold: ColdTier, path: str, report: Callable[[str], object]) -> None:
+    """Rebuild unless the database exists or the cold tier is unused. Raises: ServiceUnavailable."""
+    try:
+        if not os.path.lexists(path) and cold.files():
+            rebuild(cold, path, None, report)
+    except S3Error as error:
+        raise ServiceUnavailable(f"storage.tiered.auto_rebuild: {reason_of(error)}") from error
 
 
 def _target(cold: ColdTier, files: Sequence[LogFile], time_ms: int | None) -> tuple[str, int]:
