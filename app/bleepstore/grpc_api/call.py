@@ -40,9 +40,13 @@ ACCESS_KEY, SECRET_KEY, SESSION_TOKEN = "x-access-key", "x-secret-key", "x-sessi
 # workers believe x-forwarded-* only if the caller is one of `server.trusted_proxies`.
 _is_forwarded = re.compile(
     r"user-agent|traceparent|x-forwarded-(for|proto)|cache-control|content-(disposition|language)|expires"
-    r"|x-amz-(acl|grant-.+|storage-class|tagging(-directive)?|object-ownership|(source-)?expected-bucket-owner"
-    r"|(bucket-)?object-lock-.+|bypass-governance-retention|(copy-source-)?server-side-encryption.*)"
+    r"|x-amz-(acl|storage-class|tagging(-directive)?|object-ownership|(source-)?expected-bucket-owner"
+    r"|grant-(full-control|(read|write)(-acp)?)|bucket-object-lock-enabled|bypass-governance-retention"
+    r"|object-lock-(mode|retain-until-date|legal-hold|event-hold(-duration-(days|years))?)"
+    r"|server-side-encryption(-aws-kms-key-id|-context|-bucket-key-enabled)?"
+    r"|(copy-source-)?server-side-encryption-customer-(algorithm|key|key-md5))"
 ).fullmatch
+_is_s3_header = re.compile(r"(x-amz|if)-.*|range|content-(md5|encoding)").fullmatch
 _is_token = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+").fullmatch
 _has_control_character = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]").search
 _has_separator = re.compile(r"[/,]|[^ -~]").search  # of the Authorization header
@@ -151,7 +155,7 @@ def _headers_in(metadata: Iterable[tuple[str, str | bytes]]) -> Iterable[tuple[s
             yield "x-amz-security-token", value
         elif isinstance(value, str) and _is_forwarded(name):
             yield name, value
-        elif name.startswith(("x-amz-", "if-")):  # ignoring it could drop a protection that the caller relies on
+        elif _is_s3_header(name):  # ignoring it could drop a protection that the caller relies on
             raise InvalidArgument(f"The metadata {shown(name)} is not supported.")
 
 

@@ -47,6 +47,8 @@ async def delete_object(call: Call, request: pb.DeleteObjectRequest) -> pb.Delet
 
 
 async def copy_object(call: Call, request: pb.CopyObjectRequest) -> pb.CopyObjectResponse:
+    if not (request.source_bucket and request.source_key):
+        raise InvalidArgument("A copy needs both source_bucket and source_key.")
     headers = condition_headers(request.conditions) | condition_headers(request.source_conditions, "x-amz-copy-source-")
     source = object_target(request.source_bucket, request.source_key, request.source_version_id)
     # Policies compare this header as text (s3:x-amz-copy-source), so it is spelled as the SDKs spell it.
