@@ -129,3 +129,11 @@ def test_invalid_requests(s3: Any, bucket: str, code: str, parameters: dict[str,
     s3.put_object(Bucket=bucket, Key="k", Body=b"a\n")
     with pytest.raises(ClientError, match=rf"\({code}\)"):
         select(s3, bucket, **parameters)
+
+
+@pytest.mark.full
+@pytest.mark.any_storage
+def test_an_escape_sequence_is_no_record_delimiter(s3: Any, bucket: str) -> None:
+    s3.put_object(Bucket=bucket, Key="k", Body=b"a\n")
+    with pytest.raises(ClientError, match="Send the control character itself"):
+        select(s3, bucket, InputSerialization={"CSV": {"RecordDelimiter": r"\n"}})

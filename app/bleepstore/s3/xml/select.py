@@ -131,6 +131,8 @@ def _characters(parent: Element, name: str, default: str = "", length_max: int =
     child = parent.child(name)
     if child is None:
         return default
+    if re.fullmatch(r"(\\[nrt])+", child.text):
+        raise errors.InvalidRequestParameter(f"{name} is the text {child.text}. Send the control character itself.")
     if len(child.text) > length_max:
         raise errors.InvalidRequestParameter(f"{name} has {len(child.text)} characters, but the limit is {length_max}.")
     return child.text

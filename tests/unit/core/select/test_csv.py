@@ -8,6 +8,7 @@ import gzip
 import io
 import json
 import random
+import zipfile
 from collections.abc import Iterator
 from typing import Any
 
@@ -132,3 +133,9 @@ def test_a_scan_range_has_the_records_that_start_in_it(end: str) -> None:
 
 def test_a_scan_range_that_ends_inside_quotes_fails() -> None:
     assert failure(ALL, b'h\n"a\nb"\n', scan_range=ScanRange(0, 3)).startswith("CSVParsingError: Byte 2: ")
+
+
+def test_a_zip_archive_is_recognised() -> None:
+    with zipfile.ZipFile(file := io.BytesIO(), "w") as archive:
+        archive.writestr("people.csv", "name\nAnn\n")
+    assert "is a ZIP archive" in failure(ALL, file.getvalue())

@@ -6,6 +6,7 @@ import io
 import random
 from datetime import UTC, date, datetime
 from decimal import Decimal
+from math import inf, nan
 from pathlib import Path
 from typing import Any
 
@@ -69,3 +70,23 @@ def test_empty_and_damaged_files() -> None:
     data = parquet({"n": range(100)})
     for damaged in (b"", data[:-1], data[-20:], data[:4] + bytes(50) + data[54:], bytes(len(data)) + data[-8:]):
         assert failure(ALL, damaged, ParquetInput()).startswith("ParquetParsingError")
+
+
+@pytest.mark.parametrize("type_", ["float32", "float64"])
+def test_nan_is_null(type_: str) -> None:
+    data = parquet({"x": require_python("pyarrow").array([1.5, nan, 7], type_)})
+    assert run(f"{ALL} WHERE x > 5", data, ParquetInput()) == '{"x":7.0}'
+    assert run("SELECT COUNT(x), MAX(x), SUM(x) FROM S3Object", data, ParquetInput(), CsvOutput()) == "2,7.0,8.5"
+
+
+def test_nested_nan_and_infinity_give_valid_json() -> None:
+    data = parquet({"s": [{"NaN": 'é",NaN,\\', "x": [nan, -1.5, inf, -inf]}, None]})
+    assert run(ALL, data, ParquetInput()).split() == [
+        r'{"s":{"NaN":"é\",NaN,\\","x":[null,-1.5,null,null]}}',
+        '{"s":null}',
+    ]
+    assert run("SELECT o.s.x[1] FROM S3Object o LIMIT 1", data, ParquetInput()) == '{"_1":-1.5}'
+
+
+def test_a_file_that_is_queried_as_csv_is_recognised() -> None:
+    assert "Choose Parquet" in failure(ALL, parquet({"n": [1]}))

@@ -35,6 +35,8 @@ VALUES = r"""
     CAST(price AS DECIMAL) * 3 => 7.5
     CAST(CAST('2.9' AS FLOAT) AS INT) => 2
     CAST(' -3' AS INTEGER) => -3
+    CAST('10.25' AS DECIMAL(10, 1)) => 10.3
+    CAST(price AS NUMERIC(5)) + CAST(price AS DECIMAL(38, 18)) => 5.5
     CAST(12 AS STRING) => "12"
     CAST('TRUE' AS BOOL) => true
     empty <> '' AND CAST(empty AS INT) > 1 => false
@@ -85,6 +87,8 @@ BAD_VALUES = """
     TO_STRING(date, 'Q') => EvaluatorInvalidTimestampFormatPattern
     UTCNOW() + 1 => InvalidDataType
     CAST(n AS BLOB) => InvalidDataType
+    CAST(name AS VARCHAR(2)) => InvalidDataType
+    CAST(n AS DECIMAL(5, x)) => InvalidDataType
     1 + => ParseUnexpectedToken
     LOWER(name => ParseUnexpectedToken
     'open => ParseUnexpectedToken
@@ -169,3 +173,8 @@ def test_order_limits_and_aggregates_span_batches(monkeypatch: pytest.MonkeyPatc
     )
     assert run(totals, data, output=CsvOutput()) == "101,5050,50.5,99,5101.0,5101,2100-01-01T00:00:00Z,100"
     assert run(totals, b"", output=CsvOutput()) == "0,,,,,,,0"
+
+
+@pytest.mark.parametrize("text", ['"Ann"', "\u2018Ann\u2019"])
+def test_a_string_in_the_wrong_quotes_gets_a_hint(text: str) -> None:
+    assert "single quotes" in failure(f"{ALL} WHERE name = {text}", ROW)

@@ -81,10 +81,11 @@ class _File:
         self._load(session, chunks)
         columns = ", ".join(f"c{index}" for index in range(len(self.table.names)))
         # DuckDB skips the other row groups by their row numbers. LIMIT keeps the query's own conditions out of the
-        # scan, which would otherwise look for Bloom filters that have not been loaded.
+        # scan, which would otherwise look for Bloom filters that have not been loaded. Without can_have_nan, DuckDB
+        # concludes from the file's statistics, which omit NaN, that there is none.
         relation = (
-            f"(FROM read_parquet({session.path}, file_row_number = true) AS file({columns}, number) "
-            f"WHERE number >= {rows.start} AND number < {rows.stop} LIMIT {len(rows)})"
+            f"(FROM read_parquet({session.path}, file_row_number = true, can_have_nan = true) "
+            f"AS file({columns}, number) WHERE number >= {rows.start} AND number < {rows.stop} LIMIT {len(rows)})"
         )
         with _parsing(duckdb.IOException):
             yield from scan(session, self.table, relation)

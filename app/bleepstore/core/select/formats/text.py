@@ -20,7 +20,11 @@ READ_BYTES: Final = 64 << 10
 NEWLINES: Final = ("\n", "\r\n")  # as a record delimiter, either stands for LF, CRLF and CR
 
 _DECOMPRESSORS: Final[dict[str, Any]] = {"GZIP": gzip.open, "BZIP2": bz2.open}
-_COMPRESSED: Final = re.compile(rb"\x1f\x8b|BZh[1-9]1AY&SY")
+_OTHER_FORMATS: Final = {
+    rb"\x1f\x8b|BZh[1-9]1AY&SY": "The object is compressed. Set CompressionType to GZIP or BZIP2.",
+    rb"PAR1\x15": "The object is a Parquet file. Choose Parquet in InputSerialization.",
+    rb"PK\x03\x04": "The object is a ZIP archive or a spreadsheet. Upload its data as CSV, JSON or Parquet.",
+}
 
 
 class BadRecord(Exception):
@@ -54,8 +58,9 @@ class Text:
         self._stop = sys.maxsize
         self._open(0)
         self._buffer += self._more(READ_BYTES)
-        if _COMPRESSED.match(self._buffer):
-            raise InvalidTextEncoding("The object is compressed. Set CompressionType to GZIP or BZIP2.")
+        for signature, message in _OTHER_FORMATS.items():
+            if re.match(signature, self._buffer):
+                raise InvalidTextEncoding(message)
         if 0 in self._buffer[:2]:  # UTF-16 or UTF-32 without a byte order mark
             raise InvalidTextEncoding
         if self._buffer.startswith(codecs.BOM_UTF8):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
@@ -172,7 +173,10 @@ class Translator:
         if type_ is None:
             raise errors.InvalidDataType("CAST supports BOOL, INT, FLOAT, DECIMAL, STRING and TIMESTAMP.")
         value = self.value(node.this)
-        return Value(convert(value, type_), type_, value.is_missing)
+        sql = convert(value, type_)
+        if node.to.expressions:
+            sql = f"round({sql}, {_scale(type_, node.to.expressions)})::{type_.value}"
+        return Value(sql, type_, value.is_missing)
 
     def _substring(self, node: Node) -> Value:
         if not node.args.get("start"):
@@ -248,6 +252,13 @@ def _scalar(name: str, values: list[Value]) -> Value:
     if name in ("LOWER", "UPPER"):
         return Value(f"{name}({convert(first, Type.STRING)})", Type.STRING)
     return Value(f"length({convert(first, Type.STRING)})", Type.INT)
+
+
+def _scale(type_: Type, parameters: list[Node]) -> int:
+    found = re.fullmatch("[0-9]+(?:,([0-9]{1,2}))?", ",".join(each.sql() for each in parameters))
+    if type_ is not Type.DECIMAL or not found:
+        raise errors.InvalidDataType("The only type with parameters is DECIMAL(precision, scale).")
+    return int(found[1] or 0)
 
 
 def _predicate(node: Node, sql: str) -> Value:

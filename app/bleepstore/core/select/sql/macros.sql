@@ -47,6 +47,12 @@ CREATE MACRO number_compare(a, b) AS coalesce(compare(a['i'], b['i']), compare(a
 -- JSON.
 CREATE MACRO json_text(j) AS json_extract_string(j, '$');
 CREATE MACRO json_known(j) AS CASE WHEN j::VARCHAR <> 'null' THEN j END;
+-- Replaces the NaN and Infinity that to_json writes, and JSON forbids, with null. The tokens keep strings whole.
+CREATE MACRO json_finite(j) AS CASE WHEN regexp_matches(j, 'NaN|Infinity') THEN list_aggregate(
+    list_transform(
+        regexp_extract_all(j, '"(?:[^"\\]|\\.)*"|[-\w.]+|.'),
+        lambda token: CASE WHEN ltrim(token, '-') IN ('NaN', 'Infinity') THEN 'null' ELSE token END),
+    'string_agg', '')::JSON ELSE j END;
 CREATE MACRO json_int(j) AS
     CASE WHEN json_type(j) = 'DOUBLE' THEN truncated(j::DOUBLE) ELSE parse_int(json_text(j)) END;
 CREATE MACRO json_float_or_nan(j) AS CASE WHEN j IS NOT NULL THEN coalesce(TRY_CAST(j::VARCHAR AS DOUBLE), 'nan') END;

@@ -11,6 +11,7 @@ from bleepstore.core.select.sql.statement import Name, Path, Step
 from bleepstore.core.select.sql.values import MISSING, Type, Value, call, literal
 from bleepstore.domain.errors import AmbiguousFieldName, InvalidColumnIndex, InvalidKeyPath, MissingHeaderName
 
+_CURLY_QUOTES: Final = ("\N{LEFT SINGLE QUOTATION MARK}", "\N{LEFT DOUBLE QUOTATION MARK}")
 # A pattern for DuckDB's type of a Parquet column, our type, and the conversion. Nested columns are treated as JSON.
 _PARQUET_TYPES: Final = (
     ("BOOLEAN", Type.BOOL, "{}"),
@@ -20,9 +21,10 @@ _PARQUET_TYPES: Final = (
     ("U?(TINYINT|SMALLINT|INTEGER)|BIGINT", Type.INT, "{}::BIGINT"),
     ("UBIGINT", Type.DECIMAL, "{}::DECIMAL(20)"),
     (r"DECIMAL\([\d, ]+\)", Type.DECIMAL, "{}"),
-    ("DOUBLE", Type.FLOAT, "{}"),
-    ("FLOAT", Type.FLOAT, "{}::VARCHAR::DOUBLE"),  # so that 0.1 stays 0.1
+    ("DOUBLE", Type.FLOAT, "nullif({}, 'nan')"),  # DuckDB takes NaN for the greatest number
+    ("FLOAT", Type.FLOAT, "nullif({}, 'nan')::VARCHAR::DOUBLE"),  # so that 0.1 stays 0.1
     (r"DATE|TIMESTAMP[\w ]*", Type.TIMESTAMP, "timestamp_at({}, 0)"),
+    ("(?s).*(DOUBLE|FLOAT).*", Type.JSON, "json_finite(to_json({}))"),
 )
 
 
@@ -40,6 +42,8 @@ class CsvTable:
         index = _index(step, self.names)
         if index is None:
             hint = f"The header has {list(self.names)}." if self.names else "Set FileHeaderInfo to USE, or write _1."
+            if step.is_exact or step.text.startswith(_CURLY_QUOTES):
+                hint += " If you mean a string, write it in straight single quotes."
             raise MissingHeaderName(f"There is no column {step.text!r}. {hint}")
         return self._column(index)
 
