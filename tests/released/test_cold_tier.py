@@ -1,0 +1,57 @@
+"""Tests that the current code continues, and rebuilds, a tiered store that a released version wrote.
+
+`python -m tests.released.test_cold_tier` writes the archive with the code of this checkout. Its `data/cold` has the
+objects of the cold tier.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.released.make import pack
+from tests.released.stores import unpack
+from tests.tiering.simulation import KEEP_MS, Clock, Machine, UnreliableService, rebuild_in
+
+NAME = "tier-v0.9/schema8-tiered"
+SHIPPED = {"a": b"in the checkpoint", "b": b"in a segment", "c": b"inline, on a second timeline"}
+UNSHIPPED = {"d": b"only in the hot tier"}
+
+
+def make() -> Path:
+    with tempfile.TemporaryDirectory() as folder:
+        data, service = Path(folder) / "data", UnreliableService()
+        with closing(Machine.new(data, service, Clock())) as machine:
+            machine.tier.ownership._seen_as = "/data/metadata.db"
+            for key, write in (("a", machine.put), ("b", machine.put), ("c", machine.publish)):
+                write(key, SHIPPED[key])
+                machine.flush()
+                machine.restart_tasks()
+            machine.put("d", UNSHIPPED["d"])
+            machine.evict()
+        (data / "metadata.db.ballast").unlink(missing_ok=True)
+        for name, content in service.objects.items():
+            (data / "cold" / name).parent.mkdir(parents=True, exist_ok=True)
+            (data / "cold" / name).write_bytes(content)
+        return pack(NAME, Path(folder))
+
+
+@pytest.mark.parametrize("is_machine_lost", [False, True])
+def test_a_released_tiered_store_goes_on_and_can_be_rebuilt(is_machine_lost: bool, tmp_path: Path) -> None:
+    data, service, clock = unpack(NAME, tmp_path).data_dir, UnreliableService(), Clock()
+    clock.ms += KEEP_MS
+    cold = data / "cold"
+    service.objects = {str(path.relative_to(cold)): path.read_bytes() for path in cold.rglob("*") if path.is_file()}
+    if not is_machine_lost:
+        with closing(Machine(data, service, clock)) as machine:
+            machine.flush()
+    rebuild_in(tmp_path / "rebuilt", service)
+    with closing(Machine(tmp_path / "rebuilt", service, clock)) as machine:
+        assert machine.contents() == (SHIPPED if is_machine_lost else SHIPPED | UNSHIPPED)
+
+
+if __name__ == "__main__":
+    print(make())
