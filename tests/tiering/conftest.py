@@ -21,6 +21,7 @@ class Site:
     def __init__(self, service, folder, stack):
         self.folder, self.prefix, self._stack = folder, f"{secrets.token_hex(4)}/", stack
         self.proxy = stack.enter_context(FaultProxy(service.endpoint))
+        self.cold = service.client()
         self.gateway = gateways.aws_environment(self.proxy.url, service, prefix=self.prefix)
 
     def start(self, workers=1, environ=None, **settings):
@@ -52,6 +53,14 @@ class Site:
 
     def hot_files(self):
         return list(self.server.data_dir.glob("objects/blobs/*/*/*"))
+
+    def take_from_cold(self, part):
+        """Delete the first object whose name has `part`, and return a function that puts it back."""
+        listed = self.cold.list_objects_v2(Bucket=gateways.BUCKET, Prefix=self.prefix)["Contents"]
+        where = {"Bucket": gateways.BUCKET, "Key": next(each["Key"] for each in listed if part in each["Key"])}
+        body = self.cold.get_object(**where)["Body"].read()
+        self.cold.delete_object(**where)
+        return lambda: self.cold.put_object(**where, Body=body)
 
     def metrics(self):
         with urllib.request.urlopen(f"{self.server.endpoint}/metrics") as response:

@@ -38,6 +38,7 @@ from tests.contract.storage_contract import FAR_FUTURE_MS, put, read_all
 from tests.unit.core.world import BUCKET, OWNER, START_MS, md5
 from tests.unit.storage.remote.service import Service, Stream, TestedStorage, VendorError
 
+ADDRESS = "the service"
 KEYS = "abcdef"
 BLOB_BYTES = 100
 HOT_MAX_BYTES = 1 << 20
@@ -127,7 +128,7 @@ class Machine:
         self.metadata.open()
         self.storage = TieredStorage(config, ServiceStorage(service))
         self.log = self.storage.log = CommitLog(self.metadata)
-        self.storage.refills = True
+        self.storage.refills, self.storage.cold.address = True, ADDRESS
         self.storage.open()
         store = Store(self.metadata, self.storage, clock, monotonic=lambda: clock.ms / 1_000, tiered=self.storage)
         self.tier = replace(Tier.of(store), transfers_max=1)
@@ -198,7 +199,7 @@ class Machine:
 
 
 def rebuild_in(directory, service, time_ms=None, **options):
-    cold = ColdTier(ServiceStorage(service), "the service")
+    cold = ColdTier(ServiceStorage(service), ADDRESS)
     return rebuild(cold, f"{directory}/metadata.db", time_ms, lambda _: None, **options)
 
 

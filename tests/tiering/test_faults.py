@@ -36,6 +36,7 @@ KILL_POINTS = (
     ("PUT", "identity.json"), ("PUT", ".checkpoint"), ("GET", ".checkpoint"), ("PUT", ".fork"), ("PUT", "/blobs/"),
     ("GET", "/blobs/"), ("PUT", ".segment"), ("GET", ".segment"), ("GET", "identity.json"),
 )  # fmt: skip
+FIRST_RUN = 3  # this many come before anything is shipped, and the next one at a restart
 
 
 def body(key, size_bytes=100_000):
@@ -60,10 +61,11 @@ def test_a_kill_at_any_request_of_the_shipper_loses_nothing(site, seed):
     site.proxy.come_back()
     written = {}
     for number, (method, target) in enumerate(KILL_POINTS):
-        fault = site.proxy.add(Fault(fault_proxy.swallow_and_hang, method, (target,), ALWAYS))
-        site.server.start()
-        if target == ".fork":  # only a store that has shipped something continues a timeline
+        if number >= FIRST_RUN:
+            site.server.start()
             site.settle()
+        fault = site.proxy.add(Fault(fault_proxy.swallow_and_hang, method, (target,), ALWAYS))
+        if number <= FIRST_RUN:
             site.server.restart()
         for key in (f"{seed}-{number}-{each}" for each in range(3)):
             site.put(key, written.setdefault(key, body(key)))
@@ -117,6 +119,14 @@ def test_with_ack_cold_a_write_that_is_not_shipped_is_not_acknowledged(site):
     with pytest.raises(ClientError, match="ServiceUnavailable.*has not confirmed"):
         site.put("key", b"data")
     assert site.get("key") == b"data"
+
+
+def test_a_stop_that_leaves_writes_unshipped_says_so(site):
+    site.proxy.add(Fault(fault_proxy.hang, "PUT", times=ALWAYS))
+    site.gateway["BLEEPSTORE_SERVER_SHUTDOWN_TIMEOUT_S"] = "3"
+    site.start()
+    site.server.terminate()
+    assert "tier.not_flushed" in site.server.log()
 
 
 def test_reads_from_a_hanging_service_do_not_hold_up_writes(site):

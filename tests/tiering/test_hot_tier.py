@@ -9,6 +9,7 @@ from contextlib import suppress
 import pytest
 
 from bleepstore.tiering.backend import REFILL_WAIT_MAX_BYTES
+from tests.support.disks import mount_tmpfs, unmount
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.full
@@ -40,6 +41,23 @@ def test_a_gibibyte_passes_through_a_hot_tier_of_64_mib(site):
     with ThreadPoolExecutor(4) as pool:
         for action in (write, read):
             assert 32 * MIB < max(pool.map(action, range(1_024))) <= 1.1 * 64 * MIB
+
+
+def test_an_upload_that_does_not_fit_on_the_disk_causes_evictions(site):
+    (disk := site.folder / "hot").mkdir()
+    mount_tmpfs(disk, "64m")
+    try:
+        site.gateway["BLEEPSTORE_STORAGE_LOCAL_ROOT_DIR"] = str(disk)
+        site.start()
+        site.s3 = site.server.client(retries={"total_max_attempts": 12})
+        for number in range(30):
+            site.put(str(number), bytes(MIB))
+        site.settle()
+        site.put("large", bytes(30 * MIB))
+        assert site.get("0") == bytes(MIB)
+    finally:
+        site.server.kill9()
+        unmount(disk)
 
 
 def test_many_readers_in_several_workers_cause_one_download(site):

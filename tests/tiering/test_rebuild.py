@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 import pytest
 from botocore.exceptions import ClientError
 
+from bleepstore.tiering.ownership import READ_ONLY
 from tests.released.identities import dump_identities, fill_identities, outcomes
 from tests.support import storages, tiers
 from tests.support.servers import STORAGE_PREFIX, ServerDied
@@ -81,6 +82,7 @@ def test_an_earlier_state_can_be_read_beside_the_running_server(site):
     assert site.contents() == OBJECTS
     with pytest.raises(ClientError, match="read-only"):
         site.put("new", b"")
+    assert tiers.fence_of(site.server) == READ_ONLY
     owner.client().put_object(Bucket=BUCKET, Key="new", Body=b"")
     tiers.command(owner, "tier", "flush")
 
@@ -112,10 +114,50 @@ def test_mistakes_of_a_rebuild_are_named(site):
         (("--time", "2001-03-01T14:30Z"), 1, "The oldest state"),
         (("--storage.aws.prefix", "mistyped/"), 1, "Check the bucket and the prefix"),
         (("--storage.aws.bucket", "mistyped"), 1, "NoSuchBucket"),
+        (("--read-only", "--storage.local.root_dir", f"{site.server.data_dir}/objects"), 1, "is in use"),
         (("--metadata.engine", "redis"), 2, "needs metadata.engine: sqlite"),
     ):
         assert message in tiers.command(empty, "tier", "rebuild", *flags, code=code)
         assert not (empty.data_dir / "metadata.db").exists()
+    oldest = tiers.command(empty, "tier", "rebuild", "--time", "2001-03-01T14:30Z", code=1).split()[-1].rstrip(".")
+    assert oldest in tiers.command(empty, "tier", "rebuild", "--time", oldest)
+
+
+@pytest.mark.full
+def test_a_flush_repairs_a_history_that_could_not_be_rebuilt(site):
+    site.start()
+    site.settle()
+    fill(site)
+    site.settle()
+    site.server.kill9()
+    site.take_from_cold(".checkpoint")
+    assert "Taking a checkpoint" in site.run("tier", "flush")
+    site.lose_machine()
+    assert site.contents() == OBJECTS
+
+
+@pytest.mark.full
+def test_a_detach_needs_every_blob_even_if_it_was_taken_for_lost(site):
+    site.start()
+    fill(site)
+    site.settle()
+    site.server.kill9()
+    site.hot_files()[0].unlink()
+    put_back = site.take_from_cold("/blobs/")
+    assert "1 blobs are lost" in site.run("tier", "flush", "--checkpoint", code=1)
+    assert "still tiered" in site.run("tier", "detach", code=1)
+    put_back()
+    site.run("tier", "detach")
+    assert [path.read_bytes() for path in site.hot_files()] == [OBJECTS["blob"]]
+
+
+@pytest.mark.full
+def test_a_restore_refuses_the_cold_tier_of_another_store(site, server):
+    site.start()
+    site.settle()
+    tiers.command(server, "backup", "--metadata-only", str(site.folder / "backup"))
+    empty = replace(site.server, data_dir=site.folder / "empty")
+    assert "belongs to another store" in tiers.command(empty, "restore", str(site.folder / "backup"), code=1)
 
 
 @pytest.mark.full
@@ -124,6 +166,7 @@ def test_the_cold_tier_replaces_a_lost_hot_disk(site):
     fill(site)
     site.server.kill9()
     shutil.rmtree(site.server.data_dir / "objects")
+    assert "hot tier fails" in site.run("tier", "status", code=1)
     tiers.adopt(site.server.start(), site.server.log())
     assert site.contents() == OBJECTS
     site.put("new", OBJECTS["blob"])

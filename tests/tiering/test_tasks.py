@@ -9,12 +9,13 @@ from pathlib import Path
 import apsw
 import pytest
 
-from bleepstore.domain.errors import InternalError
+from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.metadata.sqlite.commit_log import Fenced
 from bleepstore.tiering.compactor import DAY_MS, MERGE_MIN
 from bleepstore.tiering.history import Gap
 from bleepstore.tiering.ownership import Overtaken
 from bleepstore.tiering.status import read_status
+from tests.support.waiting import NEVER_S
 from tests.tiering.simulation import KEEP_MS, Clock, Machine, UnreliableService, name_of, rebuild_in
 
 
@@ -42,7 +43,8 @@ class Scene:
 
 
 @pytest.fixture
-def scene(tmp_path):
+def scene(tmp_path, monkeypatch):
+    monkeypatch.setattr("bleepstore.tiering.ownership.FIRST_CONTACT_MAX_S", NEVER_S)
     with ExitStack() as stack:
         yield Scene(tmp_path, stack)
 
@@ -138,7 +140,7 @@ def test_the_audit_uploads_missing_blobs_and_lets_unknown_ones_expire(scene, mac
 
 def test_a_new_store_changes_nothing_in_a_used_cold_tier(scene):
     before, other = dict(scene.service.objects), scene.start("other")
-    with pytest.raises(Fenced, match="belongs to the server"):
+    with pytest.raises(Fenced, match="last used by the server"):
         other.flush()
     other.compactor.step(forces_checkpoint=True)
     assert scene.service.objects == before
@@ -193,6 +195,26 @@ def test_a_fence_ends_when_the_right_cold_tier_is_back(scene, machine):
     scene.service.objects = right
     machine.flush()
     assert scene.service.blob(scene.ship("a", b"data")) == b"data"
+
+
+def test_an_old_copy_of_the_cold_tier_is_noticed_before_the_first_write(scene, machine):
+    old = dict(scene.service.objects)
+    scene.ship("a", b"data")
+    machine.evict()
+    complete, scene.service.objects = scene.service.objects, old
+    assert "old or incomplete copy" in machine.tier.ownership.check_at_start()
+    with pytest.raises(ServiceUnavailable, match="tier status"):
+        machine.get("a")
+    scene.service.objects = complete
+    assert machine.tier.ownership.check_at_start() == ""
+
+
+def test_each_empty_cold_tier_has_its_own_token(scene, machine):
+    scene.service.objects, tokens = {}, set()
+    for machine.tier.cold.address in ("s3://bucket/right", "s3://bucket/mistyped"):
+        machine.tier.ownership.check_at_start()
+        tokens.add(machine.log.state().token)
+    assert len(tokens) == 2
 
 
 def test_writes_of_a_release_without_the_log_are_shipped_as_a_checkpoint(scene, machine):

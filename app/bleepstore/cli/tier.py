@@ -16,15 +16,17 @@ from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.store import opened
 from bleepstore.cli.tables import size
 from bleepstore.config.kinds import ConfigError
-from bleepstore.domain.dates import iso_date
-from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable
+from bleepstore.domain.errors import InternalError, S3Error, ServiceUnavailable
 from bleepstore.metadata.sqlite import commit_log
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.server.locks import DataLocked
+from bleepstore.storage.base import MAIN
 from bleepstore.tiering import rebuild, startup
 from bleepstore.tiering.backend import TieredStorage
 from bleepstore.tiering.cold import reason_of
 from bleepstore.tiering.compactor import Compactor
+from bleepstore.tiering.history import Gap, exact_time, route
+from bleepstore.tiering.log import Blob
 from bleepstore.tiering.shipper import Shipper
 from bleepstore.tiering.status import read_status
 from bleepstore.tiering.tier import Tier
@@ -53,6 +55,8 @@ def _status(invocation: Invocation) -> int:
     with opened(invocation.config) as store:
         tier = Tier.of(store)
         status = read_status(tier)
+        if not (health := store.storage.members()[MAIN].check()).ok:
+            status.problems["hot tier fails"] = health.detail
     if invocation.options.json:
         print(json.dumps(status._asdict(), indent=2))
     else:
@@ -61,7 +65,7 @@ def _status(invocation: Invocation) -> int:
         print(f"committed    position {status.lwm} (LWM)")
         print(f"shipped      position {status.hwm} (HWM)")
         print(f"lag          {size(status.lag_bytes)} of {size(status.lag_max_bytes)}, {status.lag_seconds:.0f} s")
-        print(f"checkpoint   {'none yet' if status.checkpoint_ms is None else iso_date(status.checkpoint_ms)}")
+        print(f"checkpoint   {'none yet' if status.checkpoint_ms is None else exact_time(status.checkpoint_ms)}")
         for kind, text in status.problems.items():
             print(f"{kind}: {text}")
     return PROBLEMS if status.problems else OK
@@ -72,7 +76,7 @@ def _flush(invocation: Invocation) -> int:
         tier = Tier.of(store)
         await_shipped = partial(_await_shipped, tier, Shipper(tier), invocation.options.timeout)
         await_shipped(tier.log.state().lwm)
-        if invocation.options.checkpoint:
+        if invocation.options.checkpoint or not _can_be_rebuilt(tier):
             Compactor(tier, await_shipped).step(forces_checkpoint=True)
             await_shipped(tier.log.state().lwm)
         state, lost = tier.log.state(), tier.log.count_lost()
@@ -83,6 +87,16 @@ def _flush(invocation: Invocation) -> int:
         )
     print(f"tier flush: {tier.cold.address} has everything up to position {state.hwm}")
     return OK
+
+
+def _can_be_rebuilt(tier: Tier) -> bool:
+    state = tier.log.state()
+    try:
+        route(tier.cold.files(), state.timeline, state.hwm)
+    except Gap as gap:
+        _report(f"{gap} Taking a checkpoint.")
+        return False
+    return True
 
 
 def _await_shipped(tier: Tier, shipper: Shipper, timeout_s: float, position: int) -> None:
@@ -106,17 +120,20 @@ def _await_shipped(tier: Tier, shipper: Shipper, timeout_s: float, position: int
 
 def _rebuild(invocation: Invocation) -> int:
     config, options = invocation.config, invocation.options
-    path, cold = config.metadata.sqlite.path, TieredStorage.from_config(config).cold
+    backend = TieredStorage.from_config(config)
+    path, cold = config.metadata.sqlite.path, backend.cold
     if os.path.lexists(path):
         raise ServiceUnavailable(f"{path} exists already. Rebuild into an empty directory, with --data-dir.")
+    if options.read_only and backend.read_mark() is not None:
+        raise ServiceUnavailable(f"{backend.hot.root_dir} is in use. Give the copy its own storage.local.root_dir.")
     with exclusive_use(config):
         point = rebuild.rebuild(cold, path, options.time, _report, is_read_only=options.read_only)
         migrate(path, prepare=partial(startup.prepare, config))
     print(
-        f"tier rebuild: {config.data_dir} has the state of {iso_date(point.committed_ms)} (position {point.position})"
+        f"tier rebuild: {config.data_dir} has the state of {exact_time(point.committed_ms)} (position {point.position})"
     )
     if not options.read_only:
-        print(f"A server that starts with it takes over {cold.address}. Stop any other server that uses it first.")
+        print(f"`serve` or `tier flush` on it takes over {cold.address}. Stop any other server that uses it first.")
     return OK
 
 
@@ -124,19 +141,38 @@ def _detach(invocation: Invocation) -> int:
     config = invocation.config
     with exclusive_use(config):
         with opened(config) as store:
-            tier, backend, after = Tier.of(store), store.tiered, ""
-            assert isinstance(backend, TieredStorage)
-            if not (health := store.storage.check()).ok:
-                raise ServiceUnavailable(health.detail)
-            while page := tier.log.following(after):
-                try:
-                    tier.concurrently(backend.fetch, [blob for blob in page if not (blob.is_dropped or blob.is_lost)])
-                except BlobMissing as error:
-                    raise ServiceUnavailable(f"{tier.cold.address} lacks a blob. Run `bleepstore fsck`.") from error
-                after = page[-1].ref
+            tier = Tier.of(store)
+            if (missing := _fetch_all(tier)) and not invocation.options.skip_damaged:
+                advice = (
+                    tier.log.state().fence or "`bleepstore fsck` names their objects; --skip-damaged gives them up."
+                )
+                raise ServiceUnavailable(
+                    f"{missing} blobs are missing or damaged, so the store is still tiered. {advice}"
+                )
         migrate(config.metadata.sqlite.path, prepare=commit_log.drop)
-    print(f"tier detach: {tier.hot.root_dir} has all data. Set storage.backend to local. The cold tier is unchanged.")
-    return OK
+    print(f"tier detach: {tier.hot.root_dir} has all data{f' except {missing} blobs' if missing else ''}")
+    print("Set storage.backend to local. The cold tier is unchanged.")
+    return PROBLEMS if missing else OK
+
+
+def _fetch_all(tier: Tier) -> int:
+    """Copy every blob to the hot tier, and return the number of those that the cold tier cannot supply."""
+    backend = tier.store.tiered
+    assert isinstance(backend, TieredStorage)
+    if not (health := tier.store.storage.members()[MAIN].check()).ok:
+        raise ServiceUnavailable(health.detail)
+
+    def is_missing(blob: Blob) -> bool:
+        try:
+            backend.fetch(blob)
+        except InternalError:
+            return True
+        return False
+
+    return sum(
+        sum(tier.concurrently(is_missing, (blob for blob in page if not blob.is_dropped)))
+        for page in tier.log.all_blobs()
+    )
 
 
 def _report(text: str) -> None:

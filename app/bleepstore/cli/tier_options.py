@@ -19,7 +19,9 @@ def add_commands(group: argparse.ArgumentParser, add: Callable[..., argparse.Arg
     parser = command("status", "Show how far the cold tier is behind. The exit code is 0 if all is well.")
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
     parser = command("flush", "Wait until the cold tier has every write so far. Works with or without a server.")
-    parser.add_argument("--timeout", type=float, default=600, metavar="SECONDS", help="give up then; default: 600")
+    parser.add_argument(
+        "--timeout", type=float, default=600, metavar="SECONDS", help="start no attempt after this time; default: 600"
+    )
     parser.add_argument(
         "--checkpoint", action="store_true", help="then take a checkpoint, and do the cold tier's other maintenance"
     )
@@ -30,7 +32,8 @@ def add_commands(group: argparse.ArgumentParser, add: Callable[..., argparse.Arg
     parser.add_argument(
         "--read-only", action="store_true", help="make a copy that leaves the cold tier to the server that uses it"
     )
-    command("detach", "Copy all data to the local disk, and turn the store into one of the local backend.")
+    parser = command("detach", "Copy all data to the local disk, and turn the store into one of the local backend.")
+    parser.add_argument("--skip-damaged", action="store_true", help="give up the blobs that the cold tier lacks")
 
 
 def _time_ms(text: str) -> int:

@@ -52,11 +52,14 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
     """
     _refuse_data_of_node(config)
     store = build_store(config)
-    if store.tiered is not None and config.storage.tiered.auto_rebuild:
+    tier = None
+    if store.tiered is not None:
         from bleepstore.tiering.rebuild import rebuild_if_missing
         from bleepstore.tiering.tier import Tier
 
-        rebuild_if_missing(Tier.of(store).cold, config.metadata.path, _print)
+        tier = Tier.of(store)
+        if tier.settings.auto_rebuild:
+            rebuild_if_missing(tier.cold, config.metadata.path, _print)
     _migrate(store.metadata, master_pid)
     store.metadata.open()
     try:
@@ -86,7 +89,9 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
                 main.clean_up()
             finally:
                 main.close()
-        if config.server.default_buckets and store.metadata.shared:
+        if tier is not None and (fence := tier.ownership.check_at_start()):
+            _print(fence)
+        elif config.server.default_buckets and store.metadata.shared:
             ensure_default_buckets(config, store)
     finally:
         store.metadata.close()

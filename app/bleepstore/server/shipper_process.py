@@ -55,6 +55,12 @@ class ShipperProcess(ChildProcess):
         if self._child is not None:
             _send(self._child, b".")
 
+    def _end(self, patience_s: float) -> None:
+        was_running = self._child is not None and self._child.returncode is None
+        super()._end(patience_s)
+        if was_running and self._child is not None and self._child.returncode:
+            _log.warning("tier.not_flushed", extra={"reason": "the shipper was stopped; run `bleepstore tier flush`"})
+
 
 def main() -> None:
     # A terminal or systemd sends these to every process of the server, but the shipper must outlast the workers.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 from heapq import merge
-from itertools import groupby, islice
+from itertools import chain, groupby, islice
 
 from bleepstore.core.ownership.check import FAR_FUTURE_MS
 from bleepstore.storage.base import BlobInfo
@@ -28,7 +28,8 @@ def audit_blobs(tier: Tier, state: State) -> None:
 
 def _differences(tier: Tier, hwm: int) -> Iterator[Blob | BlobInfo]:
     """Join the two lists. A service that lists out of order causes false differences, which cost only time."""
-    sources: list[Iterator[Blob | BlobInfo]] = [_expected(tier), tier.cold.storage.scan(FAR_FUTURE_MS)]
+    expected = chain.from_iterable(tier.log.all_blobs())
+    sources: list[Iterator[Blob | BlobInfo]] = [expected, tier.cold.storage.scan(FAR_FUTURE_MS)]
     for _, (first, *listed) in groupby(merge(*sources, key=lambda each: each.ref), key=lambda each: each.ref):
         if isinstance(first, BlobInfo):
             yield first
@@ -36,10 +37,3 @@ def _differences(tier: Tier, hwm: int) -> Iterator[Blob | BlobInfo]:
         is_there = any(each.size_bytes == first.size_bytes for each in listed)
         if first.position <= hwm and not first.is_dropped and (first.is_lost or not is_there):
             yield first
-
-
-def _expected(tier: Tier) -> Iterator[Blob]:
-    after = ""
-    while page := tier.log.following(after):
-        yield from page
-        after = page[-1].ref

@@ -15,7 +15,7 @@ from bleepstore.config.kinds import chosen
 from bleepstore.config.locations import describe_locations
 from bleepstore.core.backup.blob_copy import Damaged
 from bleepstore.core.objects.verifying_reader import verifying
-from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, SlowDown
+from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, Checksum
 from bleepstore.storage.base import BlobInfo, BlobWriter
 from bleepstore.storage.local import files
@@ -91,7 +91,11 @@ class TieredStorage(LocalStorage):
                     "The hot tier is full of data that the cold tier lacks. Please reduce your request rate."
                 )
             runtime.sleep(EVICTION_POLL_S)
-        return super().restore(new_reference(), size_hint)
+        try:
+            return super().restore(new_reference(), size_hint)
+        except SlowDown:
+            self.hot.wanted_bytes = size_hint or 0  # the evictor makes room for the client's next attempt
+            raise
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:
         """Write directly to the cold tier, because a backup may be much larger than the hot one."""
@@ -121,7 +125,12 @@ class TieredStorage(LocalStorage):
                 return self.cold.storage.read(ref, start, length)
             if not (found := self.log.blobs([ref])):
                 raise
-        return self._read_cold(found[0], start, length)
+        try:
+            return self._read_cold(found[0], start, length)
+        except BlobMissing:
+            if self.log.state().fence:
+                raise ServiceUnavailable("This cold tier lacks the object. See `bleepstore tier status`.") from None
+            raise
 
     def delete(self, ref: BlobRef) -> None:
         """Remove the hot copy, unless the shipper still needs it. The compactor deletes the cold copy."""

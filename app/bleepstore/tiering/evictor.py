@@ -35,7 +35,7 @@ class Evictor:
         oldest = [ref for _, ref in heapq.nsmallest(CANDIDATES_MAX, self._scan())]
         if not self.is_due() or log.state().fence:
             return not self.is_due()
-        goal_bytes = STOP_SHARE * self._budget_bytes()
+        goal_bytes, hot.wanted_bytes = STOP_SHARE * self._budget_bytes(), 0
         for start in range(0, len(oldest), PAGE_ROWS):
             page = oldest[start : start + PAGE_ROWS]
             # The blob of an upload in progress has no row, and is kept like one beyond the high-water mark (T5).
@@ -60,4 +60,5 @@ class Evictor:
         disk = shutil.disk_usage(hot.root_dir)
         reserve_bytes = default_reserve_bytes(disk.total) if self._reserve_bytes is None else self._reserve_bytes
         needed_bytes = reserve_bytes + sum(self._tier.log.metadata.file_bytes().values())
-        return min(hot.max_bytes, hot.used_bytes + disk.free - needed_bytes)
+        room_bytes = hot.used_bytes + disk.free - needed_bytes
+        return min(hot.max_bytes, room_bytes - (hot.wanted_bytes if hot.wanted_bytes <= room_bytes else 0))

@@ -17,9 +17,9 @@ import re
 import struct
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
-from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.tiering.log import Commit
 
@@ -71,6 +71,11 @@ def parse_name(name: str) -> LogFile | None:
     return LogFile(found[1], last, first, last_ms, first_ms, size_bytes, found[7], found[8])
 
 
+def exact_time(moment_ms: int) -> str:
+    """Format a time so that `tier rebuild --time` selects exactly its state."""
+    return f"{datetime.fromtimestamp(moment_ms // 1_000, UTC):%Y-%m-%dT%H:%M:%S}.{moment_ms % 1_000:03}Z"
+
+
 def encode(commits: Iterable[Commit]) -> bytes:
     return b"".join(_HEADER.pack(*commit[:3], len(commit.changes)) + commit.changes for commit in commits)
 
@@ -107,6 +112,6 @@ def _cover(files: Sequence[LogFile], base: LogFile, position: int) -> list[Repla
     if reached.last < position:
         raise Gap(
             f"The cold tier lacks the commit at position {reached.last + 1}. "
-            f"The last state before it is that of {iso_date(reached.last_ms)}."
+            f"The last state before it is that of {exact_time(reached.last_ms)}."
         )
     return replays

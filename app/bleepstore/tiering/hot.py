@@ -1,6 +1,7 @@
 """The hot tier's size and order of use, which all processes of a server share.
 
-    DATA_DIR/.tier/used     an estimate of the hot tier's size, in shared memory; each scan of the evictor corrects it
+    DATA_DIR/.tier/sizes    shared memory: an estimate of the hot tier's size, which each scan of the evictor
+                            corrects, and the size of the last upload for which the disk had no room
     DATA_DIR/.tier/*.lock   file locks
 
 A blob's modification time is the time when it was last written or read.
@@ -23,6 +24,7 @@ from bleepstore.tiering.log import Blob
 from bleepstore.util import file_modes
 
 STATE_DIRECTORY: Final = ".tier"
+_SIZES_BYTES: Final = 16
 
 
 class HotTier:
@@ -35,10 +37,18 @@ class HotTier:
 
     @property
     def used_bytes(self) -> int:
-        return self._used[0]
+        return self._sizes[0]
+
+    @property
+    def wanted_bytes(self) -> int:
+        return self._sizes[1]
+
+    @wanted_bytes.setter
+    def wanted_bytes(self, size_bytes: int) -> None:
+        self._sizes[1] = size_bytes
 
     def count(self, size_bytes: int) -> None:
-        self._used[0] += size_bytes
+        self._sizes[0] += size_bytes
 
     def has(self, ref: BlobRef) -> bool:
         return os.path.exists(self.files.path(ref))
@@ -75,8 +85,8 @@ class HotTier:
             yield is_held
 
     @cached_property
-    def _used(self) -> memoryview:
-        with open(file_modes.open_file(self.state_path("used"), os.O_RDWR), "r+b", buffering=0) as file:
-            if os.fstat(file.fileno()).st_size < 8:
-                file.write(bytes(8))
-            return memoryview(mmap.mmap(file.fileno(), 8)).cast("q")
+    def _sizes(self) -> memoryview:
+        with open(file_modes.open_file(self.state_path("sizes"), os.O_RDWR), "r+b", buffering=0) as file:
+            if os.fstat(file.fileno()).st_size < _SIZES_BYTES:
+                file.write(bytes(_SIZES_BYTES))
+            return memoryview(mmap.mmap(file.fileno(), _SIZES_BYTES)).cast("q")

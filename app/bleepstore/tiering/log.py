@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from bleepstore.domain.types import BlobRef
@@ -125,9 +125,12 @@ class CommitLog:
         """Return the blobs that the commits (after, last] have published."""
         return self._blobs("position > :after AND position <= :last LIMIT :limit", after=after, last=last, limit=limit)
 
-    def following(self, ref: str) -> list[Blob]:
-        """Return a page of blobs in the order of their references."""
-        return self._blobs(f"ref > :ref ORDER BY ref LIMIT {PAGE_ROWS}", ref=ref)
+    def all_blobs(self) -> Iterator[list[Blob]]:
+        """Yield pages of blobs, in the order of their references."""
+        after = ""
+        while page := self._blobs(f"ref > :after ORDER BY ref LIMIT {PAGE_ROWS}", after=after):
+            yield page
+            after = page[-1].ref
 
     def expired(self, position: int) -> list[Blob]:
         """Return a page of the blobs that no state from `position` on refers to."""

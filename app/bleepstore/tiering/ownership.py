@@ -8,20 +8,23 @@ and deletes nothing.
 from __future__ import annotations
 
 import secrets
+import threading
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from typing import Final, NoReturn
 
 from bleepstore.core.ownership.check import SCANNED, first_blobs, token_of
 from bleepstore.core.ownership.marker import FORMAT, OwnershipMarker, dump, load
+from bleepstore.core.ownership.monitor import FIRST_CONTACT_MAX_S
 from bleepstore.domain.dates import iso_date
-from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.metadata.base import STORE_NOTE
 from bleepstore.metadata.sqlite.commit_log import Fenced
 from bleepstore.tiering.cold import READS_MAX, ColdTier
 from bleepstore.tiering.history import FORK, TIMELINE, LogFile
 from bleepstore.tiering.log import CommitLog, State
 
+READ_ONLY: Final = "This store was rebuilt with --read-only."  # a fence that is never lifted
 _UNREADABLE: Final = OwnershipMarker("", "", "", metadata="an unknown server, whose identity.json is damaged")
 
 
@@ -44,13 +47,28 @@ class Ownership:
         if marker is None or marker.timeline != timeline:
             raise Overtaken(f"{self._cold.address} is no longer on this server's timeline.")
 
+    def check_at_start(self) -> str:
+        """Set or lift the fence, and return its reason. If the service is slow or fails, the shipper does so later."""
+        state, seen = self._log.state(), []
+
+        def look() -> None:
+            with suppress(S3Error):
+                seen.append(self._look(state))
+
+        thread = threading.Thread(target=look, daemon=True)
+        thread.start()
+        thread.join(FIRST_CONTACT_MAX_S)
+        with suppress(S3Error):  # fenced, or the disk is full
+            if seen:
+                self._judge(state, *seen[0])
+                self._log.update(fence="", token="", shipping_error="")
+        return self._log.state().fence
+
     def take_over(self) -> None:
         """Begin a new timeline at the high-water mark. Can be killed and repeated. Raises: Fenced, Overtaken."""
         state = self._log.state()
-        marker, files = read_marker(self._cold, (state.timeline, state.next_timeline)), self._cold.files()
-        token = takeover_token(marker, files)
-        if token != state.approved_token and (reason := self._objection(state, marker, files)):
-            self._fence(state, reason, token)
+        marker, files = self._look(state)
+        self._judge(state, marker, files)
         known = [state.timeline, "" if marker is None else marker.timeline, *(file.timeline for file in files[-1:])]
         timeline = state.next_timeline or _timeline_after(max(filter(TIMELINE.fullmatch, known), default="0"))
         # The database learns the name first, so that it recognises the marker after a crash. It also freezes HWM.
@@ -64,6 +82,16 @@ class Ownership:
         if not self._log.swap(state._replace(next_timeline=timeline), timeline=timeline, is_owner=True, **cleared):
             raise Overtaken
 
+    def _look(self, state: State) -> tuple[OwnershipMarker | None, list[LogFile]]:
+        return read_marker(self._cold, (state.timeline, state.next_timeline)), self._cold.files()
+
+    def _judge(self, state: State, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> None:
+        if state.fence == READ_ONLY:
+            raise Fenced(READ_ONLY)
+        token = takeover_token(self._cold, marker, files)
+        if token != state.approved_token and (reason := self._objection(state, marker, files)):
+            self._fence(state, reason, token)
+
     def _objection(self, state: State, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> str:
         """Return why this database must not continue the cold tier's history, or "" if it may."""
         if marker is None:
@@ -72,18 +100,26 @@ class Ownership:
             found = first_blobs(self._cold.storage, SCANNED)
             return "holds data of another store" if files or len(self._log.blobs(found)) < len(found) else ""
         if marker.timeline not in {state.next_timeline, state.timeline if state.is_owner else ""} - {""}:
-            return f"belongs to the server that started on {marker.seen or 'an unknown date'} with {marker.metadata}"
+            return (
+                f"was last used by the server that started on {marker.seen or 'an unknown date'} with {marker.metadata}"
+            )
         # A shipper that was killed after an upload leaves files beyond the mark, but their commits are in the log.
         beyond = (file for file in files if file.timeline == marker.timeline and file.last > state.hwm)
         if any(self._log.committed_ms(file.last) != file.last_ms for file in beyond):
             return "has newer commits than this database, which must be an old copy"
+        if (
+            marker.timeline == state.timeline
+            and state.hwm
+            and not any(file[:2] >= (state.timeline, state.hwm) for file in files)
+        ):
+            return "lacks commits that were shipped to it, so it must be an old or incomplete copy"
         return ""
 
     def _fence(self, state: State, reason: str, token: str) -> NoReturn:
         fence = (
-            f"{self._cold.address} {reason}. This server is read-only. To get the data that is there, run "
-            "`bleepstore tier rebuild` with an empty data directory. To replace that data with this store's, stop any "
-            f"other server that uses it, and start once with --storage.adopt {token}."
+            f"{self._cold.address} {reason}. This server is read-only. If the state in that tier is the one to keep, "
+            "run `bleepstore tier rebuild` with an empty data directory. If this server's state is, and that tier has "
+            f"its evicted objects, stop any other server that uses it, and start once with --storage.adopt {token}."
         )
         if fence != state.fence and not self._log.swap(state, fence=fence, token=token):
             raise Overtaken
@@ -109,9 +145,11 @@ def read_marker(cold: ColdTier, expected: Collection[str] = ()) -> OwnershipMark
     return marker
 
 
-def takeover_token(marker: OwnershipMarker | None, files: Sequence[LogFile]) -> str:
+def takeover_token(cold: ColdTier, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> str:
     """Identify the state of a cold tier. The token changes as long as a server ships to that tier."""
-    return token_of("" if marker is None else marker.session, *(f"{file.timeline} {file.last}" for file in files[-1:]))
+    return token_of(
+        cold.address, "" if marker is None else marker.session, *(f"{file.timeline} {file.last}" for file in files[-1:])
+    )
 
 
 def _timeline_after(timeline: str) -> str:

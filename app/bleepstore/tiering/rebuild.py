@@ -14,17 +14,15 @@ import apsw
 from bleepstore.core.backup.blob_copy import Damaged
 from bleepstore.core.backup.restore import notes_for_metadata_restore
 from bleepstore.core.ownership.marker import record_key
-from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable
 from bleepstore.metadata.sqlite import checksums, snapshot
 from bleepstore.storage.base import MAIN
 from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier, reason_of, rereading
-from bleepstore.tiering.history import CHECKPOINT, SEGMENT, Gap, LogFile, Replay, route
+from bleepstore.tiering.history import CHECKPOINT, SEGMENT, Gap, LogFile, Replay, exact_time, route
 from bleepstore.tiering.log import Commit
-from bleepstore.tiering.ownership import read_marker, takeover_token
+from bleepstore.tiering.ownership import READ_ONLY, read_marker, takeover_token
 
 DETOURS_MAX: Final = 10  # damaged or vanished files that one rebuild tries to get around
-READ_ONLY: Final = "This store was rebuilt with --read-only."
 
 # The schema version 0 makes the first start add a barrier, which covers the system properties that a rebuild edits.
 _RESET: Final = """
@@ -54,12 +52,12 @@ def rebuild(
     provided that nothing has been shipped there in the meantime.
     """
     marker, files = read_marker(cold), cold.files()
-    token = "" if is_read_only else takeover_token(marker, files)
+    token = "" if is_read_only else takeover_token(cold, marker, files)
     timeline, position = _target(cold, files, time_ms)
     unusable: list[LogFile] = []
     for _ in range(DETOURS_MAX):
         checkpoint, replays = route([file for file in files if file not in unusable], timeline, position)
-        report(f"reading the checkpoint of {iso_date(checkpoint.last_ms)} and {len(replays)} segments")
+        report(f"reading the checkpoint of {exact_time(checkpoint.last_ms)} and {len(replays)} segments")
         try:
             with _blaming(checkpoint):
                 return rereading(partial(_restore, cold, path, checkpoint, replays, timeline, token))
@@ -72,9 +70,13 @@ def rebuild(
 
 def rebuild_if_missing(cold: ColdTier, path: str, report: Callable[[str], object]) -> None:
     """Rebuild unless the database exists or the cold tier is unused. Raises: ServiceUnavailable."""
+    if os.path.lexists(path):
+        return
     try:
-        if not os.path.lexists(path) and cold.files():
+        if cold.files():
             rebuild(cold, path, None, report)
+        else:
+            report(f"{cold.address} has nothing to rebuild, so this is a new, empty store")
     except S3Error as error:
         raise ServiceUnavailable(f"storage.tiered.auto_rebuild: {reason_of(error)}") from error
 
@@ -86,14 +88,14 @@ def _target(cold: ColdTier, files: Sequence[LogFile], time_ms: int | None) -> tu
     if time_ms is None:
         return files[-1].timeline, files[-1].last
     if time_ms < oldest.last_ms:
-        raise Gap(f"The oldest state that the cold tier has kept is that of {iso_date(oldest.last_ms)}.")
+        raise Gap(f"The oldest state that the cold tier has kept is that of {exact_time(oldest.last_ms)}.")
     file = max(file for file in files if file.first_ms <= time_ms)
     if file.kind != SEGMENT or file.last_ms <= time_ms:
         return file.timeline, file.last
     try:
         return file.timeline, max(each.position for each in cold.commits(file) if each.committed_ms <= time_ms)
     except (Damaged, BlobMissing) as error:
-        raise Gap(f"{file.name} is damaged or gone. Choose a time before {iso_date(file.first_ms)}.") from error
+        raise Gap(f"{file.name} is damaged or gone. Choose a time before {exact_time(file.first_ms)}.") from error
 
 
 def _restore(
@@ -134,7 +136,7 @@ def _apply(connection: apsw.Connection, commits: Sequence[Commit]) -> None:
             except apsw.AbortError as error:
                 raise ServiceUnavailable(
                     f"The commit at position {commit.position} does not fit the state before it. Has another program "
-                    f"changed the database? Choose a time before {iso_date(commit.committed_ms)}."
+                    f"changed the database? Choose a time before {exact_time(commit.committed_ms)}."
                 ) from error
         connection.execute("UPDATE plan SET sequence = ?", (commits[-1].sequence,))
 

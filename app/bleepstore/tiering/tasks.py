@@ -17,6 +17,7 @@ from bleepstore.tiering.cold import reason_of
 from bleepstore.tiering.compactor import Compactor
 from bleepstore.tiering.evictor import Evictor
 from bleepstore.tiering.log import PAGE_ROWS
+from bleepstore.tiering.ownership import READ_ONLY
 from bleepstore.tiering.shipper import Shipper
 from bleepstore.tiering.tier import Tier
 
@@ -34,6 +35,9 @@ _log = getLogger("bleepstore.tier")
 
 def run(tier: Tier, finishing: threading.Event, reserve_bytes: int | None) -> None:
     """Work until `finishing` is set, and then until everything is shipped or an attempt fails."""
+    if tier.log.state().fence == READ_ONLY:
+        finishing.wait()
+        return
     has_shipped = threading.Event()
     for task in (partial(_evict, tier, Evictor(tier, reserve_bytes)), partial(_compact, tier, has_shipped)):
         threading.Thread(target=task, daemon=True).start()

@@ -201,6 +201,8 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         stack.callback(metadata.close)
         # This comes before the nodes are paused, because they may be those of the wrong cluster.
         _require_unused_database(config, metadata, manifest)
+        if config.storage.backend == "tiered":
+            _require_own_cold_tier(config, manifest)
         stack.enter_context(exclusive_use(config))
         _require_no_metadata(config)
         run = Restore(
@@ -267,6 +269,16 @@ def _require_unused_database(config: Config, metadata: MetadataStore, manifest: 
 
         assert isinstance(metadata, PostgresStore)
         metadata.require_unused()
+
+
+def _require_own_cold_tier(config: Config, manifest: Manifest) -> None:
+    from bleepstore.core.backup.repository import BackupError
+    from bleepstore.tiering.backend import TieredStorage
+    from bleepstore.tiering.ownership import read_marker
+
+    cold = TieredStorage.from_config(config).cold
+    if (marker := read_marker(cold)) is not None and marker.store != manifest.store:
+        raise BackupError(f"{cold.address} belongs to another store. Restore to an empty prefix.")
 
 
 def _described(manifest: Manifest) -> str:
