@@ -88,6 +88,7 @@ _DOCUMENTS = {
     "LegalHold": "<Status>ON</Status>",
     "Retention": "<Mode>GOVERNANCE</Mode><RetainUntilDate>2030-01-01T00:00:00Z</RetainUntilDate>",
     "RestoreRequest": "<Days>1</Days>",
+    "SelectObjectContentRequest": "<Expression>SELECT * FROM S3Object</Expression><ExpressionType>SQL</ExpressionType><InputSerialization><CSV></CSV></InputSerialization><OutputSerialization><JSON></JSON></OutputSerialization>",
     "Delete": "<Quiet>false</Quiet><Object><Key>a</Key><VersionId>null</VersionId><ETag>e</ETag><Size>1</Size><LastModifiedTime>Thu, 01 Jan 1970 00:00:00 GMT</LastModifiedTime></Object>",
     "CompleteMultipartUpload": "<Part><PartNumber>1</PartNumber><ETag>e</ETag><ChecksumCRC32>AAAAAA==</ChecksumCRC32></Part>",
 }  # fmt: skip
