@@ -95,7 +95,7 @@ class _Archive:
         """Yield the archive's bytes. Raises: the error of the first object that fails."""
         pending: list[bytes] = []
         size_bytes = 0
-        for batch in self._batches(objects):
+        for batch in runtime.paced(self._batches(objects)):
             for found, read in self._read_all(batch):
                 if isinstance(read, S3Error):
                     raise read
@@ -126,7 +126,7 @@ class _Archive:
     def _batches(self, objects: Iterable[Found]) -> Iterator[list[Found]]:
         batch: list[Found] = []
         size_bytes = 0
-        for found in runtime.paced(objects):
+        for found in objects:
             batch.append(found)
             if not _is_large(found):
                 size_bytes += found.version.size_bytes

@@ -10,7 +10,7 @@ just before the database was read. The entry is valid only while the counters st
 from __future__ import annotations
 
 from collections import OrderedDict
-from typing import Final, NamedTuple, Protocol
+from typing import Final, Protocol
 
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.metadata.sql.generations import counter_of_bucket, counter_of_key
@@ -26,25 +26,10 @@ class Generations(Protocol):
     values: memoryview
 
 
-class _Entry(NamedTuple):
-    lookup: Lookup
-    is_whole: bool
-    key_counter: int
-    key_generation: int
-    bucket_counter: int
-    bucket_generation: int
-
-
-class Stamp(NamedTuple):
-    """The generation counters of a key and its bucket, as they were just before the key was read from the database.
-
-    A write advances these counters, so the cached result of the read is valid only while they keep these values.
-    """
-
-    key_counter: int
-    key_generation: int
-    bucket_counter: int
-    bucket_generation: int
+# The generation counters of a key and of its bucket, each as its index and its value just before the database was read.
+# These are plain tuples, because every miss builds one of each, and a named tuple takes ten times as long.
+Stamp = tuple[int, int, int, int]
+_Entry = tuple[int, Lookup, bool, Stamp]  # its size, the lookup, and whether that has any inline bytes that exist
 
 
 class PointCache:
@@ -62,7 +47,7 @@ class PointCache:
         found = self._entries.get((bucket, key))
         if found is None:
             return None
-        lookup, is_whole, key_counter, key_generation, bucket_counter, bucket_generation = found
+        _, lookup, is_whole, (key_counter, key_generation, bucket_counter, bucket_generation) = found
         values = self._values
         if values[key_counter] != key_generation or values[bucket_counter] != bucket_generation:
             self._drop(bucket, key)
@@ -79,7 +64,7 @@ class PointCache:
         The cache uses the stamp to detect when that result has become stale.
         """
         key_counter, bucket_counter = counter_of_key(bucket, key), counter_of_bucket(bucket)
-        return Stamp(key_counter, self._values[key_counter], bucket_counter, self._values[bucket_counter])
+        return key_counter, self._values[key_counter], bucket_counter, self._values[bucket_counter]
 
     def keep(self, bucket: str, key: str, lookup: Lookup, stamp: Stamp, *, inline: bool) -> None:
         """Cache the result of a database lookup.
@@ -87,18 +72,19 @@ class PointCache:
         `stamp` holds the change counters of the key and its bucket. The caller must have obtained it from `stamp()`
         before reading the database. Nothing is cached if the counters show that a commit was in progress at that time.
         """
-        if lookup.version is None or (stamp.key_generation | stamp.bucket_generation) & 1:
+        _, key_generation, _, bucket_generation = stamp
+        if lookup.version is None or (key_generation | bucket_generation) & 1:
             return
-        size_bytes = _size_of(lookup)
+        content = lookup.version.content
+        size_bytes = ENTRY_BYTES + len(content.inline or b"")
         if size_bytes * SHARE_MAX > self._max_bytes:
             return
         self._drop(bucket, key)
-        is_whole = inline or not lookup.version.content.is_inline
-        self._entries[bucket, key] = _Entry(lookup, is_whole, *stamp)
+        self._entries[bucket, key] = size_bytes, lookup, inline or not content.is_inline, stamp
         self.size_bytes += size_bytes
         while self.size_bytes > self._max_bytes:
             _, oldest = self._entries.popitem(last=False)
-            self.size_bytes -= _size_of(oldest.lookup)
+            self.size_bytes -= oldest[0]
 
     def get_bucket(self, name: str) -> Bucket | None:
         found = self._buckets.get(name)
@@ -125,10 +111,4 @@ class PointCache:
     def _drop(self, bucket: str, key: str) -> None:
         dropped = self._entries.pop((bucket, key), None)
         if dropped is not None:
-            self.size_bytes -= _size_of(dropped.lookup)
-
-
-def _size_of(lookup: Lookup) -> int:
-    version = lookup.version
-    inline = None if version is None else version.content.inline
-    return ENTRY_BYTES + (0 if inline is None else len(inline))
+            self.size_bytes -= dropped[0]

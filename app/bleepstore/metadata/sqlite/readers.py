@@ -6,6 +6,8 @@ A point read is usually one statement, on a connection that never waits for a lo
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import closing
+from itertools import chain, islice, repeat
 from time import perf_counter
 from typing import Any, Final, TypeVar
 
@@ -14,6 +16,7 @@ import apsw
 from bleepstore import runtime
 from bleepstore.domain.errors import InternalError, NoSuchBucket, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import Bucket, Lookup, Version
+from bleepstore.metadata.base import LOOK_UPS_MAX
 from bleepstore.metadata.sql import rows
 from bleepstore.metadata.sql.buckets import READ_BUCKET
 from bleepstore.metadata.sql.mutation import Params
@@ -49,10 +52,12 @@ _LOOK_UP: Final = {
     for is_named in (False, True)
     for inline in (False, True)
 }
-_CURRENT_IN_BUCKET: Final = {
-    inline: f"SELECT {VERSION_COLUMNS}, {data} FROM versions AS version WHERE sequence = {newest_of('?1', '?2')}"  # noqa: S608 - constants
-    for inline, data in ((False, "NULL"), (True, "(SELECT bytes FROM inline_data WHERE sequence = version.sequence)"))
-}
+_LOOK_UP_MANY: Final = f"""
+SELECT wanted.column1, data.bytes, {VERSION_COLUMNS}
+FROM (VALUES {", ".join(f"(?{3 + index})" for index in range(LOOK_UPS_MAX))}) AS wanted
+LEFT JOIN versions AS version ON version.sequence = {newest_of("?1", "wanted.column1")}
+LEFT JOIN inline_data AS data ON data.sequence = iif(?2, version.sequence, NULL)
+""".strip()  # noqa: S608 - constants
 _BUCKET_STAMP: Final = "SELECT id, generation FROM buckets WHERE name = ?1"
 
 
@@ -262,12 +267,12 @@ def _look_up_many(
     connection.execute("BEGIN")
     try:
         bucket = _bucket(connection, reader, name)
-        execute, sql = connection.cursor().execute, _CURRENT_IN_BUCKET[inline]
-        for key in keys:
-            row = execute(sql, (bucket.id, key)).get
-            found.append(Lookup(bucket, None if row is None else rows.version(name, key, row[:-1], row[-1])))
-            if perf_counter() > until_s:
-                break
+        padded = islice(chain(keys, repeat(None)), LOOK_UPS_MAX)
+        with closing(connection.execute(_LOOK_UP_MANY, (bucket.id, inline, *padded))) as cursor:
+            for row in islice(cursor, len(keys)):
+                found.append(Lookup(bucket, None if row[2] is None else rows.version(name, row[0], row[2:], row[1])))
+                if perf_counter() > until_s:
+                    break
     finally:
         if connection.in_transaction:  # an I/O error may have ended it
             connection.execute("ROLLBACK")
