@@ -88,7 +88,7 @@ def test_all_servers_are_scraped_with_the_token_and_every_rule_is_evaluated(scen
     )
     assert [rule["lastError"] for rule in scene.prometheus.rules() if rule.get("lastError")] == []
     assert eventually(
-        lambda: [(each["health"], each["lastError"]) for each in scene.prometheus.targets()] == [("up", "")] * 3
+        lambda: [(each["health"], each["lastError"]) for each in scene.prometheus.targets()] == [("up", "")] * 4
     )
 
 
