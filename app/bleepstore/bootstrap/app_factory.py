@@ -27,9 +27,10 @@ if TYPE_CHECKING:
     from bleepstore.s3.flask_adapter import S3Flask
     from bleepstore.s3.outcome import Recorder
     from bleepstore.s3.parsing.proxies import TrustedProxies
-    from bleepstore.s3.pipeline import Pipeline, Settings
+    from bleepstore.s3.pipeline import Pipeline
     from bleepstore.s3.routing.blueprint import S3Blueprint
     from bleepstore.s3.routing.rule import Rule
+    from bleepstore.s3.settings import Settings
     from bleepstore.s3.wsgi_app import WsgiApp
 
 
@@ -39,8 +40,8 @@ def create_app(config: Config) -> WsgiApp:
     from bleepstore.config.addresses import domains_in
     from bleepstore.observe.metrics.registry import for_config
     from bleepstore.s3.fast_path import FastPath
-    from bleepstore.s3.pipeline import Settings
     from bleepstore.s3.routing.service_paths import METRICS_PATHS
+    from bleepstore.s3.settings import Settings
     from bleepstore.s3.wsgi_app import WsgiApp
 
     _require_oidc(config)

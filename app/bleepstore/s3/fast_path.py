@@ -12,7 +12,7 @@ from collections.abc import Callable
 from bleepstore.s3.outcome import CachedResponse
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Headers
-from bleepstore.s3.response import SentBody, start_line
+from bleepstore.s3.response import BlobResponse, SentBody, start_line
 from bleepstore.s3.routing.routed import Incoming, Routed, TemplateRouter
 from bleepstore.s3.routing.service_paths import SERVICE_PATHS, SERVICE_PREFIX
 
@@ -70,8 +70,8 @@ class FastPath:
         """
         return self._pipeline.alike(routed, headers)
 
-    def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | None:
-        """Return the complete response to a plain read. If the result is None, the caller must call `respond`."""
+    def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | BlobResponse | None:
+        """Return the response to a plain read. If the result is None, the caller must call `respond`."""
         try:
             return self._pipeline.repeat(routed, headers, remote_address)
         except Exception:  # An event loop callback cannot report it. `respond` does the same steps, and logs the error.

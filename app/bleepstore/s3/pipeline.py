@@ -11,14 +11,11 @@ bodies are accepted in that case (s3/parsing/unhashed_body.py).
 from __future__ import annotations
 
 import logging
-import time
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
 from bleepstore.auth import payload_mode
-from bleepstore.auth.authz import resource as access
 from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.core.feed.describe import REQUEST
@@ -32,27 +29,26 @@ from bleepstore.domain.errors import (
     S3Error,
 )
 from bleepstore.domain.names import bucket_of_host, check_key, new_request_id
-from bleepstore.domain.types import Bucket, Described, Lookup, Version
-from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
+from bleepstore.domain.types import Bucket
 from bleepstore.s3.access.authorize import authorise, look_up_target
 from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS, ErrorResponder, with_admin_hint
-from bleepstore.s3.outcome import CachedResponse, Counts, HandledOutcome, Outcome, Recorder, RequestTracker
+from bleepstore.s3.outcome import Counts, HandledOutcome, Recorder, RequestTracker
 from bleepstore.s3.parsing.body import RequestPayload
 from bleepstore.s3.parsing.headers import reject_write_offset
-from bleepstore.s3.plain_reads import is_plain, plain_response
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
-from bleepstore.s3.response import OBJECT_DATA_OPERATIONS, add_encrypted_at_rest, describe, finalise
-from bleepstore.s3.routing.routed import TAGS_FORM, Api, Incoming, Routed, TemplateRouter, form_of
+from bleepstore.s3.response import OBJECT_DATA_OPERATIONS, add_encrypted_at_rest, add_vary, finalise
+from bleepstore.s3.response_cache import ResponseCache
+from bleepstore.s3.routing.routed import Api, Incoming, Routed, TemplateRouter, form_of
 from bleepstore.s3.routing.router import Router
-from bleepstore.s3.routing.rule import Needs, Rule
+from bleepstore.s3.routing.rule import Rule
 from bleepstore.s3.routing.target import ACCOUNT_ID, is_control, parse_target
+from bleepstore.s3.settings import Settings
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.auth.interface import Authenticates
     from bleepstore.s3 import access_logs, request_filters
     from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
-    from bleepstore.s3.parsing.proxies import TrustedProxies
     from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
     from bleepstore.s3.web import cors_headers, preflight
 else:
@@ -69,33 +65,11 @@ _CONTROL = Api(
 _log = logging.getLogger("bleepstore.s3")
 
 
-@dataclass(frozen=True, slots=True)
-class Settings:
-    """The server settings that the pipeline uses.
-
-    * `domains`: the base domains for virtual-hosted-style requests.
-    * `enforces_access`: if false, every caller may do everything.
-    * `proxies`: the proxies that are trusted to report a client's address and protocol.
-    * `traces`: read the traceparent header of each request. This is slower, because it disables cached responses.
-    * `website_domains`: hosts below these domains serve websites instead of the S3 API.
-    * `cors_origins`: the origins allowed to send cross-origin requests, except to buckets with their own CORS rules.
-    """
-
-    domains: Sequence[str] = ()
-    enforces_access: bool = True
-    proxies: TrustedProxies | None = None
-    traces: bool = False
-    website_domains: Sequence[str] = ()
-    cors_origins: tuple[str, ...] = ()
-
-
 class Pipeline:
     """Runs S3 requests through routing, authentication, authorisation and their views.
 
     `handle()` serves any request. `repeat()` is faster, but only serves plain reads of a whole object or its tags.
     """
-
-    _values: memoryview[float]  # the metric values; set when the first response is cached
 
     def __init__(
         self,
@@ -130,6 +104,8 @@ class Pipeline:
         self._record = record
         self._counts = counts
         self._unhashed: UnhashedBodies | None = None
+        self._responses = ResponseCache(self._authenticate, store, settings, record, counts, limits)
+        self.repeat = self._responses.repeat
 
     @property
     def authenticator(self) -> Authenticates:
@@ -197,58 +173,6 @@ class Pipeline:
             return None
         read_target = partial(parse_target, host=headers.get("host") or "", domains=self._settings.domains)
         return TemplateRouter(signed, partial(self.route, method, headers=headers), read_target)
-
-    def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | None:
-        """Return the whole response to a plain read of an object or its tags, without switching greenlets.
-
-        The response comes from the cache, or from the metadata alone (plain_reads.py). The client is authenticated and
-        authorised as in `handle()`.
-
-        Return None if the request is rejected, if it needs its view, or if it has no cache key (`routed.form`). The
-        server must then call `handle()` to get the response or the error.
-        """
-        target, _, rule, form, parsed_signature, _ = routed
-        if form is None:
-            return None
-        started = time.perf_counter()
-        bucket, key, needs_content = target.bucket or "", target.key or "", rule.needs is Needs.CONTENT
-        if self._limits is None:
-            looked_up = self._store.metadata.look_up_at_once(bucket, key, inline=needs_content)
-        else:  # a request above its rate limit must not cost a read of the database
-            looked_up = self._store.metadata.known(bucket, key, inline=needs_content)
-        if looked_up is None or (version := looked_up.version) is None:
-            return None
-        described = None if looked_up.described is None else looked_up.described.get(form)
-        body = version.content.inline if needs_content else (described and described.document) or b""
-        if body is None or (described is None and not is_plain(looked_up.bucket, version, form)):
-            return None
-        if headers.get("origin") and (self._origins or documents.CORS in looked_up.bucket.documents):
-            return None  # the response needs CORS headers for this origin
-        try:
-            principal = self._authenticate(rule.method, target, headers, parsed_signature).principal
-        except S3Error:
-            return None
-        if self._settings.enforces_access and not access.permits(
-            principal, rule.action, looked_up.bucket, version, key
-        ):
-            return None
-        described = described or self._describe_plain(looked_up, version, rule, form, len(body))
-        if self._proxies is not None:
-            remote_address = self._proxies.client(headers, remote_address)
-        if described is None or (
-            self._limits is not None and not self._limits.admits(principal, remote_address, started)
-        ):
-            return None
-        outcome = Outcome(
-            new_request_id(), rule.method, rule.operation, bucket, key, principal, remote_address, 200, started=started
-        )
-        seconds = time.perf_counter() - started
-        metric_offset = described.place
-        if metric_offset > 0 and seconds <= QUICK_S:
-            self._values[metric_offset] += 1.0 + seconds * PACKED_PER_S  # inlined: a call would double the cost
-        elif metric_offset and self._counts is not None:
-            self._counts.again(metric_offset, seconds, len(body))
-        return CachedResponse(described, body, outcome, self._record, seconds)
 
     def handle(self, incoming: Incoming, routed: Routed | None = None) -> tuple[S3Response, RequestTracker]:
         """Handle a request. Return the response, and a `RequestTracker` that records the request's outcome.
@@ -359,8 +283,9 @@ class Pipeline:
         authorise(request)
         if target.key is not None and rule.operation != "PutObject":
             reject_write_offset(headers)
+        is_read = incoming.method in ("GET", "HEAD") and "iam" not in services  # IAM accepts any action as a GET
         try:
-            response: S3Response = rule.view(request) if incoming.method in ("GET", "HEAD") else _write(request)
+            response: S3Response = rule.view(request) if is_read else _write(request)
         finally:
             outcome.bytes_in = request.received_bytes
             outcome.object_bytes = request.object_bytes
@@ -369,9 +294,9 @@ class Pipeline:
                 outcome.principal, outcome.key = request.posted
         if self._store.encrypted_at_rest and rule.operation in OBJECT_DATA_OPERATIONS:
             add_encrypted_at_rest(response)
-        _add_vary(response, found, self._origins)
+        add_vary(response, found, self._origins)
         response.headers += request.response_headers
-        self._cache_response(request, None if routed is None else routed.form, response, outcome)
+        self._responses.keep(request, None if routed is None else routed.form, response, outcome)
         return response
 
     def _dispatch_unhashed(
@@ -418,61 +343,6 @@ class Pipeline:
             return incoming.is_secure
         return self._proxies.is_secure(incoming.headers, incoming.remote_address, is_secure=incoming.is_secure)
 
-    def _cache_response(
-        self, request: S3Request, form: str | None, response: S3Response, outcome: HandledOutcome
-    ) -> None:
-        """Cache the headers of a response, so that `repeat()` can serve later reads of the same object or its tags.
-
-        The headers are attached to the object's entry in the metadata engine's in-memory cache, under the key `form`.
-        Nothing is cached if the object has no such entry, or if `form` is None, which marks an uncacheable request.
-        """
-        found = request.looked_up
-        if form is None or found is None or (found.described is not None and form in found.described):
-            return
-        if not isinstance(response.body, bytes):  # `repeat()` never reads a blob
-            return
-        if documents.ACCESS_LOG in found.bucket.documents:  # access logging needs the full pipeline
-            return
-        if outcome.filters is not None and outcome.filters(outcome.key):  # so do the metrics of a filter
-            return
-        known = self._store.metadata.known(found.bucket.name, request.key, inline=request.rule.needs is Needs.CONTENT)
-        version = found.version
-        # Lock headers depend on the caller's permissions, and encrypted bytes must be decrypted for each response.
-        is_uncacheable = version is not None and (version.lock is not None or version.encryption is not None)
-        if known is not found or response.status != 200 or is_uncacheable:
-            return
-        outcome.status = 200
-        body_bytes = 0 if request.method == "HEAD" else response.content_length or 0
-        self._describe(found, form, response, outcome, body_bytes)
-
-    def _describe_plain(
-        self, found: Lookup, version: Version, rule: Rule, form: str, body_bytes: int
-    ) -> Described | None:
-        """Build and cache the headers that `handle()` would return for a plain read."""
-        response = plain_response(found.bucket, version, form)
-        if rule.method == "GET" and body_bytes != version.size_bytes:
-            return None  # the row is damaged
-        if self._store.encrypted_at_rest:
-            add_encrypted_at_rest(response)
-        _add_vary(response, found, self._origins)
-        labels = HandledOutcome(
-            "", rule.method, rule.operation, version.bucket, version.key, status=200, has_bucket=True
-        )
-        return self._describe(found, form, response, labels, body_bytes)
-
-    def _describe(
-        self, found: Lookup, form: str, response: S3Response, outcome: HandledOutcome, body_bytes: int
-    ) -> Described | None:
-        """Serialise a response's headers, and keep them with `found`. Return None if they cannot be cached."""
-        metric_offset = 0
-        if self._counts is not None:
-            metric_offset = self._counts.cached_offset(outcome, body_bytes)
-            self._values = self._counts.values
-        described = describe(response, metric_offset, has_document=form == TAGS_FORM)
-        if described is not None:
-            found.described = {**(found.described or {}), form: described}
-        return described
-
     def _authenticate(
         self,
         method: str,
@@ -515,12 +385,6 @@ def _write(request: S3Request) -> S3Response:
 
 
 def _only_reads(request: S3Request) -> bool:
-    """Return whether a POST changes nothing, as with S3 Select, STS and many calls of IAM."""
+    """Return whether a request changes nothing, as with S3 Select, STS and many calls of IAM."""
     is_query = (request.operation or "").startswith(("Assume", "Get", "List", "Simulate"))
     return is_query or request.rule.action == "s3:GetObject"
-
-
-def _add_vary(response: S3Response, found: Lookup | None, origins: tuple[str, ...]) -> None:
-    """Add the Vary header if the server or the bucket has CORS rules."""
-    if origins or (found is not None and documents.CORS in found.bucket.documents):
-        response.headers.append(cors_headers.VARY)

@@ -4,14 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from http import HTTPStatus
+from typing import NamedTuple
 
 from bleepstore.core import bodies
 from bleepstore.core.objects import read as content
+from bleepstore.domain.config import names as documents
 from bleepstore.domain.names import HOST_ID
-from bleepstore.domain.types import Described, FileSpan
+from bleepstore.domain.types import Described, FileSpan, Lookup
 from bleepstore.s3.parsing.headers import ENCRYPTED_AT_REST
 from bleepstore.s3.request import S3Response
 
+# Sent with every response from a bucket with CORS rules, even if the request has no Origin. Otherwise an HTTP cache
+# could serve a response without Access-Control headers to a page that needs them.
+VARY = ("Vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
 DOCUMENT_MAX_BYTES = 512  # the largest XML body that is cached; the tags of most objects fit
 # The operations whose responses report how the object is encrypted.
 OBJECT_DATA_OPERATIONS = frozenset(
@@ -82,6 +87,14 @@ class SentBody:
             finish(self.sent)
 
 
+class BlobResponse(NamedTuple):
+    """A 200 response with cached headers and an open blob. The server must close `body`."""
+
+    described: Described
+    request_id: str
+    body: SentBody
+
+
 def _do_nothing(whole_bytes: int | None) -> None:
     """Do nothing. This is the default for `SentBody.begin`."""
 
@@ -90,6 +103,12 @@ def add_encrypted_at_rest(response: S3Response) -> None:
     """Add `x-amz-server-side-encryption: AES256`, unless the response already has an encryption header."""
     if not any(name.startswith(ENCRYPTED_AT_REST[0]) for name, _ in response.headers):
         response.headers.append(ENCRYPTED_AT_REST)
+
+
+def add_vary(response: S3Response, found: Lookup | None, origins: tuple[str, ...]) -> None:
+    """Add the Vary header if the server or the bucket has CORS rules."""
+    if origins or (found is not None and documents.CORS in found.bucket.documents):
+        response.headers.append(VARY)
 
 
 def finalise(response: S3Response, method: str, request_id: str) -> None:

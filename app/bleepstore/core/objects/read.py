@@ -45,6 +45,17 @@ def open_content(store: Store, version: Version, start: int, length: int, data_k
     return Chunks(next(bodies), bodies)
 
 
+def open_at_once(store: Store, version: Version) -> Body | None:
+    """Open the whole of an unencrypted version with one blob. Return None if that would block, or the blob is missing."""
+    ref = version.content.blob
+    assert ref is not None
+    storage = store.storage.holder(ref)
+    body = None if storage.verifies_reads else storage.read_at_once(ref, 0, version.size_bytes)
+    if body is None or isinstance(body, (FileSpan, bytes)):
+        return body
+    return Chunks(OpenBody(body, storage.threads, storage.reads_ahead), iter(()))
+
+
 def chunks(body: Body) -> Chunks:
     """Return an iterator over the chunks of a body.
 

@@ -24,13 +24,14 @@ from bleepstore.domain.principals import Principal
 from bleepstore.s3.batch import definitions
 from bleepstore.s3.batch.operations import Header
 from bleepstore.s3.outcome import Recorder
-from bleepstore.s3.pipeline import Pipeline, Settings
+from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Headers, S3Request, S3Response
 from bleepstore.s3.response import SentBody
 from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.routing.rule import Level, Rule
 from bleepstore.s3.routing.target import parse_target
+from bleepstore.s3.settings import Settings
 
 # Policies that demand Signature Version 4 in a header are satisfied, as they are by AWS's own requests.
 _HEADERS: Final = (("authorization", "AWS4-HMAC-SHA256"), ("user-agent", "bleepstore-batch"))

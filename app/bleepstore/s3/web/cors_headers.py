@@ -17,12 +17,10 @@ from bleepstore.domain.config.cors import DOCUMENT, Rule, find, server_rules
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.domain.types import Bucket
 from bleepstore.s3.request import Headers, S3Response
+from bleepstore.s3.response import VARY
 
 REQUEST_METHOD: Final = "access-control-request-method"
 REQUEST_HEADERS: Final = "access-control-request-headers"
-# Sent with every response from a bucket with CORS rules, even if the request has no Origin. Otherwise an HTTP cache
-# could serve a response without Access-Control headers to a page that needs them.
-VARY: Final = ("Vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
 
 
 class CrossOriginRequest:

@@ -14,9 +14,9 @@ from bleepstore.domain.config.cors import METHODS, find, server_rules
 from bleepstore.domain.errors import AccessForbidden, BadRequest
 from bleepstore.domain.types import Bucket
 from bleepstore.s3.request import Headers, S3Response, Target
+from bleepstore.s3.response import VARY
 from bleepstore.s3.web.cors_headers import (
     REQUEST_METHOD,
-    VARY,
     access_control_headers,
     bucket_or_none,
     requested_headers,

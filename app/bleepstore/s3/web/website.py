@@ -34,13 +34,13 @@ from bleepstore.domain.types import Bucket, FileSpan
 from bleepstore.s3 import access_logs, request_filters
 from bleepstore.s3.access.authorize import authorise
 from bleepstore.s3.outcome import Counts, HandledOutcome, Recorder, RequestTracker
-from bleepstore.s3.pipeline import Settings
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
-from bleepstore.s3.response import SentBody, start_line
+from bleepstore.s3.response import VARY, SentBody, start_line
 from bleepstore.s3.routing.service_paths import LISTENER, WEBSITE
 from bleepstore.s3.routing.target import parse_target
+from bleepstore.s3.settings import Settings
 from bleepstore.s3.views.object import bp as object_blueprint
-from bleepstore.s3.web.cors_headers import VARY, CrossOriginRequest
+from bleepstore.s3.web.cors_headers import CrossOriginRequest
 from bleepstore.s3.web.error_page import error_page
 
 OPERATIONS: Final = {"GET": "GetWebsiteObject", "HEAD": "HeadWebsiteObject"}  # the names in metrics and logs

@@ -18,7 +18,7 @@ from typing import Any
 
 from bleepstore.domain.errors import InternalError, RequestTimeout, S3Error
 from bleepstore.s3.outcome import PLAIN, CachedResponse
-from bleepstore.s3.response import SentBody
+from bleepstore.s3.response import BlobResponse, SentBody
 from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.server.http.body import NO_BODY, BodyReader, NoBody
 from bleepstore.server.http.environ import make_environ
@@ -115,7 +115,7 @@ class Connection:
             self._begin()
 
     def _try_cached_response(self, received: bytes) -> bool:
-        """Try to serve a request from the response cache without using a greenlet. Return whether it was served.
+        """Try to serve a request from the response cache, if possible without a greenlet. Return whether that worked.
 
         This works only if `received` is exactly one GET or HEAD request that `FastPath.repeat` serves. Otherwise
         nothing is sent. If the request head was parsed, the result is kept so that it need not be parsed again.
@@ -133,6 +133,10 @@ class Connection:
             return False
         self.requests_served += 1
         service.requests_served += 1
+        if isinstance(cached, BlobResponse):
+            self.idle_since = None
+            service.greenlets.run(partial(self._serve, partial(self._send_blob, read.head, cached)))
+            return True
         data = render_cached(cached)
         try:
             sent = self._send_at_once(cached, data)
@@ -261,6 +265,8 @@ class Connection:
             routed = self._route(block, head, wire) if read is None else read.routed
             if routed is not None and wire is NO_BODY and not cache_missed:
                 cached = self._cached_response(head, routed)
+                if isinstance(cached, BlobResponse):
+                    return self._send_blob(head, cached)
                 if cached is not None:
                     return self._send_cached(cached)
             body = self._run(head, wire, routed, response)
@@ -309,7 +315,7 @@ class Connection:
         environ["bleepstore.routed"], environ["bleepstore.protocols"] = routed, protocols
         return service.application(environ, response.start_response)
 
-    def _cached_response(self, head: RequestHead, routed: Routed) -> CachedResponse | None:
+    def _cached_response(self, head: RequestHead, routed: Routed) -> CachedResponse | BlobResponse | None:
         """Return the cached response to this request, or None if there is none.
 
         Cached responses are used only on HTTP/1.1 keep-alive connections.
@@ -323,6 +329,18 @@ class Connection:
         """Send a cached response. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""
         data = render_cached(cached)
         return self._send_rest(cached, data, self._send_at_once(cached, data))
+
+    def _send_blob(self, head: RequestHead, blob: BlobResponse) -> bool:
+        """Send cached headers and a blob. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""
+        response = Response(self._transport, head, NO_BODY, self._service.limits)
+        try:
+            return response.send(response.start_prepared(blob), may_keep=True)
+        except (Disconnected, TooSlow):
+            raise
+        except Exception as error:
+            return self._send_failure(error, head, response, is_counted=True)
+        finally:
+            blob.body.close()
 
     def _send_at_once(self, cached: CachedResponse, data: bytes) -> int:
         """Send as much of a cached response as the kernel accepts without waiting. Return the number of bytes sent.

@@ -16,7 +16,7 @@ from typing import Any
 from bleepstore.domain import dates
 from bleepstore.domain.types import FileSpan
 from bleepstore.s3.outcome import CachedResponse
-from bleepstore.s3.response import SentBody
+from bleepstore.s3.response import BlobResponse, SentBody
 from bleepstore.server.http.body import BodyReader, NoBody
 from bleepstore.server.http.error_responses import SERVER_NAME
 from bleepstore.server.http.limits import WireLimits
@@ -53,6 +53,7 @@ class Response:
         "_left",
         "_limits",
         "_pace",
+        "_prepared",
         "_request",
         "_status",
         "_transport",
@@ -69,6 +70,7 @@ class Response:
         self._pace: MinTransferRate | None = None
         self._status = ""
         self._headers: Sequence[tuple[str, str]] = ()
+        self._prepared = b""  # the status line and headers, if they come from the response cache
         self._declared: int | None = None  # the application's Content-Length
         self._is_chunked = False
         self._left: int | None = None  # bytes that the Content-Length still allows
@@ -86,6 +88,14 @@ class Response:
         self._status = status
         self._headers = headers
         return self._write_chunk
+
+    def start_prepared(self, blob: BlobResponse) -> SentBody:
+        """Take the place of `start_response` on an HTTP/1.1 keep-alive connection, and return the body."""
+        (before, after, _, _), request_id, body = blob
+        self._status = "200 OK"
+        self._prepared = b"".join((_opening_bytes(int(time())), before, request_id.encode(), after))
+        self._declared = self._left = body.length
+        return body
 
     def send(self, body: Iterable[bytes], *, may_keep: bool) -> bool:
         """Send the whole response. Return whether the connection can be reused.
@@ -123,7 +133,7 @@ class Response:
             _log.error("response.length_wrong", extra={"declared_bytes": body.length, "sent_bytes": len(whole)})
             self.keeps_alive = False
             whole = whole[: body.length]
-        head = self._make_own_head()
+        head = self._prepared or self._make_own_head()
         body.begin(len(whole))
         if len(whole) <= COPY_MAX_BYTES:
             self._begin(head + whole)
@@ -136,7 +146,7 @@ class Response:
 
         The attribute `body.sent` is kept up to date with the number of body bytes sent so far.
         """
-        head = self._make_head(span.length)
+        head = self._prepared or self._make_head(span.length)
         declared = self._declared
         if isinstance(body, SentBody):
             body.begin(None)
@@ -171,7 +181,7 @@ class Response:
 
         If both are small, they are sent in one system call.
         """
-        head = b"" if self.is_begun else self._make_head(length)
+        head = b"" if self.is_begun else self._prepared or self._make_head(length)
         framed = self._framed(chunk) if chunk else b""
         if len(head) + len(framed) <= JOIN_MAX_BYTES:
             self._begin(head + framed)

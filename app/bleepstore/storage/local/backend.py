@@ -222,7 +222,7 @@ class LocalStorage(ObjectStorage):
     def path(self, ref: BlobRef) -> str:
         if not _REFERENCE.fullmatch(ref):
             raise BlobMissing("not a reference of this backend")
-        return os.path.join(self._location.blobs, ref[0], ref[1], ref)
+        return f"{self._location.blobs}/{ref[0]}/{ref[1]}/{ref}"
 
 
 def new_reference() -> BlobRef:

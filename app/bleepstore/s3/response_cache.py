@@ -1,0 +1,170 @@
+"""Serves plain reads of a whole object or its tags without running their views.
+
+A response's serialised headers are attached to the object's entry in the metadata engine's cache, and are evicted with
+it. Access decisions are never cached.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from bleepstore.auth.authz import resource as access
+from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature
+from bleepstore.core.objects.read import open_at_once
+from bleepstore.core.store import Store
+from bleepstore.domain.config import names as documents
+from bleepstore.domain.errors import S3Error
+from bleepstore.domain.names import new_request_id
+from bleepstore.domain.types import Described, Lookup, Version
+from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
+from bleepstore.s3.outcome import CachedResponse, Counts, HandledOutcome, Outcome, Recorder, RequestTracker
+from bleepstore.s3.plain_reads import is_plain, plain_response
+from bleepstore.s3.request import Headers, S3Request, S3Response, Target
+from bleepstore.s3.response import BlobResponse, SentBody, add_encrypted_at_rest, add_vary, describe
+from bleepstore.s3.routing.routed import TAGS_FORM, Routed
+from bleepstore.s3.routing.rule import Needs, Rule
+from bleepstore.s3.settings import Settings
+
+if TYPE_CHECKING:
+    from bleepstore.s3.access.rate_limits import RequestLimits
+
+Authenticate = Callable[[str, Target, Headers, ParsedSignature | None], Authenticated]
+
+
+class ResponseCache:
+    """A part of the `Pipeline`, which describes the arguments."""
+
+    _values: memoryview[float]  # the metric values; set when the first response is cached
+
+    def __init__(
+        self,
+        authenticate: Authenticate,
+        store: Store,
+        settings: Settings,
+        record: Recorder,
+        counts: Counts | None,
+        limits: RequestLimits | None,
+    ) -> None:
+        self._authenticate = authenticate
+        self._store = store
+        self._settings = settings
+        self._record = record
+        self._counts = counts
+        self._limits = limits
+
+    def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | BlobResponse | None:
+        """Return the response to a plain read, without switching greenlets.
+
+        The headers come from the cache, or from the metadata alone (plain_reads.py). The client is authenticated and
+        authorised as in `Pipeline.handle()`.
+
+        Return None if the request is rejected, if it needs its view, or if it has no cache key (`routed.form`). The
+        server must then call `Pipeline.handle()` to get the response or the error.
+        """
+        target, _, rule, form, parsed_signature, _ = routed
+        if form is None:
+            return None
+        started, settings = time.perf_counter(), self._settings
+        bucket, key, needs_content = target.bucket or "", target.key or "", rule.needs is Needs.CONTENT
+        if self._limits is None:
+            found = self._store.metadata.look_up_at_once(bucket, key, inline=needs_content)
+        else:  # a request above its rate limit must not cost a read of the database
+            found = self._store.metadata.known(bucket, key, inline=needs_content)
+        if found is None or (version := found.version) is None:
+            return None
+        described = None if found.described is None else found.described.get(form)
+        body = version.content.inline if needs_content else (described and described.document) or b""
+        if (
+            (described is None and not is_plain(found.bucket, version, form))
+            # If the blob could not be opened, `handle()` would count the request against its rate limit again.
+            or (body is None and (version.content.blob is None or self._limits is not None))
+            or (headers.get("origin") and (settings.cors_origins or documents.CORS in found.bucket.documents))
+        ):
+            return None
+        try:
+            principal = self._authenticate(rule.method, target, headers, parsed_signature).principal
+        except S3Error:
+            return None
+        if settings.enforces_access and not access.permits(principal, rule.action, found.bucket, version, key):
+            return None
+        described = described or self._describe_plain(found, version, rule, form, body)
+        if settings.proxies is not None:
+            remote_address = settings.proxies.client(headers, remote_address)
+        if described is None or (
+            self._limits is not None and not self._limits.admits(principal, remote_address, started)
+        ):
+            return None
+        facts = new_request_id(), rule.method, rule.operation, bucket, key, principal, remote_address, 200, "", 0, 0
+        if body is None:
+            return self._open_blob(version, described, HandledOutcome(*facts, started, has_bucket=True))
+        seconds = time.perf_counter() - started
+        metric_offset = described.place
+        if metric_offset > 0 and seconds <= QUICK_S:
+            self._values[metric_offset] += 1.0 + seconds * PACKED_PER_S  # inlined: a call would double the cost
+        elif metric_offset and self._counts is not None:
+            self._counts.again(metric_offset, seconds, len(body))
+        return CachedResponse(described, body, Outcome(*facts, started), self._record, seconds)
+
+    def keep(self, request: S3Request, form: str | None, response: S3Response, outcome: HandledOutcome) -> None:
+        """Cache the headers that a view has produced, if the read is plain and the engine has cached the object."""
+        found = request.looked_up
+        if form is None or found is None or (found.described is not None and form in found.described):
+            return
+        if not isinstance(response.body, bytes):
+            return
+        if documents.ACCESS_LOG in found.bucket.documents:  # access logging needs the full pipeline
+            return
+        if outcome.filters is not None and outcome.filters(outcome.key):  # so do the metrics of a filter
+            return
+        known = self._store.metadata.known(found.bucket.name, request.key, inline=request.rule.needs is Needs.CONTENT)
+        version = found.version
+        # Lock headers depend on the caller's permissions, and encrypted bytes must be decrypted for each response.
+        is_uncacheable = version is not None and (version.lock is not None or version.encryption is not None)
+        if known is not found or response.status != 200 or is_uncacheable:
+            return
+        outcome.status = 200
+        body_bytes = 0 if request.method == "HEAD" else response.content_length or 0
+        _describe(found, form, response, self._metric_offset(outcome, body_bytes))
+
+    def _describe_plain(
+        self, found: Lookup, version: Version, rule: Rule, form: str, body: bytes | None
+    ) -> Described | None:
+        """Build and cache the headers that the view would return. `body` is None if the bytes are in a blob."""
+        response = plain_response(found.bucket, version, form)
+        if self._store.encrypted_at_rest:
+            add_encrypted_at_rest(response)
+        add_vary(response, found, self._settings.cors_origins)
+        if body is None:
+            return _describe(found, form, response, 0)
+        if rule.method == "GET" and len(body) != version.size_bytes:
+            return None  # the row is damaged
+        labels = HandledOutcome(
+            "", rule.method, rule.operation, version.bucket, version.key, status=200, has_bucket=True
+        )
+        return _describe(found, form, response, self._metric_offset(labels, len(body)))
+
+    def _open_blob(self, version: Version, described: Described, outcome: HandledOutcome) -> BlobResponse | None:
+        """Sending a blob may wait for the disk, so the request is tracked like one that has run its view."""
+        body = open_at_once(self._store, version)
+        if body is None:
+            return None
+        tracker = RequestTracker(outcome, self._counts, self._record)
+        response = S3Response(200, [], body, version.size_bytes)
+        return BlobResponse(described, outcome.request_id, SentBody(response, tracker, tracker.begin))
+
+    def _metric_offset(self, outcome: HandledOutcome, body_bytes: int) -> int:
+        if self._counts is None:
+            return 0
+        offset = self._counts.cached_offset(outcome, body_bytes)
+        self._values = self._counts.values
+        return offset
+
+
+def _describe(found: Lookup, form: str, response: S3Response, metric_offset: int) -> Described | None:
+    """Serialise a response's headers, and keep them with `found`. Return None if they cannot be cached."""
+    described = describe(response, metric_offset, has_document=form == TAGS_FORM)
+    if described is not None:
+        found.described = {**(found.described or {}), form: described}
+    return described
