@@ -10,7 +10,6 @@ from __future__ import annotations
 import os
 import socket
 import subprocess
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
@@ -22,6 +21,7 @@ from bleepstore.grpc_api.settings import CONTROL_MAX_BYTES, LISTENING, Settings
 from bleepstore.server.child_process import ChildProcess
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.listeners import grpc_bind
+from bleepstore.util.child_python import start_module
 from bleepstore.util.text_files import read_text
 
 if TYPE_CHECKING:
@@ -78,14 +78,13 @@ class GrpcProcess(ChildProcess):
 
     def _spawn(self) -> subprocess.Popen[bytes]:
         environ = _MALLOC | {name: value for name, value in os.environ.items() if name.startswith(_INHERITED)}
-        environ["PYTHONPATH"] = os.pathsep.join(sys.path)  # gunicorn.conf.py extends the path
         self._control, childs_control = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with childs_control:
             self._control.setblocking(False)
             self._control.send(self._settings.encode())
             descriptors = childs_control.fileno(), self._childs_relay.fileno()
-            command = [sys.executable, "-P", "-m", "bleepstore.grpc_api", *map(str, descriptors)]
-            child = subprocess.Popen(command, env=environ, stdin=subprocess.DEVNULL, pass_fds=descriptors)
+            command = "bleepstore.grpc_api", *map(str, descriptors)
+            child = start_module(*command, environ=environ, stdin=subprocess.DEVNULL, pass_fds=descriptors)
         _log.info("grpc.started", extra={"pid": child.pid, "address": self._settings.bind, "tls": self.is_secure})
         return child
 

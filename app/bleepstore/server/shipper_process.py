@@ -10,7 +10,6 @@ import os
 import pickle
 import signal
 import subprocess
-import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
@@ -27,6 +26,7 @@ from bleepstore.server.child_process import ChildProcess
 from bleepstore.server.locks import DataLock
 from bleepstore.tiering import tasks
 from bleepstore.tiering.tier import Tier
+from bleepstore.util.child_python import start_module
 
 NICE: Final = 10
 
@@ -43,9 +43,7 @@ class ShipperProcess(ChildProcess):
         self._lifeline = lifeline
 
     def _spawn(self) -> subprocess.Popen[bytes]:
-        environ = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}  # gunicorn.conf.py extends the path
-        command = [sys.executable, "-P", "-m", __name__]
-        child = subprocess.Popen(command, bufsize=0, env=environ, stdin=subprocess.PIPE, pass_fds=[self._lifeline])
+        child = start_module(__name__, environ=os.environ, bufsize=0, stdin=subprocess.PIPE, pass_fds=[self._lifeline])
         _send(child, self._settings)
         _log.info("shipper.started", extra={"pid": child.pid})
         return child

@@ -1,6 +1,6 @@
 """The conversation between a worker and its query process, over one socket pair.
 
-The worker sends the pickled query, the object's size and the settings. After that, it only responds to READ, so the two
+The worker sends the pickled query, the object's size and the limits. After that, it only responds to READ, so the two
 sides never write at the same time. The query process sends frames, which are never pickled:
 
     kind (1) | length of payload (4) | bytes scanned (8) | bytes processed (8) | payload

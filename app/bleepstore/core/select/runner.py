@@ -6,7 +6,6 @@ import os
 import pickle
 import socket
 import subprocess
-import sys
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager, suppress
 from importlib.util import find_spec
@@ -20,13 +19,14 @@ from bleepstore.core.store import Store
 from bleepstore.domain import errors
 from bleepstore.domain.types import Body
 from bleepstore.storage.base import CHUNK_MAX_BYTES
+from bleepstore.util.child_python import start_module
 
 SLOT_WAIT_MAX_S: Final = 10.0
 STATUS_WAIT_MAX_S: Final = 15.0  # the response begins after the first batch, or after this time
 KEEP_ALIVE_S: Final = 1.0
 CHECK_EVERY_S: Final = 0.1  # for a free slot, a client that has left, and the time limit
 
-_COMMAND: Final = (sys.executable, "-P", "-m", "bleepstore.core.select.engine")
+_ENGINE: Final = "bleepstore.core.select.engine"
 # The rest of the environment may contain credentials.
 _VARIABLES: Final = ("LD_LIBRARY_PATH", "PYTHONHOME", "PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX")
 # Keeps glibc from returning the memory of each batch to the kernel, only to fault it in again.
@@ -62,7 +62,9 @@ def run(
 
         with _process() as connection:
             channel = _Channel(connection, check)
-            channel.send(memoryview(pickle.dumps((query, size_bytes, store.select))))
+            # Plain numbers spare the process the import of `config`, which would be a third of its start.
+            task = query, size_bytes, store.select.memory_bytes, store.select.timeout_s
+            channel.send(memoryview(pickle.dumps(task)))
             yield from _converse(channel, content, store.monotonic)
 
 
@@ -111,13 +113,12 @@ def _slot(store: Store) -> Iterator[None]:
 def _process() -> Iterator[socket.socket]:
     """Run a query process for the duration of the block, and yield the connection to it."""
     environ = _MALLOC | {name: os.environ[name] for name in _VARIABLES if name in os.environ}
-    environ["PYTHONPATH"] = os.pathsep.join(sys.path)
     ours, theirs = socket.socketpair()
     with ours:
         with theirs:
             process = runtime.offload(
-                lambda: subprocess.Popen(
-                    _COMMAND, stdin=theirs.fileno(), stdout=subprocess.DEVNULL, env=environ, process_group=0
+                lambda: start_module(
+                    _ENGINE, environ=environ, stdin=theirs.fileno(), stdout=subprocess.DEVNULL, process_group=0
                 )
             )
         try:

@@ -12,7 +12,6 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 
-from bleepstore.config.select import Select
 from bleepstore.core.select.engine.execution import execute
 from bleepstore.core.select.formats.base import MEMORY_FILES_SHARE, Source
 from bleepstore.core.select.protocol import HEADER, MESSAGE_MAX_CHARS, PAYLOAD_MAX_BYTES, RANGE, Frame
@@ -23,8 +22,8 @@ def main() -> None:
     connection = socket.socket(fileno=0)
     threading.Thread(target=_exit_with_worker, args=(connection,), daemon=True).start()
     incoming = connection.makefile("rb")
-    query, size_bytes, settings = pickle.load(incoming)  # noqa: S301 - written by the worker
-    _limit(settings)
+    query, size_bytes, memory_bytes, timeout_s = pickle.load(incoming)  # noqa: S301 - written by the worker
+    _limit(memory_bytes, timeout_s)
 
     def send(kind: Frame, payload: bytes = b"") -> None:
         connection.sendall(HEADER.pack(kind, len(payload), source.scanned_bytes, source.processed_bytes) + payload)
@@ -35,7 +34,7 @@ def main() -> None:
 
     source = Source(fetch, size_bytes)
     try:
-        for records in execute(query, source, settings.memory_bytes):
+        for records in execute(query, source, memory_bytes):
             for at in range(0, len(records) or 1, PAYLOAD_MAX_BYTES):
                 send(Frame.RECORDS, records[at : at + PAYLOAD_MAX_BYTES])
         send(Frame.END)
@@ -51,14 +50,14 @@ def _exit_with_worker(connection: socket.socket) -> None:
     os._exit(1)
 
 
-def _limit(settings: Select) -> None:
+def _limit(memory_bytes: int, timeout_s: int) -> None:
     # What the libraries have reserved so far does not count, because it may include a stack for every CPU.
     reserved_bytes = int(Path("/proc/self/statm").read_text().split()[5]) * resource.getpagesize()
-    heap_bytes = reserved_bytes + int(settings.memory_bytes * (1 - MEMORY_FILES_SHARE))
+    heap_bytes = reserved_bytes + int(memory_bytes * (1 - MEMORY_FILES_SHARE))
     with suppress(ValueError):  # the server itself has a lower limit
         resource.setrlimit(resource.RLIMIT_DATA, (heap_bytes, heap_bytes))
     # The worker enforces the time limit too, but not while it waits for a slow client.
-    signal.alarm(settings.timeout_s + 1)
+    signal.alarm(timeout_s + 1)
     # A core dump would put plaintext on a disk. The filter also covers dumps to a program, which ignore the limit.
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     with suppress(OSError):

@@ -65,8 +65,7 @@ class _Reader:
         # With a single column, DuckDB would take a blank line for a record.
         width = max(2, self._width, len(next(self._grammar.records(block, offset), ())))
         if self._is_regular(block):
-            session.load(block)
-            relation = _relation(session, self._dialect, width, RECORD_MAX_BYTES)
+            relation = _load(session, block, self._dialect, width, RECORD_MAX_BYTES)
             try:
                 results = list(scan(session, CsvTable(self._names, width), relation))
             except duckdb.InvalidInputException:
@@ -76,8 +75,7 @@ class _Reader:
                 return
         block, widest = self._rewrite(block, offset)
         self._width = width = max(width, widest)
-        session.load(block)
-        relation = _relation(session, Dialect(), width, 3 * RECORD_MAX_BYTES)
+        relation = _load(session, block, Dialect(), width, 3 * RECORD_MAX_BYTES)
         yield from scan(session, CsvTable(self._names, width), relation)
 
     def _is_regular(self, block: bytes) -> bool:
@@ -107,15 +105,19 @@ class _Reader:
         return bytes(rewritten), width
 
 
-def _relation(session: Session, dialect: Dialect, width: int, line_max_bytes: int) -> str:
-    """An unquoted field cannot be a line feed, so with that `nullstr`, only the fields that a record lacks are NULL.
+def _load(session: Session, block: bytes, dialect: Dialect, width: int, line_max_bytes: int) -> str:
+    """Load a block into the session, and return the relation that reads it.
+
+    An unquoted field cannot be a line feed, so with that `nullstr`, only the fields that a record lacks are NULL.
 
     `new_line` is left for DuckDB to detect. If it is set to CRLF, DuckDB 2.0 loses fields without an error.
+    The default `buffer_size` is so large that its memory would be mapped anew for each batch.
     """
+    session.load(block)
     columns = ", ".join(f"c{index}: 'VARCHAR'" for index in range(width))
     return (
         f"read_csv({session.path}, columns = {{{columns}}}, auto_detect = false, header = false, parallel = false, "
         f"delim = {literal(dialect.field)}, quote = {literal(dialect.quote)}, escape = {literal(dialect.escape)}, "
-        f"max_line_size = {line_max_bytes}, "
+        f"max_line_size = {line_max_bytes}, buffer_size = {len(block) + line_max_bytes}, "
         "strict_mode = true, null_padding = true, nullstr = '\n', allow_quoted_nulls = false)"
     )
