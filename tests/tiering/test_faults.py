@@ -9,8 +9,13 @@ import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
 
 import pytest
+from botocore.auth import SigV4Auth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
 from botocore.exceptions import BotoCoreError, ClientError
 
 from bleepstore import runtime
@@ -24,6 +29,7 @@ from tests.reliability import aftermath
 from tests.reliability.storm import Plan, Storm
 from tests.support import fault_proxy, tiers
 from tests.support.fault_proxy import ALWAYS, Fault
+from tests.support.jobs import client
 from tests.support.process_tree import tree
 from tests.support.waiting import PATIENCE_S, wait_until
 from tests.tiering.conftest import BUCKET
@@ -119,6 +125,11 @@ def test_with_ack_cold_a_write_that_is_not_shipped_is_not_acknowledged(site):
     with pytest.raises(ClientError, match="ServiceUnavailable.*has not confirmed"):
         site.put("key", b"data")
     assert site.get("key") == b"data"
+    request = AWSRequest("GET", f"{site.server.endpoint}/?Action=CreateUser&UserName=ann&Version=2010-05-08")
+    SigV4Auth(Credentials(site.server.access_key, site.server.secret_key), "iam", "us-east-1").add_auth(request)
+    with pytest.raises(HTTPError, match="503"):
+        urlopen(Request(request.url, headers=dict(request.headers)))
+    assert [user["UserName"] for user in client(site.server, "iam").list_users()["Users"]] == ["ann"]
 
 
 def test_a_stop_that_leaves_writes_unshipped_says_so(site):

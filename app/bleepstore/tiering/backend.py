@@ -11,7 +11,6 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final, Self
 
 from bleepstore import registry, runtime
-from bleepstore.config.kinds import chosen
 from bleepstore.config.locations import describe_locations
 from bleepstore.core.backup.blob_copy import Damaged
 from bleepstore.core.objects.verifying_reader import verifying
@@ -19,7 +18,7 @@ from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, Servic
 from bleepstore.domain.types import BlobRef, Body, Checksum
 from bleepstore.storage.base import BlobInfo, BlobWriter
 from bleepstore.storage.local import files
-from bleepstore.storage.local.backend import GARBAGE_GRACE_S, LocalStorage, new_reference
+from bleepstore.storage.local.backend import LocalStorage, new_reference, options_of
 from bleepstore.storage.remote.backend import RemoteStorage
 from bleepstore.storage.remote.retry import Watch
 from bleepstore.tiering.acknowledgement import await_cold
@@ -48,12 +47,7 @@ class TieredStorage(LocalStorage):
 
     def __init__(self, config: Config, cold: RemoteStorage) -> None:
         storage = config.storage
-        super().__init__(
-            storage.local.root_dir,
-            reserve_bytes=chosen(storage.reserve_bytes, None),
-            garbage_grace_s=chosen(storage.garbage_grace_s, GARBAGE_GRACE_S),
-            writes_directly=storage.local.direct_writes,
-        )
+        super().__init__(storage.local.root_dir, **options_of(config))
         self.settings = storage.tiered
         self.hot = HotTier(storage.local.root_dir, config.data_dir or ".", storage.tiered.hot.max_bytes)
         self.cold = ColdTier(cold, describe_locations(config)["cold_tier"])

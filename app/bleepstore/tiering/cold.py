@@ -109,7 +109,8 @@ def rereading(download: Callable[[], T]) -> T:
 
 def reason_of(error: Exception) -> str:
     """Describe an error for the operator, with the service's own code, which clients never see."""
-    return " ".join([str(error) or type(error).__name__, *(f"({note})" for note in getattr(error, "__notes__", ()))])
+    reason = getattr(error, "advice", "") or str(error) or type(error).__name__
+    return " ".join([reason, *(f"({note})" for note in getattr(error, "__notes__", ()))])
 
 
 def write_all(writer: BlobWriter, contents: Iterable[bytes]) -> None:

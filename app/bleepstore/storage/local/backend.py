@@ -20,7 +20,7 @@ import re
 import secrets
 import time
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, Any, Self
 
 from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
@@ -80,13 +80,7 @@ class LocalStorage(ObjectStorage):
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
-        storage = config.storage
-        return cls(
-            storage.local.root_dir,
-            reserve_bytes=chosen(storage.reserve_bytes, None),
-            garbage_grace_s=chosen(storage.garbage_grace_s, GARBAGE_GRACE_S),
-            writes_directly=storage.local.direct_writes,
-        )
+        return cls(config.storage.local.root_dir, **options_of(config))
 
     def open(self) -> None:
         """Open the storage directory, creating it if necessary.
@@ -223,6 +217,15 @@ class LocalStorage(ObjectStorage):
         if not _REFERENCE.fullmatch(ref):
             raise BlobMissing("not a reference of this backend")
         return f"{self._location.blobs}/{ref[0]}/{ref[1]}/{ref}"
+
+
+def options_of(config: Config) -> dict[str, Any]:
+    """Return the keyword arguments of `LocalStorage`."""
+    return {
+        "reserve_bytes": chosen(config.storage.reserve_bytes, None),
+        "garbage_grace_s": chosen(config.storage.garbage_grace_s, GARBAGE_GRACE_S),
+        "writes_directly": config.storage.local.direct_writes,
+    }
 
 
 def new_reference() -> BlobRef:
