@@ -11,6 +11,8 @@ import os
 from itertools import islice
 from statistics import fmean
 
+from botocore.exceptions import ClientError
+
 from bucket import Bucket
 from loader import Loader
 
@@ -28,7 +30,11 @@ def main() -> None:
     rank, world_size = int(os.environ.get("RANK", "0")), int(os.environ.get("WORLD_SIZE", "1"))
 
     bucket = Bucket(options.bucket)
-    loader = Loader(bucket.read_batch, bucket.keys("samples/"), options.batch_size, rank=rank, world_size=world_size)
+    try:
+        keys = bucket.keys("samples/")
+    except ClientError as error:
+        raise SystemExit(f"{error}\nRun prepare.py first, with the same server and keys.") from None
+    loader = Loader(bucket.read_batch, keys, options.batch_size, rank=rank, world_size=world_size)
     model = (0.0, 0.0)
     checkpoint_key = f"checkpoints/{options.run}/rank-{rank}.json"
     if saved := bucket.load(checkpoint_key):
