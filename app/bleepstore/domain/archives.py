@@ -57,6 +57,7 @@ def member_name(key: str, size_bytes: int) -> str:
     A leading slash and any ".." component are percent-encoded, so that no file is extracted outside the target
     directory. A trailing slash is encoded too, unless the object is empty, in which case it becomes a directory.
     """
+    key = key.replace("\0", "%00")  # extractors would end the name there
     if key[0] in "/\\":
         key = f"%{ord(key[0]):02X}{key[1:]}"
     if ".." in key:
@@ -66,7 +67,7 @@ def member_name(key: str, size_bytes: int) -> str:
 
 def tar_header(member: ArchiveMember) -> bytes:
     name, size_bytes, modified_s = member
-    if len(name) <= _USTAR_NAME_MAX and name.isascii() and size_bytes <= _USTAR_SIZE_MAX and "\0" not in name:
+    if len(name) <= _USTAR_NAME_MAX and name.isascii() and size_bytes <= _USTAR_SIZE_MAX:
         # Build the header by hand: `tarfile` takes ten times as long, which matters for small files.
         start = name.encode().ljust(_USTAR_NAME_MAX, b"\0") + _USTAR % (size_bytes, modified_s)
         kind = b"5" if member.is_directory else b"0"

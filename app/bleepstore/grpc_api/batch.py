@@ -52,7 +52,7 @@ def _unambiguous_runs(keys: Sequence[str]) -> list[list[str]]:
     owners: dict[str, str] = {}
     for key in keys:
         check_key(key)
-        name = member_name(key, size_bytes=1).rstrip("\0")
+        name = member_name(key, size_bytes=1)
         if owners.setdefault(name, key) != key:
             runs.append([])
             owners = {name: key}
@@ -99,7 +99,7 @@ class Repacker:
     def _key_of(self, name: str, size_bytes: int) -> str:
         """Return the key of the next file, passing over the keys that the worker has skipped."""
         for key in self._keys:
-            if key == name or member_name(key, size_bytes).rstrip("\0") == name:  # tar pads names with NUL
+            if key == name or member_name(key, size_bytes) == name:
                 return key
         raise AssertionError("the archive has a file that was not requested")
 
@@ -123,4 +123,4 @@ def _member_at(data: bytes, at: int) -> tuple[str, int, int] | None:
         digits = records.partition(b" ")[0]
         field, _, value = records[len(digits) + 1 : int(digits) - 1].decode().partition("=")
         fields[field], records = value, records[int(digits) :]
-    return fields.get("path", member[0]).rstrip("\0"), int(fields.get("size", member[1])), member[2]
+    return fields.get("path", member[0]), int(fields.get("size", member[1])), member[2]

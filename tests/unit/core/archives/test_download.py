@@ -75,3 +75,8 @@ def test_tar_headers_preserve_long_names_and_large_sizes(name: str, size_bytes: 
         found = archive.next()
     assert found is not None
     assert (found.name, found.size, found.mtime, found.isreg()) == (name, size_bytes, AT_S, True)
+
+
+def test_a_nul_in_a_key_does_not_end_the_files_name():
+    header = archives.tar_header(ArchiveMember(archives.member_name("..\0x", 0), 0, 0))
+    assert tarfile.TarInfo.frombuf(header, "utf-8", "strict").name == "..%00x"
