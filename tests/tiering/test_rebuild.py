@@ -152,6 +152,24 @@ def test_a_detach_needs_every_blob_even_if_it_was_taken_for_lost(site):
 
 
 @pytest.mark.full
+def test_a_detach_replaces_a_damaged_hot_copy_but_only_with_a_good_one(site):
+    site.start()
+    fill(site)
+    site.settle()
+    site.server.kill9()
+    (path,), damaged = site.hot_files(), OBJECTS["blob"].upper()
+    path.write_bytes(damaged)
+    put_back = site.take_from_cold("/blobs/")
+    assert "still tiered" in site.run("tier", "detach", code=1)
+    assert path.read_bytes() == damaged
+    put_back()
+    site.run("tier", "detach")
+    assert path.read_bytes() == OBJECTS["blob"]
+    copy = tiers.rebuilt(site.server, site.folder / "rebuilt")
+    assert "start the server once" in tiers.command(copy, "tier", "detach", code=1)
+
+
+@pytest.mark.full
 def test_a_restore_refuses_the_cold_tier_of_another_store(site, server):
     site.start()
     site.settle()

@@ -16,6 +16,7 @@ from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.store import opened
 from bleepstore.cli.tables import size
 from bleepstore.config.kinds import ConfigError
+from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import InternalError, S3Error, ServiceUnavailable
 from bleepstore.metadata.sqlite import commit_log
 from bleepstore.metadata.sqlite.migrate import migrate
@@ -156,15 +157,17 @@ def _detach(invocation: Invocation) -> int:
 
 
 def _fetch_all(tier: Tier) -> int:
-    """Copy every blob to the hot tier, and return the number of those that the cold tier cannot supply."""
-    backend = tier.store.tiered
+    """Give the hot tier a verified copy of every blob, and return the number of those that neither tier can supply."""
+    backend, monitor = tier.store.tiered, tier.store.delete_gate
     assert isinstance(backend, TieredStorage)
+    assert isinstance(monitor, OwnershipMonitor)
+    monitor.recognise(MAIN)
     if not (health := tier.store.storage.members()[MAIN].check()).ok:
         raise ServiceUnavailable(health.detail)
 
     def is_missing(blob: Blob) -> bool:
         try:
-            backend.fetch(blob)
+            backend.fetch(blob, repairs=True)
         except InternalError:
             return True
         return False

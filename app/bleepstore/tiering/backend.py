@@ -6,13 +6,14 @@ import os
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from itertools import islice
 from typing import TYPE_CHECKING, Final, Self
 
 from bleepstore import registry, runtime
 from bleepstore.config.locations import describe_locations
-from bleepstore.core.backup.blob_copy import Damaged
+from bleepstore.core.backup.blob_copy import Damaged, readable, verified
+from bleepstore.core.objects.read import chunks
 from bleepstore.core.objects.verifying_reader import verifying
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, Checksum
@@ -143,14 +144,20 @@ class TieredStorage(LocalStorage):
             dropped = {blob.ref for blob in known if blob.is_dropped}
             yield from (each for each in page if each.ref not in dropped)
 
-    def fetch(self, blob: Blob) -> None:
-        """Copy a blob to the hot tier, unless it is there. Raises: S3Error."""
-        if not self.hot.has(blob.ref):
+    def fetch(self, blob: Blob, *, repairs: bool = False) -> None:
+        """Copy a blob to the hot tier, unless it is there. `repairs` also replaces a damaged copy. Raises: S3Error."""
+        if not self.hot.has(blob.ref) or (repairs and not self._is_intact(blob)):
             cold, create = self.cold, super().restore
             try:
                 rereading(lambda: write_all(create(blob.ref, blob.size_bytes), cold.read_blob(blob)))
             except Damaged as error:
                 raise InternalError(f"The blob {blob.ref} is damaged in the cold tier: {error}.") from error
+
+    def _is_intact(self, blob: Blob) -> bool:
+        with suppress(Damaged), closing(chunks(super().read(blob.ref))) as body:
+            sum(map(len, verified(readable(body), blob.size_bytes, blob.digest)))
+            return True
+        return False
 
     def _read_cold(self, blob: Blob, start: int, length: int | None) -> Body:
         hot = self.hot

@@ -33,6 +33,7 @@ from bleepstore.core.gc.pins import GcPin
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import STORE_NOTE, CopiedBlob, MetadataCopy
+from bleepstore.storage.base import PlaceUnavailable
 
 FIRST_PIN_MAX_S: Final = 600.0
 ROUNDS_MAX: Final = 10
@@ -159,6 +160,8 @@ class Backup:
             return blob_copy.save(self._store.storage, required_blob(blob), self._repository)
         except Damaged as problem:
             return problem
+        except PlaceUnavailable as error:
+            return Damaged(f"its storage is unavailable: {error.advice}")
         except S3Error as error:
             return Damaged(f"its bytes cannot be read: {error.message}")
 
