@@ -15,7 +15,7 @@ import pytest
 
 from bleepstore.core.archives import download as archives
 from bleepstore.core.archives.download import Tar, Zip
-from bleepstore.domain.archives import ArchiveMember
+from bleepstore.domain.archives import ArchiveMember, member_name, tar_header
 
 GIB = 1 << 30
 AT_S = 1_700_000_000
@@ -78,5 +78,5 @@ def test_tar_headers_preserve_long_names_and_large_sizes(name: str, size_bytes: 
 
 
 def test_a_nul_in_a_key_does_not_end_the_files_name():
-    header = archives.tar_header(ArchiveMember(archives.member_name("..\0x", 0), 0, 0))
+    header = tar_header(ArchiveMember(member_name("..\0x", 0), 0, 0))
     assert tarfile.TarInfo.frombuf(header, "utf-8", "strict").name == "..%00x"
