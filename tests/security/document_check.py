@@ -69,7 +69,9 @@ def check_hostile_documents(scene: Scene, bait: Bait, operation: str) -> None:
         answer = send_document(scene, operation, attack(ROOTS[operation], bait.file, bait.url))
         assert not bait.visitors, f"{name}: somebody opened {set(bait.visitors)}"
         assert answer.status == 400, f"{name}: {answer.status} {answer.code}"
-        assert answer.code in CODES, f"{name}: {answer.code}"
+        # That document is well-formed, and S3 Select has its own code for one without a query.
+        lacks_query = (operation, name) == ("SelectObjectContent", "a long text")
+        assert answer.code in ({"MissingRequiredParameter"} if lacks_query else CODES), f"{name}: {answer.code}"
 
 
 def send_document(scene: Scene, operation: str, document: bytes) -> Answer:

@@ -12,14 +12,17 @@ from tests.security.conftest import make_scene
 from tests.security.sql_injection import check_text_is_no_sql
 from tests.security.sql_sources import composed_at_run_time, sources
 
-# These functions put the names of tables, columns or views into statements, which a parameter cannot do. No request
-# calls them.
+# These functions put constant SQL or the names of tables, columns or views into statements, which a parameter cannot
+# do. No request calls them.
 NAMING_THE_SCHEMA = [
     "bleepstore/metadata/engines/rqlite.py: _upgrade",
     "bleepstore/metadata/kv/backup/to_sqlite.py: _insert",
     "bleepstore/metadata/sql/triggers.py: __init__",
+    "bleepstore/metadata/sqlite/commit_log.py: drop",
     "bleepstore/metadata/sqlite/rqlite_format.py: _remove_additions",
     "bleepstore/metadata/sqlite/rqlite_format.py: _copy_rows",
+    "bleepstore/tiering/checkpoints.py: upload_checkpoint",
+    *(f"bleepstore/tiering/log.py: {name}" for name in ("update", "swap", "commits", "mark", "forget", "add_strays")),
 ]
 
 

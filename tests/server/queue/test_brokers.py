@@ -144,7 +144,8 @@ def test_the_queue_waits_when_there_is_no_room_for_dead_letters(start_node: Star
     for number in range(DEAD_LETTERS_MAX):
         node.s3.put_object(Bucket="photos", Key=str(number))
     wait_until(lambda: "no room" in (node.queue()["error"] or ""), "the dead letters to fill up", 240)
-    assert (node.feed()["dead_letters"], node.queue()["backlog"]) == (DEAD_LETTERS_MAX, 1)
+    assert node.feed()["dead_letters"] == DEAD_LETTERS_MAX
+    assert node.queue()["backlog"] > 0  # it counts positions, which have gaps
     assert len(json.loads(node.run("dead-letters", "list", "--json").stdout)) == DEAD_LETTERS_MAX
     bind(channel, "#")
     channel.wait_for(str(DEAD_LETTERS_MAX - 1))
