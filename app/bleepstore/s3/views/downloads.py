@@ -43,6 +43,9 @@ KEPT_MAX_BYTES: Final = 4 << 20  # they end with the object that reaches this to
 _PAGE: Final = 1_000  # keys per listing page, and between checks that the client is still connected
 # One punctuation character of a JSON array, with the whitespace around it.
 _PUNCTUATION: Final = re.compile(r"[ \t\n\r]*+(.?)[ \t\n\r]*+", re.DOTALL)
+# A short array of strings without escapes is safe for `json.loads`, which is several times faster than `_strings_in`.
+_SIMPLE_LIST: Final = re.compile(r'\[(?:"[^"\\]*+",? ?)*+\]')
+_SIMPLE_MAX_CHARS: Final = 1 << 16
 
 _UNREADABLE: Final = "unreadable"
 _TYPES: Final = {"tar": "application/x-tar", "zip": "application/zip"}
@@ -161,7 +164,8 @@ def _keys_in(document: bytes) -> list[str]:
     """Parse the request body as a JSON array of keys. Raises: InvalidRequest, and the errors of `check_key`."""
     try:
         text = document.decode(json.detect_encoding(document), "surrogatepass")
-        keys = list(islice(paced(_strings_in(text)), KEYS_MAX + 1))
+        is_simple = len(text) <= _SIMPLE_MAX_CHARS and _SIMPLE_LIST.fullmatch(text)
+        keys: list[str] = json.loads(text) if is_simple else list(islice(paced(_strings_in(text)), KEYS_MAX + 1))
     except ValueError:
         keys = []
     if not 1 <= len(keys) <= KEYS_MAX:
