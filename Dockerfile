@@ -1,6 +1,6 @@
 # BleepStore with all its storage backends. Build it with `docker build -t bleepstore .`
 #
-#   docker run -p 9000:9000 -v bleepstore:/data -e BLEEPSTORE_AUTH_ACCESS_KEY=admin -e BLEEPSTORE_AUTH_SECRET_KEY=… bleepstore
+#   docker run -p 9000:9000 -p 9001:9001 -v bleepstore:/data -e BLEEPSTORE_AUTH_ACCESS_KEY=admin -e BLEEPSTORE_AUTH_SECRET_KEY=… bleepstore
 #
 # The target `cluster` adds rqlited, which a cluster's node and a store on several disks need:
 #
@@ -57,7 +57,8 @@ RUN mkdir -m 0777 /data && ln -s /opt/bleepstore/container/minio /usr/bin/minio 
 RUN mkdir -m 0700 /opt/bleepstore/root-only && install -o 10001 -m 4555 /usr/bin/setpriv /opt/bleepstore/root-only/
 ENV PATH=/opt/bleepstore/bin:$PATH:/opt/bleepstore/container \
     PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 \
-    BLEEPSTORE_SERVER_HOST=0.0.0.0 BLEEPSTORE_SERVER_ADMIN_BIND=auto BLEEPSTORE_DATA_DIR=/data
+    BLEEPSTORE_SERVER_HOST=0.0.0.0 BLEEPSTORE_SERVER_ADMIN_BIND=auto BLEEPSTORE_SERVER_CONSOLE_BIND=auto \
+    BLEEPSTORE_DATA_DIR=/data
 # There is no USER instruction. Every command starts as root, prepares the volume if root owns it, and then switches to
 # this user (cli/privileges.py).
 ENV BLEEPSTORE_RUN_AS=10001:0

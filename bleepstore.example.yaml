@@ -23,7 +23,9 @@ server:
   shutdown_timeout_s: 30
   max_object_size_bytes: 53687091200000
   default_buckets: []      # created at startup if missing: [photos, "logs:versioned", "site:download"]
-  console_bind: ""         # separate listener for the API reference and health checks, such as ":9001"
+  console_bind: ""         # the web console, such as ":9001"; auto: the S3 port + 1, if it is free
+  console_url: ""          # URL at which browsers reach the console through a proxy; it may have a path
+  public_url: ""           # URL at which clients reach S3, for the links that the console shows
   admin_bind: ""           # listener for the administration API, which `bleepstore admin` uses, such as
                            # "127.0.0.1:9002"; auto: 127.0.0.1 on port + 2, if that port is free
   website_domain: ""       # with web.example.com, BUCKET.web.example.com serves the bucket's website on the S3 port
@@ -57,6 +59,9 @@ auth:
   openid_config_url: ""    # an identity provider's OpenID configuration, such as
                            # https://sso.example.com/realms/main/.well-known/openid-configuration
   openid_client_id: ""     # audience that OpenID tokens must have
+  openid_client_secret: "" # the console's secret at the OpenID provider; empty: a public client
+  openid_client_secret_file: ""
+  openid_scopes: openid,profile,email # scopes that the console asks for
   openid_claim_name: policy # OpenID token claim that lists the user's policies
   openid_keys_url: ""      # URL of the OpenID provider's public keys; empty: the jwks_uri in its configuration
   openid_ca_file: ""       # PEM file of CA certificates for verifying the OpenID provider; empty: the system's CAs

@@ -27,17 +27,17 @@ services:
   node-1:
     <<: *node
     hostname: node-1
-    ports: ["9000:9000"]
+    ports: ["9000:9000", "9001:9001"] # S3 and the console
     volumes: ["node-1:/data"]
   node-2:
     <<: *node
     hostname: node-2
-    ports: ["9010:9000"]
+    ports: ["9010:9000", "9011:9001"]
     volumes: ["node-2:/data"]
   node-3:
     <<: *node
     hostname: node-3
-    ports: ["9020:9000"]
+    ports: ["9020:9000", "9021:9001"]
     volumes: ["node-3:/data"]
 
 volumes:

@@ -5,7 +5,7 @@ services:
   s3:
     image: ${BLEEPSTORE_IMAGE:-bleepstore:latest}
     build: {context: ., target: server}
-    ports: ["9000:9000"]
+    ports: ["9000:9000", "9001:9001"] # S3 and the console
     environment:
       BLEEPSTORE_AUTH_ACCESS_KEY: ${BLEEPSTORE_ACCESS_KEY:-bleepstore}
       BLEEPSTORE_AUTH_SECRET_KEY: ${BLEEPSTORE_SECRET_KEY:?set BLEEPSTORE_SECRET_KEY to a text that nobody guesses}

@@ -86,6 +86,26 @@ paths:
         '404': {$ref: '#/components/responses/Error'}
         default: {$ref: '#/components/responses/Error'}
 
+  /admin/audit:
+    get:
+      operationId: ListAuditEntries
+      tags: [Server]
+      summary: ListAuditEntries
+      description: Returns entries of this node's current audit file, newest first. One call reads up to 4 MiB of it.
+      x-iam-action: [admin:ReadAuditLog]
+      parameters:
+        - {$ref: '#/components/parameters/After'}
+        - {$ref: '#/components/parameters/Limit'}
+        - {name: text, in: query, description: Return only entries that contain this text., schema: {type: string}}
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/AuditEntries'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
   /admin/storage/status:
     get:
       operationId: GetStorageStatus
@@ -952,6 +972,30 @@ paths:
         '404': {$ref: '#/components/responses/Error'}
         default: {$ref: '#/components/responses/Error'}
 
+  /admin/users/{name}/access:
+    parameters:
+      - {$ref: '#/components/parameters/name'}
+    get:
+      operationId: CheckUserAccess
+      tags: [Users]
+      summary: CheckUserAccess
+      description: >-
+        Returns whether a user may read, write, delete or list a key, and why. Conditions are evaluated as if the user
+        called from the caller's address, with an access key that has no policy of its own.
+      x-iam-action: [admin:GetUser]
+      parameters:
+        - {name: bucket, in: query, required: true, schema: {type: string}}
+        - {name: key, in: query, description: "The object's key, or the prefix of a listing.", schema: {type: string}}
+        - {name: action, in: query, schema: {enum: ['s3:GetObject', 's3:PutObject', 's3:DeleteObject', 's3:ListBucket'], default: 's3:GetObject'}}
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/AccessDecision'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
   /admin/users/{name}/quota:
     parameters:
       - {$ref: '#/components/parameters/name'}
@@ -1178,6 +1222,34 @@ components:
       properties:
         parts: {type: object, additionalProperties: {$ref: '#/components/schemas/StoredPart'}}
         metadata_files: {type: object, description: Sizes of the metadata engine's files., additionalProperties: {type: integer}}
+        pool: {$ref: '#/components/schemas/Pool', description: Only with the erasure backend.}
+
+    AuditEntries:
+      type: object
+      additionalProperties: false
+      required: [entries, next]
+      properties:
+        entries: {type: array, items: {type: object}}
+        next: {type: [string, 'null'], description: Send this as `after` to get older entries.}
+
+    AccessDecision:
+      type: object
+      additionalProperties: false
+      required: [allowed, reason, statements]
+      properties:
+        allowed: {type: boolean}
+        reason: {type: string}
+        statements:
+          type: array
+          description: The policy statements that apply to the request.
+          items:
+            type: object
+            additionalProperties: false
+            required: [source, denies, statement]
+            properties:
+              source: {type: string, examples: [the policy readonly of the group staff]}
+              denies: {type: boolean}
+              statement: {type: [object, 'null'], description: Null if the caller may not read that policy.}
 
     StoredPart:
       type: object

@@ -62,7 +62,7 @@ def in_cluster(condition: str) -> Group:
     return Group("s3", f"{USUAL} and not needs_sqlite", {on_cluster.VARIABLE: condition}, is_serial=True)
 
 
-QUICK = "admin conformance contract iam released s3 security server tiering unit"
+QUICK = "admin conformance console contract iam released s3 security server tiering unit"
 SMOKE = "clients/test_boto3.py"
 CI_MARKS = f"ci and not full and {USUAL}"
 QUICK_MARKS = f"not full and not ci and {USUAL}"
@@ -95,6 +95,7 @@ FULL = {
     "clients": Group("clients"),
     "helm": Group("helm"),
     "prometheus": Group("prometheus"),
+    "console": Group("console"),
     "pages": Group("pages"),
     "long-way": Group("s3", environ={"BLEEPSTORE_SERVER_SHORT_WAY": "false"}),
     **ON_BACKENDS,

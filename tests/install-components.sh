@@ -7,12 +7,13 @@ cd "$(dirname "$0")/.."
 umask 022
 
 ALL="strace openssl curl postgres rqlite redis aws mc minio rclone helm opentofu vault node azurite fake-gcs-server
-     chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl"
+     chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl axe"
 
 install() {
   case $1 in
     chromium | curl | docker-compose | iptables | openssl | restic | s3cmd | s3fs | strace | wrk) debian "$1" "$1" ;;
     aws) aws_cli ;;
+    axe) npm_packages tests/console .tools/axe ;;
     azurite) npm_packages tests/azurite .tools/azurite ;;
     fake-gcs-server) go_program fake-gcs-server install github.com/fsouza/fake-gcs-server@v1.55.1 ;;
     grpcurl) conda grpcurl grpcurl=1.9.3 ;;

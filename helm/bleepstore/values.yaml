@@ -129,7 +129,7 @@ tls:
   certKey: tls.crt
   keyKey: tls.key
 
-# A port for browsers, with the API description and the health status. There is no web console yet.
+# The web console. Its port also serves the API description and the health status.
 console:
   enabled: false
   port: 9001

@@ -101,6 +101,7 @@ def test_users_and_buckets_are_created_from_the_values(start_pod: Any) -> None:
         root.put_object(Bucket=bucket, Key="a", Body=b"1")
         assert get(f"{pod.endpoint}/{bucket}/a")[0] == status, bucket
     assert get(f"http://{pod.host}:{pod.console_port}/docs")[0] == 200
+    assert get(f"http://{pod.host}:{pod.console_port}/login")[0] == 200
     assert get(f"http://{pod.host}:{pod.console_port}/logs/a")[0] == 404, "the console's port answers S3"
     root.put_bucket_website(Bucket="logs", WebsiteConfiguration={"IndexDocument": {"Suffix": "a"}})
     assert get(f"http://{pod.host}:{pod.website_port}/", host="logs.web.example.com")[0] == 200

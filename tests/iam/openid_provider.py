@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 import json
+import secrets
 import ssl
 import threading
 import time
@@ -10,13 +13,14 @@ from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
+from urllib.parse import parse_qsl, urlencode
 
 from joserfc import jws, jwt
 from joserfc.jwk import ECKey, OKPKey, RSAKey
 
 from tests.support.ports import free_port
 
-CLIENT = "bleepstore"
+CLIENT, CLIENT_SECRET = "bleepstore", "secret-of-the-client"
 CONFIGURATION = "/.well-known/openid-configuration"
 
 
@@ -51,6 +55,15 @@ class OpenIdProvider:
                 status, body = provider.answers.get(self.path, (404, b"{}"))
                 if provider.bearer and self.headers["Authorization"] != f"Bearer {provider.bearer}":
                     status, body = 401, b"{}"
+                if self.path.startswith("/authorize?"):
+                    status, body = provider._authorize(dict(parse_qsl(self.path.partition("?")[2])))
+                self.respond(status, body)
+
+            def do_POST(self) -> None:
+                form = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
+                self.respond(*provider._redeem(form, self.headers["Authorization"]))
+
+            def respond(self, status: int, body: bytes) -> None:
                 self.send_response(status)
                 if status == 302:
                     self.send_header("Location", body.decode())
@@ -71,7 +84,10 @@ class OpenIdProvider:
         self.url = f"{'http' if certificate is None else 'https'}://{self.host}"
         self.keys: dict[str, Any] = {}
         self.answers: dict[str, tuple[int, bytes]] = {}
-        self.say(CONFIGURATION, {"issuer": self.url, "jwks_uri": f"{self.url}/keys"})
+        self.claims: dict[str, Any] = {}  # of the user who logs in through a browser
+        self._codes: dict[str, dict[str, str]] = {}
+        endpoints = {"authorization_endpoint": f"{self.url}/authorize", "token_endpoint": f"{self.url}/token"}
+        self.say(CONFIGURATION, {"issuer": self.url, "jwks_uri": f"{self.url}/keys", **endpoints})
         self.add_key("rsa", RSAKey.generate_key(2048, {"kid": "rsa"}))
         self.add_key("ec", ECKey.generate_key("P-256", {"kid": "ec"}))
         self.add_key("ed", OKPKey.generate_key("Ed25519", {"kid": "ed"}))
@@ -104,3 +120,17 @@ class OpenIdProvider:
             self.keys[key],
             registry=registry,
         )
+
+    def _authorize(self, query: dict[str, str]) -> tuple[int, bytes]:
+        code = secrets.token_hex()
+        self._codes[code] = query
+        return 302, f"{query['redirect_uri']}?{urlencode({'code': code, 'state': query['state']})}".encode()
+
+    def _redeem(self, form: dict[str, str], authorization: str | None) -> tuple[int, bytes]:
+        if authorization != "Basic " + base64.b64encode(f"{CLIENT}:{CLIENT_SECRET}".encode()).decode():
+            return 401, b'{"error": "invalid_client"}'
+        asked = self._codes.pop(form["code"], {})
+        challenge = base64.urlsafe_b64encode(hashlib.sha256(form["code_verifier"].encode()).digest()).decode()
+        if (asked.get("code_challenge"), asked.get("redirect_uri")) != (challenge.rstrip("="), form["redirect_uri"]):
+            return 400, b'{"error": "invalid_grant"}'
+        return 200, json.dumps({"id_token": self.token(**{"nonce": asked["nonce"], **self.claims})}).encode()

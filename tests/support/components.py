@@ -66,6 +66,11 @@ def require_azurite() -> str:
     return require("azurite-blob", "azurite/node_modules/.bin", "make test-deps")
 
 
+def require_axe() -> Path:
+    script = TOOLS / "axe/node_modules/axe-core/axe.min.js"
+    return script if script.exists() else _missing("axe-core", "make test-deps")
+
+
 def require_fake_gcs() -> str:
     """Return the path of fake-gcs-server, the Google Cloud Storage emulator."""
     return require("fake-gcs-server", how=WITH_GO)

@@ -56,10 +56,10 @@ def rows(bucket: str, keys: Iterable[str]) -> bytes:
 class Jobs:
     """The root user's clients, a role that may do everything in S3, and a bucket for manifests and reports."""
 
-    def __init__(self, server: RunningServer) -> None:
+    def __init__(self, server: RunningServer, bucket: str = "") -> None:
         self.server = server
         self.s3, self.iam, self.control = server.client(), client(server, "iam"), client(server, "s3control")
-        self.bucket = f"jobs-{secrets.token_hex(6)}"
+        self.bucket = bucket or f"jobs-{secrets.token_hex(6)}"
         self.s3.create_bucket(Bucket=self.bucket)
         self.role_arn = self.role(allow("s3:*"))
 

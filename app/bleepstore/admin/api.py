@@ -16,7 +16,20 @@ from urllib.parse import unquote
 
 import flask
 
-from bleepstore.admin import buckets, cluster, credentials, events, groups, policies, replication, reports, state, users
+from bleepstore.admin import (
+    access,
+    audit,
+    buckets,
+    cluster,
+    credentials,
+    events,
+    groups,
+    policies,
+    replication,
+    reports,
+    state,
+    users,
+)
 from bleepstore.admin.call import Call, call
 from bleepstore.admin.callers import AdminAuthenticator
 from bleepstore.admin.errors import NotFound
@@ -30,6 +43,7 @@ from bleepstore.s3.routing.service_paths import ADMIN_METHODS, path_of
 
 BLUEPRINTS: Final = (
     state.bp, cluster.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp, replication.bp, events.bp, reports.bp,
+    access.bp, audit.bp,
 )  # fmt: skip
 _FALLBACK: Final = "nothing_here"
 

@@ -78,7 +78,9 @@ def get_storage_status() -> dict[str, Any]:
     for name, part in parts.items():
         disk = disks.get(name)
         part["disk"] = None if disk is None else {"size_bytes": disk.size_bytes, "free_bytes": disk.free_bytes}
-    return {"parts": parts, "metadata_files": dict(call().store.metadata.file_bytes())}
+    store = call().store
+    pool = {} if store.cluster_status is None else {"pool": store.cluster_status()["storage"]}
+    return {"parts": parts, "metadata_files": dict(store.metadata.file_bytes()), **pool}
 
 
 @bp.get("/storage/stats")

@@ -16,6 +16,7 @@ from bleepstore.util.lazy_import import LazyModule
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from bleepstore.admin.server import Server
     from bleepstore.auth.credentials import Credential
     from bleepstore.config import Config
     from bleepstore.core.store import Store
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
     from bleepstore.s3.routing.blueprint import S3Blueprint
     from bleepstore.s3.routing.rule import Rule
     from bleepstore.s3.settings import Settings
-    from bleepstore.s3.wsgi_app import WsgiApp
+    from bleepstore.s3.wsgi_app import Application, WsgiApp
 
 
 def create_app(config: Config) -> WsgiApp:
@@ -39,6 +40,7 @@ def create_app(config: Config) -> WsgiApp:
     from bleepstore.bootstrap.request_logging import request_recorder
     from bleepstore.config.addresses import domains_in
     from bleepstore.observe.metrics.registry import for_config
+    from bleepstore.s3.access.rate_limits import LoginLimit
     from bleepstore.s3.fast_path import FastPath
     from bleepstore.s3.routing.service_paths import METRICS_PATHS
     from bleepstore.s3.settings import Settings
@@ -92,16 +94,28 @@ def create_app(config: Config) -> WsgiApp:
         application.register_blueprint(service_blueprint(probes, counters, may_read, address))
         return application
 
-    def make_administration() -> S3Flask:
-        from bleepstore.admin.api import admin_blueprint
+    def administered() -> Server:
         from bleepstore.admin.server import Server
-        from bleepstore.s3.flask_adapter import S3Flask
 
         health = probes or _health_checks(config, store)
-        server = Server(config, store, pipeline.authenticator, record, health, proxies, metrics, pipeline.failures)
+        return Server(config, store, pipeline.authenticator, record, health, proxies, metrics, pipeline.failures)
+
+    def make_administration() -> S3Flask:
+        from bleepstore.admin.api import admin_blueprint
+        from bleepstore.s3.flask_adapter import S3Flask
+
         application = S3Flask(pipeline, domains, ())
-        application.register_blueprint(admin_blueprint(server))
+        application.register_blueprint(admin_blueprint(administered()))
         return application
+
+    logins = LoginLimit() if config.console_address else None
+
+    def make_console() -> Application:
+        from bleepstore.console.app import create_console
+        from bleepstore.console.context import Services
+
+        assert logins is not None
+        return create_console(Services(administered(), pipeline, make_administration(), logins))
 
     elsewhere = METRICS_PATHS if config.observability.metrics_bind else ()
     count = None if metrics is None else metrics.requests.service
@@ -116,6 +130,8 @@ def create_app(config: Config) -> WsgiApp:
         greets_browsers=config.auth.enabled,
         websites=websites,
         make_administration=make_administration if config.admin_address else None,
+        make_console=make_console if config.console_address else None,
+        console_url=config.server.console_url,
     )
 
 

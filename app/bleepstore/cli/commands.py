@@ -390,7 +390,7 @@ def _add_server(parser: _Parser) -> None:
     parser.add_argument(
         "--console-address",
         metavar="[HOST]:PORT",
-        help="address of the console listener; same as --server.console_bind",
+        help="address of the web console; same as --server.console_bind",
     )
     parser.add_argument(
         "--certs-dir", "-S", metavar="DIR", help="directory with public.crt and private.key, for serving HTTPS"

@@ -74,6 +74,7 @@ def _write_settings(directory: Path, port: int, cluster_port: int, rqlited: str)
         files[name].write_text(
             "# `make cluster` rewrites this file at every start.\n"
             f"server:\n  host: 127.0.0.1\n  port: {port + PORT_STEP * number}\n  workers: 1\n  admin_bind: auto\n"
+            "  console_bind: auto\n"
             f"cluster:\n  node_id: {name}\n  bind_addr: {peers[number]}\n  peers: {json.dumps(peers)}\n"
             f"  data_dir: ./{name}\n  secret_file: ./secret\n  rqlited: {json.dumps(rqlited)}\n"
             "# These paths stay unused. With their defaults, the node would find the embedded store of `make run`.\n"

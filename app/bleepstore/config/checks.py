@@ -130,7 +130,7 @@ def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
     taken = [("S3 (server.port)", server.host, server.port)]
     binds = [
         ("observability.metrics_bind", config.observability.metrics_bind),
-        ("server.console_bind", server.console_bind),
+        ("server.console_bind", config.console_address),
         ("server.admin_bind", config.admin_address),
         ("server.website_bind", server.website_bind),
         ("server.grpc_bind", server.grpc_bind),

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from bleepstore.config.kinds import ConfigError, Given
 from bleepstore.config.paths import unquoted
+from bleepstore.config.storage import endpoint
 from bleepstore.util.text_files import read_text
 
 if TYPE_CHECKING:
@@ -31,6 +32,8 @@ VARIABLES = {
     "MINIO_SECRET_KEY_FILE": "auth.secret_key_file",
     "MINIO_DEFAULT_BUCKETS": "server.default_buckets",
     "MINIO_CONSOLE_ADDRESS": "server.console_bind",
+    "MINIO_BROWSER_REDIRECT_URL": "server.console_url",
+    "MINIO_SERVER_URL": "server.public_url",
     "MINIO_API_CORS_ALLOW_ORIGIN": "server.cors_origins",
     "MINIO_DOMAIN": "server.domain",
     "MINIO_KMS_SECRET_KEY": "encryption.keys",
@@ -38,6 +41,8 @@ VARIABLES = {
     "MINIO_KMS_AUTO_ENCRYPTION": "encryption.by_default",
     "MINIO_IDENTITY_OPENID_CONFIG_URL": "auth.openid_config_url",
     "MINIO_IDENTITY_OPENID_CLIENT_ID": "auth.openid_client_id",
+    "MINIO_IDENTITY_OPENID_CLIENT_SECRET": "auth.openid_client_secret",
+    "MINIO_IDENTITY_OPENID_SCOPES": "auth.openid_scopes",
     "MINIO_IDENTITY_OPENID_CLAIM_NAME": "auth.openid_claim_name",
     "MINIO_SITE_REGION": "server.region",
     "MINIO_REGION": "server.region",
@@ -105,12 +110,18 @@ def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:
         is_set = path in given or f"{path}_file" in given or path.removesuffix("_file") in given
         if path == "server.default_buckets":
             value = _BETWEEN_BUCKETS.sub(",", value)
+        elif path in ("server.console_url", "server.public_url") and endpoint(value):
+            continue  # not a URL; only the console needs it, so the server starts and lists it as ignored
         if value and not is_set:
             given[path] = _secret_path(value) if path.endswith("_file") else value, variable
     address = environ.get("MINIO_ADDRESS", "")
     if address:
         given |= {path: (value, "MINIO_ADDRESS") for path, value in _address("MINIO_ADDRESS", address).items()}
     return given
+
+
+def has_no_console(environ: Mapping[str, str]) -> bool:
+    return environ.get("MINIO_BROWSER", "").lower() in ("off", "false")
 
 
 def _address(source: str, text: str) -> dict[str, str]:
@@ -172,6 +183,8 @@ def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, 
     if origins is not None and not origins.rank and not (config.auth.enabled and "auth.secret_key" in given):
         config = replace(config, server=replace(config.server, cors_origins=()))
     used = {entry.source for entry in given.values()}
+    if has_no_console(environ) and not config.server.console_bind:
+        used.add("MINIO_BROWSER")
     if os.path.exists(environ.get(ENV_FILE, "")):
         used.add(ENV_FILE)
     if config.data_dir and os.path.abspath(environ.get("MINIO_VOLUMES", "")) == os.path.abspath(config.data_dir):

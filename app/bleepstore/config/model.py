@@ -21,6 +21,7 @@ from bleepstore.config.addresses import (
     signing_host,
     token,
 )
+from bleepstore.config.auth import DEFAULT_SECRET_KEY as DEFAULT_SECRET_KEY, Auth as Auth  # noqa: PLC0414 - re-exported
 from bleepstore.config.backends import Backend, Backends, settings_of_entries
 from bleepstore.config.buckets import DefaultBucket, DefaultBuckets
 from bleepstore.config.cluster import Cluster, Erasure
@@ -30,7 +31,6 @@ from bleepstore.config.kinds import (
     AutoOr,
     Choice,
     Flag,
-    FlagOr,
     Integer,
     Setting,
     Size,
@@ -47,11 +47,10 @@ from bleepstore.config.queue import Queue
 from bleepstore.config.select import Select
 from bleepstore.config.storage import Aws, Azure, Gcp, Local, Memory, SqliteObjects, endpoint
 from bleepstore.config.tiered import Tiered
-from bleepstore.config.users import User, Users
 
-DEFAULT_SECRET_KEY = "bleepstore-secret"
 WORKERS_MAX = 64
 PORT_MAX = 65_535
+CONSOLE_PORT_DISTANCE = 1  # added to the S3 port if server.console_bind is auto
 ADMIN_PORT_DISTANCE = 2  # added to the S3 port if server.admin_bind is auto
 OBJECT_SIZE_MAX_BYTES = 53_687_091_200_000  # 10,000 parts of 5 GiB
 INLINE_MAX_BYTES = 131_072  # above this size, a file is cheaper than a database row
@@ -143,8 +142,17 @@ class Server:
     )
     console_bind: str = setting(
         "",
-        Text(bind),
-        "HOST:PORT or :PORT of a separate listener for the API reference and health checks; empty: disabled",
+        Text(bind_or_auto),
+        "HOST:PORT or :PORT of the web console; auto: server.host on server.port + 1, if that port is free; "
+        "empty: disabled",
+    )
+    console_url: str = setting(
+        "", Text(endpoint), "URL at which browsers reach the console through a proxy; it may have a path"
+    )
+    public_url: str = setting(
+        "",
+        Text(endpoint),
+        "URL at which clients reach S3, for the links that the console shows; empty: the console's host on server.port",
     )
     admin_bind: str = setting(
         "",
@@ -170,78 +178,6 @@ class Server:
     )
     tls: Tls = Tls()
     limits: ServerLimits = ServerLimits()
-
-
-@dataclass(frozen=True, slots=True)
-class Auth:
-    """Authentication settings.
-
-    A setting such as `secret_key_file` names a file that contains a secret. If it is given, the configuration loader
-    reads the corresponding setting (`secret_key`) from that file. The loader also appends the users listed in
-    `users_file` to the `users` setting.
-    """
-
-    enabled: bool = setting(True, Flag(), "authenticate requests; false: anyone has full access")
-    allow_v2: bool | str = setting(
-        "presigned",
-        FlagOr("presigned"),
-        "accept Signature Version 2: true, false, or presigned (only in presigned URLs and forms, where boto3 uses "
-        "it by default)",
-    )
-    access_key: str = setting("bleepstore", Text(printable), "the root user's access key")
-    access_key_file: str = setting("", FilePath(), "file to read access_key from")
-    secret_key: str = setting(
-        DEFAULT_SECRET_KEY, Text(printable, is_secret=True), "the root user's secret key", is_secret=True
-    )
-    secret_key_file: str = setting("", FilePath(), "file to read secret_key from")
-    users: tuple[User, ...] = setting(
-        (),
-        Users(),
-        "additional users, each with name, access_key, secret_key or secret_key_file, and optionally id",
-        is_secret=True,
-    )
-    users_file: str = setting("", FilePath(), "file of additional users, one ACCESS_KEY:SECRET_KEY per line")
-    admin_token: str = setting(
-        "",
-        Text(token, is_secret=True),
-        "bearer token for the administration API; empty: only signed requests are accepted",
-        is_secret=True,
-    )
-    admin_token_file: str = setting("", FilePath(), "file to read admin_token from")
-    openid_config_url: str = setting(
-        "",
-        Text(endpoint),
-        "OpenID configuration URL of an identity provider, whose tokens can be exchanged for temporary credentials",
-    )
-    openid_client_id: str = setting("", Text(), "audience that OpenID tokens must have")
-    openid_claim_name: str = setting("policy", Text(), "OpenID token claim that lists the user's policies")
-    openid_keys_url: str = setting(
-        "", Text(endpoint), "URL of the OpenID provider's public keys; empty: the jwks_uri in its configuration"
-    )
-    openid_ca_file: str = setting(
-        "", FilePath(), "PEM file of CA certificates for verifying the OpenID provider; empty: the system's CAs"
-    )
-    openid_token_file: str = setting(
-        "",
-        FilePath(),
-        "file with a bearer token to send to the OpenID provider, as Kubernetes requires; the token may be rotated",
-    )
-    identity_key: str = setting(
-        "",
-        Text(printable, is_secret=True),
-        "passphrase that encrypts the secret keys of users kept in the metadata; empty: use secret_key",
-        is_secret=True,
-    )
-    identity_key_file: str = setting("", FilePath(), "file to read identity_key from")
-    former_identity_key: str = setting(
-        "",
-        Text(printable, is_secret=True),
-        "previous identity_key or secret_key; set it for the first start after changing that key",
-        is_secret=True,
-    )
-    former_identity_key_file: str = setting("", FilePath(), "file to read former_identity_key from")
-    # Not a setting. The identity and secret keys as written in the configuration file, before ${NAME} was expanded.
-    literal_identity_keys: tuple[str, ...] = field(default=(), compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -474,10 +410,24 @@ class Config:
         server = self.server
         if server.admin_bind != AUTO:
             return server.admin_bind
-        port = server.port + ADMIN_PORT_DISTANCE
-        others = (self.observability.metrics_bind, server.console_bind, server.website_bind, server.grpc_bind)
-        is_taken = port > PORT_MAX or any(bind and host_and_port(bind)[1] == port for bind in others)
-        return "" if is_taken else f"127.0.0.1:{port}"
+        return self._automatic("127.0.0.1", server.port + ADMIN_PORT_DISTANCE)
+
+    @property
+    def console_address(self) -> str:
+        """The address on which the console listens, or "" if it does not listen. See `admin_address`."""
+        server = self.server
+        if server.console_bind != AUTO:
+            return server.console_bind
+        host = f"[{server.host}]" if ":" in server.host else server.host
+        return self._automatic(host, server.port + CONSOLE_PORT_DISTANCE)
+
+    def _automatic(self, host: str, port: int) -> str:
+        """Return HOST:PORT, or "" if a setting gives that port to another listener."""
+        server = self.server
+        binds = [server.console_bind, server.admin_bind, server.website_bind, server.grpc_bind]
+        binds += [self.observability.metrics_bind, self.cluster.bind_addr if self.is_cluster else ""]
+        is_taken = port > PORT_MAX or any(host_and_port(bind)[1] == port for bind in binds if bind not in ("", AUTO))
+        return "" if is_taken else f"{host}:{port}"
 
     @property
     def is_cluster(self) -> bool:

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bleepstore.config import minio
+from bleepstore.config.addresses import AUTO
 from bleepstore.config.file_formats import read_document
 from bleepstore.config.keys import MasterKeyRing
 from bleepstore.config.kinds import ConfigError, Given, Setting, Text, unknown
@@ -39,6 +40,7 @@ SECRET_FILES = frozenset(
         "auth.admin_token_file",
         "auth.former_identity_key_file",
         "auth.identity_key_file",
+        "auth.openid_client_secret_file",
         "auth.secret_key_file",
         "cluster.secret_file",
         "encryption.keys_file",
@@ -82,7 +84,14 @@ def gather(
     given |= {
         name: Given(value, variable, MINIO) for name, (value, variable) in minio.from_environment(environ).items()
     }
-    given |= _from_environment(settings, environ, referred)
+    variables, console = _from_environment(settings, environ, referred), "server.console_bind"
+    if (
+        console in variables
+        and variables[console].value == AUTO
+        and (console in given or minio.has_no_console(environ))
+    ):
+        del variables[console]  # the image sets this variable, which must not override the operator's choice
+    given |= variables
     given |= _from_flags(settings, overrides)
     _apply_data_dir(given, overrides, environ)
     return given

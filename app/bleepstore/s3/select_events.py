@@ -6,10 +6,11 @@ header:  length of name (1) | name | type (1) | length of value (2) | value
 
 from __future__ import annotations
 
+import io
 import logging
 import struct
 import zlib
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Generator, Iterable, Iterator, Mapping
 from contextlib import closing
 from itertools import chain
 from typing import Final
@@ -38,6 +39,20 @@ def stream(results: Generator[bytes | Progress], request_id: str, *, wants_progr
             yield OpenBody(
                 _message({":message-type": "error", ":error-code": error.code, ":error-message": error.message})
             )
+
+
+def decode(chunks: Iterable[bytes]) -> Iterator[tuple[dict[str, str], bytes]]:
+    """Yield the headers and the payload of each message that `stream` has written in this process."""
+    data = b""
+    for chunk in chunks:
+        data += chunk
+        while len(data) >= _FRAMING_BYTES and len(data) >= (length := int.from_bytes(data[:4])):
+            end = 12 + int.from_bytes(data[4:8])
+            encoded, headers = io.BytesIO(data[12:end]), {}
+            while name := encoded.read(int.from_bytes(encoded.read(1))):
+                headers[name.decode()] = encoded.read(int.from_bytes(encoded.read(3)[1:])).decode()
+            yield headers, data[end : length - 4]
+            data = data[length:]
 
 
 def _encode(result: bytes | Progress, wants_progress: bool) -> bytes:

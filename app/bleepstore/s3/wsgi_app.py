@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from http import HTTPStatus
 from threading import Lock
 from time import perf_counter
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from bleepstore import runtime
 from bleepstore.observe.health import NOTHING_HERE, SERVICE_HEADERS, HealthChecks, probe_for
@@ -25,6 +25,7 @@ from bleepstore.s3.routing.service_paths import (
     asks_service,
     is_browser_at_root,
     is_for_admin,
+    is_for_console,
     is_served_by_listener,
     path_of,
     template_of,
@@ -37,23 +38,25 @@ if TYPE_CHECKING:
 Environ = dict[str, Any]
 StartResponse = Callable[..., object]
 CountService = Callable[[str, str, int, float, int], None]  # method, path template, status, seconds, bytes sent
+Application = Callable[[Environ, Any], Iterable[bytes]]
+A = TypeVar("A")
 
 
-class _LazyApp:
+class _LazyApp(Generic[A]):
     """Creates a Flask application on first use."""
 
-    def __init__(self, make: Callable[[], S3Flask]) -> None:
+    def __init__(self, make: Callable[[], A]) -> None:
         self._make = make
-        self._app: S3Flask | None = None
+        self._app: A | None = None
         self._lock = Lock()
 
-    def get(self) -> S3Flask:
+    def get(self) -> A:
         """Return the application. Concurrent callers wait until it has been created."""
         # Loading takes about 0.1 s of Python execution. Run it in a thread so that other requests can proceed
         # (invariant I8 in app/DESIGN.md).
         return self._app or runtime.offload_scan(self._create_once)
 
-    def _create_once(self) -> S3Flask:
+    def _create_once(self) -> A:
         """Return the Flask application, and create it if this is the first call.
 
         This method waits for a thread lock, which would block the gevent hub, so it must run in a separate thread.
@@ -65,7 +68,7 @@ class _LazyApp:
 
 
 class WsgiApp:
-    """The WSGI application. It dispatches to websites, health probes, the admin API and the Flask application.
+    """The WSGI application. It dispatches to websites, health probes, the console, the admin API and Flask.
 
     The constructor's arguments include:
 
@@ -87,19 +90,25 @@ class WsgiApp:
         greets_browsers: bool = False,
         websites: Websites | None = None,
         make_administration: Callable[[], S3Flask] | None = None,
+        make_console: Callable[[], Application] | None = None,
+        console_url: str = "",
     ) -> None:
         """Create the application without loading Flask.
 
         * `count` is a callback that records metrics for the server's own endpoints, such as /health. S3 requests are
           counted by the code that handles them.
-        * `greets_browsers` is true if a browser that opens "/" should be redirected to /docs.
+        * `greets_browsers` is true if a browser that opens "/" should be redirected to the console, or else to /docs.
         * `websites` serves buckets as static websites. It is None if no website domain or port is configured.
         * `make_administration` is called on first use to create the admin API. That API is a separate Flask
           application, because its code takes megabytes of memory and few servers need it.
+        * `make_console` does the same for the web console. `console_url` is the setting `server.console_url`.
         """
         self.lifecycle = lifecycle
         self._flask = _LazyApp(make_flask)
         self._administration = None if make_administration is None else _LazyApp(make_administration)
+        self._console = None if make_console is None else _LazyApp(make_console)
+        self._console_url = console_url
+        self.console_port: int | None = None  # set by the worker, because an automatic port may have been taken
         self._health = health
         self._domains = domains
         self._elsewhere = elsewhere
@@ -139,12 +148,14 @@ class WsgiApp:
         return body
 
     def _dispatch(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        if self._console is not None and is_for_console(environ):
+            return self._console.get()(environ, start_response)
         path = path_of(environ)
         probe = probe_for(path, environ.get("QUERY_STRING", ""))
         if not is_served_by_listener(environ) or (path in self._elsewhere and self._is_hidden(environ)):
             status, body = 404, NOTHING_HERE
         elif path == "/" and (environ.get(LISTENER) or self._greets(environ)):
-            page = ADMIN_PAGE if environ.get(LISTENER) == ADMIN else START_PAGE
+            page = ADMIN_PAGE if environ.get(LISTENER) == ADMIN else self._start_page(environ)
             start_response("302 Found", [("Location", page), ("Content-Length", "0"), *SERVICE_HEADERS])
             return []
         elif probe is None or self._health is None or not asks_service(environ, self._domains):
@@ -158,6 +169,17 @@ class WsgiApp:
             [("Content-Type", "application/json"), ("Content-Length", str(len(body))), *SERVICE_HEADERS],
         )
         return [] if environ["REQUEST_METHOD"] == "HEAD" else [body]
+
+    def _start_page(self, environ: Environ) -> str:
+        """Return the console's URL if it is known, and otherwise the path of the API reference.
+
+        If the browser asks for another port than the server's, a proxy or a port mapping is in between.
+        """
+        if self.console_port is None or self._console is None:
+            return START_PAGE
+        host, _, port = environ.get("HTTP_HOST", "").rpartition(":")
+        direct = f"{environ['wsgi.url_scheme']}://{host}:{self.console_port}/"
+        return self._console_url or (direct if port == environ["SERVER_PORT"] else START_PAGE)
 
     def _greets(self, environ: Environ) -> bool:
         return self._greets_browsers and is_browser_at_root(environ, self._domains)

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.config.addresses import AUTO
 from bleepstore.config.kinds import host_and_port
-from bleepstore.s3.routing.service_paths import ADMIN, WEBSITE
-from bleepstore.server.listeners import CONSOLE, GRPC, METRICS, Listener, grpc_bind, listeners, names_of
+from bleepstore.s3.routing.service_paths import ADMIN, CONSOLE, WEBSITE
+from bleepstore.server.listeners import GRPC, METRICS, Listener, grpc_bind, listeners, names_of
 from bleepstore.util.file_modes import root_advice
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ _HANDED_OVER = ("GUNICORN_FD", "LISTEN_PID")  # set if the sockets are passed in
 def bind_problem(settings: Any, config: Config) -> str | None:
     """Return why the server cannot listen on the addresses in Gunicorn's `settings`, or None if it can.
 
-    The administration listener is optional if server.admin_bind is "auto". If its address is then unavailable, this
+    A listener is optional if its setting is "auto". If its address is then unavailable, this
     function logs a warning and removes the address from `settings` instead of reporting a problem.
     """
     if any(name in os.environ for name in _HANDED_OVER):
@@ -59,8 +59,8 @@ def bind_problem(settings: Any, config: Config) -> str | None:
         reason = explained(error, address, _setting_of(name))
         if _is_needed(config, name):
             return reason
-        _log.warning("server.no_administration", extra={"reason": reason})
-        settings.set("bind", [each for each in settings.bind if each != config.admin_address])
+        _log.warning("server.no_administration" if name == ADMIN else "server.no_console", extra={"reason": reason})
+        settings.set("bind", [each for each in settings.bind if names_of([each], config) != (name,)])
     return None
 
 
@@ -74,7 +74,7 @@ def bind_failures(config: Config) -> Iterator[tuple[OSError, str]]:
 
 
 def _is_needed(config: Config, name: str) -> bool:
-    return name != ADMIN or config.server.admin_bind != AUTO
+    return {ADMIN: config.server.admin_bind, CONSOLE: config.server.console_bind}.get(name) != AUTO
 
 
 def _setting_of(name: str) -> str:

@@ -7,20 +7,20 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import host_and_port
-from bleepstore.s3.routing.service_paths import ADMIN, WEBSITE
+from bleepstore.s3.routing.service_paths import ADMIN, CONSOLE, WEBSITE
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
 S3: Final = ""  # the name of the S3 listener
 METRICS: Final = "metrics"
-CONSOLE: Final = "console"
 GRPC: Final = "grpc"
 
 # The connection limit of each listener other than S3 and websites. These connections are counted separately from S3's.
 # A worker that has reached its limit of S3 clients therefore still serves probes and scrapers, and those never displace
 # S3 clients.
 SERVICE_CONNECTIONS_MAX: Final = 64
+CONSOLE_CONNECTIONS_MAX: Final = 256  # a browser keeps up to six connections open
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ def listeners(config: Config) -> tuple[Listener, ...]:
     found = [Listener(S3, _bind(server.host, server.port))]
     binds = (
         (METRICS, observability.metrics_bind),
-        (CONSOLE, server.console_bind),
+        (CONSOLE, config.console_address),
         (ADMIN, config.admin_address),
         (WEBSITE, server.website_bind),
     )

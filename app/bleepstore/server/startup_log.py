@@ -64,12 +64,18 @@ def announce(config: Config, binds: Sequence[str]) -> None:
     urls: dict[str, str] = {}
     for bind, name in zip(binds, names_of(binds, config), strict=True):
         urls.setdefault(f"{name}_url" if name else "url", f"{scheme}://{bind}")
-    # A browser cannot open a wildcard address, so the link uses the loopback address.
-    opened = urls.get("url", "").replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:")
+    opened = _for_browser(urls.get("url", ""))
     who = {"access_key": config.auth.access_key} if config.auth.enabled else {}
     _log.info(
         "server.listening",
         extra={"pid": os.getpid(), **urls, "docs": f"{opened}/docs", **who, **describe_locations(config)},
     )
+    if "console_url" in urls:
+        _log.info("console.ready", extra={"open": config.server.console_url or _for_browser(urls["console_url"])})
     if targets := config.notifications.targets:
         _log.info("notifications.targets", extra={"arns": ",".join(each.arn(config.server.region) for each in targets)})
+
+
+def _for_browser(url: str) -> str:
+    """A browser cannot open a wildcard address, so links use the loopback address."""
+    return url.replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:")

@@ -26,12 +26,13 @@ from gunicorn.workers.base import Worker
 from bleepstore import runtime
 from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.core.ownership.monitor import OwnershipMonitor
-from bleepstore.s3.routing.service_paths import WEBSITE
+from bleepstore.s3.routing.service_paths import CONSOLE, WEBSITE
+from bleepstore.s3.wsgi_app import WsgiApp
 from bleepstore.server.http.accept import Acceptor, fitting_limits
 from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
-from bleepstore.server.listeners import GRPC, S3, SERVICE_CONNECTIONS_MAX
+from bleepstore.server.listeners import CONSOLE_CONNECTIONS_MAX, GRPC, S3, SERVICE_CONNECTIONS_MAX
 from bleepstore.server.locks import DataLock
 from bleepstore.util.text_files import plain_path
 
@@ -166,6 +167,9 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         services = {S3: Service(self.wsgi, limits, tls, short_way, note, rejected)}
         few = replace(limits, connections_max=min(limits.connections_max, SERVICE_CONNECTIONS_MAX))
         services |= {name: Service(self.wsgi, few, tls) for name in self.listener_names if name not in (S3, WEBSITE)}
+        if CONSOLE in self.listener_names:
+            more = replace(limits, connections_max=min(limits.connections_max, CONSOLE_CONNECTIONS_MAX))
+            services[CONSOLE] = Service(self.wsgi, more, tls)
         if has_websites:
             services[WEBSITE] = Service(self.wsgi, limits, tls, note_rejected=rejected)
         if self.grpc is not None:
@@ -186,6 +190,9 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             )
             for sock, name in zip_longest(self.sockets, self.listener_names[: len(self.sockets)], fillvalue=S3)
         ]
+        console = dict(zip(self.listener_names, self.sockets, strict=False)).get(CONSOLE)
+        if console is not None and isinstance(self.wsgi, WsgiApp):
+            self.wsgi.console_port = console.getsockname()[1]
         if self.grpc is not None:
             from bleepstore.server.relay import RelayAcceptor
 

@@ -10,6 +10,8 @@
 {{- end -}}
 {{- if .Values.console.enabled -}}
 {{- $_ := set $server "console_bind" (printf "%s:%d" (include "bleepstore.bindHost" .) (int .Values.console.port)) -}}
+{{- else -}}
+{{- $_ := set $server "console_bind" "" -}}{{- /* otherwise the image would open it */ -}}
 {{- end -}}
 {{- if (.Values.website).enabled -}}
 {{- $_ := set $server "website_bind" (printf "%s:%d" (include "bleepstore.bindHost" .) (int (.Values.website).port)) -}}

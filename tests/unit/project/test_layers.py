@@ -1,7 +1,7 @@
 """Which package may import which, and which third-party packages an embedded server may load.
 
     util <- domain <- config, runtime <- observe, metadata, storage, keys, auth <- managed_rqlite
-         <- registry, core <- healing, tiering <- cluster <- s3, console, cli <- iam, admin, grpc_api <- bootstrap <- server
+         <- registry, core <- healing, tiering <- cluster <- s3, cli <- iam, admin, grpc_api <- console <- bootstrap <- server
 
 A package may import those to its left, and never its siblings. The tests read every import statement, including those
 inside functions and under TYPE_CHECKING, because an import for a type is a dependency too.
@@ -31,8 +31,9 @@ LAYERS = (
     ("registry", "core"),
     ("healing", "tiering"),
     ("cluster",),
-    ("s3", "console", "cli"),
+    ("s3", "cli"),
     ("iam", "admin", "grpc_api"),
+    ("console",),
     ("bootstrap",),
     ("server", "bleepstore"),
     ("__main__",),

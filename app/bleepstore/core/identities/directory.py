@@ -159,6 +159,10 @@ class Identities:
         """Return the principal of a session that the server itself uses, and that has no token. Nothing is cached."""
         return self._read_consistently(lambda: self._of_session(session, ""))
 
+    def principal_of_user(self, name: str) -> Principal | None:
+        """Return a user's principal, as with an unrestricted access key. Return None if the user is disabled or unknown."""
+        return self._read_consistently(lambda: self._user(name, "", ()))
+
     def any_credential(self, access_key: str, now_s: float, token: str | None = None) -> Credential | None:
         """Return the credential for a session token, a configured access key or a stored access key.
 

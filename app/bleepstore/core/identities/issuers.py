@@ -1,7 +1,7 @@
 """Fetches and caches the public keys of identity providers through OpenID Connect Discovery.
 
-The server requests only two kinds of URL: a provider's discovery URL, which an administrator has set, and the URL of
-the provider's keys, which comes from the discovery response.
+The server requests only a provider's discovery URL, which an administrator has set, and two URLs from the discovery
+response: that of the provider's keys and, for logins to the console, its token endpoint.
 
 If a provider is defined in the server's configuration, the requests to it can be authenticated with a bearer token.
 That token is sent only to hosts that appear in the configuration.
@@ -11,6 +11,7 @@ Source: OpenID Connect Discovery 1.0, sections 3 and 4; RFC 7517.
 
 from __future__ import annotations
 
+import base64
 import http.client
 import json
 import logging
@@ -19,9 +20,9 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
-from urllib.parse import urlsplit
+from urllib.parse import quote_plus, urlencode, urlsplit
 
 from bleepstore import runtime
 from bleepstore.domain.errors import SlowDown
@@ -35,6 +36,7 @@ SILENCE_MAX_S: Final = 5.0  # socket timeout for requests to a provider
 FETCH_MAX_S: Final = 10.0
 DOCUMENT_MAX_BYTES: Final = 512 << 10
 KEYS_MAX: Final = 100
+LOGINS_MAX: Final = 8  # codes that a process redeems at a time
 ISSUERS_MAX: Final = 100  # providers cached per process
 # urllib's default User-Agent is blocked by firewalls such as Cloudflare's.
 USER_AGENT: Final = f"BleepStore/{__version__}"
@@ -48,7 +50,7 @@ class Unreachable(Exception):
 
 @dataclass(slots=True)
 class _CachedIssuer:
-    issuer: str = ""
+    discovery: Mapping[str, Any] = field(default_factory=dict)
     keys: tuple[Mapping[str, Any], ...] = ()
     fetched_s: float = float("-inf")
     tried_s: float = float("-inf")
@@ -70,10 +72,33 @@ class Issuers:
         # There is a thread for each provider and at most one fetch per provider, so one that hangs cannot block the
         # others.
         self._offload = runtime.Threads(ISSUERS_MAX, FETCH_MAX_S).offload
+        self._redeeming = runtime.Threads(LOGINS_MAX, FETCH_MAX_S).offload
 
     def issuer(self, url: str) -> str:
         """Return the issuer name that a provider puts in its tokens. Raises: Unreachable."""
-        return self._current(url, None).issuer
+        return str(self._current(url, None).discovery["issuer"])
+
+    def endpoint(self, url: str, name: str) -> str:
+        """Return a URL from a provider's discovery response, such as "authorization_endpoint". Raises: Unreachable."""
+        found = self._current(url, None).discovery.get(name)
+        if not (isinstance(found, str) and _is_as_secure(found, url)):
+            raise Unreachable(f"its configuration has no {name} that begins with https")
+        return found
+
+    def redeem(self, provider: OpenId, client_secret: str, grant: Mapping[str, str]) -> str:
+        """Exchange an authorisation code for an ID token, which is not verified yet. Raises: Unreachable, SlowDown."""
+        form, headers = {**grant, "client_id": provider.client_id}, {"User-Agent": USER_AGENT}
+        methods = self._current(provider.config_url, None).discovery.get("token_endpoint_auth_methods_supported")
+        if client_secret and isinstance(methods, list) and "client_secret_basic" not in methods:
+            form["client_secret"] = client_secret
+        elif client_secret:
+            pair = f"{quote_plus(form.pop('client_id'))}:{quote_plus(client_secret)}"
+            headers["Authorization"] = f"Basic {base64.b64encode(pair.encode()).decode()}"
+        url, until_s = self.endpoint(provider.config_url, "token_endpoint"), time.monotonic() + FETCH_MAX_S
+        token = self._redeeming(_read_json, url, provider, until_s, urlencode(form).encode(), headers).get("id_token")
+        if not isinstance(token, str):
+            raise Unreachable("its response has no id_token")
+        return token
 
     def keys(self, url: str, key_id: str | None) -> tuple[Mapping[str, Any], ...]:
         """Return the provider's public keys with the id `key_id`, or all of them if it is None. Raises: Unreachable.
@@ -105,7 +130,7 @@ class Issuers:
     def _refresh(self, url: str, cached: _CachedIssuer) -> None:
         configured = self._configured if self._configured and self._configured.config_url == url else None
         try:
-            cached.issuer, cached.keys = self._offload(_fetch, url, configured)
+            cached.discovery, cached.keys = self._offload(_fetch, url, configured)
             cached.fetched_s = self._now_s()
         except (Unreachable, SlowDown) as error:
             _log.warning("openid.unreachable", extra={"url": url, "reason": str(error)})
@@ -113,8 +138,8 @@ class Issuers:
             cached.tried_s, cached.is_fetching = self._now_s(), False
 
 
-def _fetch(url: str, configured: OpenId | None) -> tuple[str, tuple[Mapping[str, Any], ...]]:
-    """Fetch an identity provider's issuer name and public keys from its discovery URL. Raises: Unreachable.
+def _fetch(url: str, configured: OpenId | None) -> tuple[Mapping[str, Any], tuple[Mapping[str, Any], ...]]:
+    """Fetch an identity provider's configuration and public keys from its discovery URL. Raises: Unreachable.
 
     `configured` holds the provider's settings if it is defined in the server's configuration. It is None for a provider
     that is stored in the metadata.
@@ -126,12 +151,16 @@ def _fetch(url: str, configured: OpenId | None) -> tuple[str, tuple[Mapping[str,
         keys_url = configured.keys_url
     if not isinstance(issuer, str) or not isinstance(keys_url, str):
         raise Unreachable("the configuration has no issuer or no jwks_uri")
-    if not (keys_url.lower().startswith("https:") or (url.startswith("http:") and keys_url.startswith("http:"))):
+    if not _is_as_secure(keys_url, url):
         raise Unreachable("the URL of its keys does not begin with https")
     keys = _read_json(keys_url, configured, until_s).get("keys")
     if not isinstance(keys, list) or len(keys) > KEYS_MAX:
         raise Unreachable(f"jwks_uri does not return a list of at most {KEYS_MAX} keys")
-    return issuer, tuple(each for each in keys if isinstance(each, dict))
+    return configuration, tuple(each for each in keys if isinstance(each, dict))
+
+
+def _is_as_secure(url: str, discovery_url: str) -> bool:
+    return url.lower().startswith("https:") or (discovery_url.startswith("http:") and url.startswith("http:"))
 
 
 class _NoRedirects(urllib.request.HTTPRedirectHandler):
@@ -139,10 +168,16 @@ class _NoRedirects(urllib.request.HTTPRedirectHandler):
         """Treat a redirect as an error, so that a provider cannot direct the server to another address."""
 
 
-def _read_json(url: str, configured: OpenId | None, until_s: float) -> dict[str, Any]:
-    """Fetch a URL and return its body as a JSON object. Raises: Unreachable."""
+def _read_json(
+    url: str,
+    configured: OpenId | None,
+    until_s: float,
+    form: bytes | None = None,
+    headers: dict[str, str] | None = None,
+) -> dict[str, Any]:
+    """Fetch a URL, or post a form to it, and return its body as a JSON object. Raises: Unreachable."""
     try:
-        request = urllib.request.Request(url, headers=_headers(url, configured))  # noqa: S310 - http or https
+        request = urllib.request.Request(url, form, headers or _headers(url, configured))  # noqa: S310 - http or https
         opener = urllib.request.build_opener(_NoRedirects, urllib.request.HTTPSHandler(context=_tls(configured)))
         with opener.open(request, timeout=SILENCE_MAX_S) as response:
             text = bytearray()

@@ -103,9 +103,11 @@ def versions_of(metadata: MetadataStore, bucket: str, key: str) -> Iterator[Vers
         yield version
 
 
-def evaluate_bucket(metadata: MetadataStore, bucket: str, rules: Configuration, day_ms: int) -> Iterator[Evaluation]:
+def evaluate_bucket(
+    metadata: MetadataStore, bucket: str, rules: Configuration, day_ms: int, prefix: str = ""
+) -> Iterator[Evaluation]:
     """Evaluate the rules for every version in a bucket, in ascending key order and newest first within a key."""
-    for _, same_key in groupby(iterate.versions_of(metadata, bucket), key=lambda version: version.key):
+    for _, same_key in groupby(iterate.versions_of(metadata, bucket, prefix), key=lambda version: version.key):
         yield from evaluate(rules, same_key, day_ms)
 
 

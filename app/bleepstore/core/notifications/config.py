@@ -54,10 +54,19 @@ def put_configuration(store: Store, bucket: Bucket, rules: Sequence[Rule], reque
     if validates:
         test_event = records.test_event(bucket.name, request_id, store.now_ms())
         for rule, target in unchecked.values():
-            _THREADS.offload(_validate, rule, target, test_event)
+            _THREADS.offload(_validate, rule, target, test_event if _gets_test_event(rule) else None)
     for target_id in dict.fromkeys(rule.target for rule in stored):
         subscriptions.subscribe(store, consumer_name(target_id))
     store.metadata.put_document(bucket.name, NOTIFICATION, notifications.dump(stored) if stored else None, new_op_id())
+
+
+def send_test(store: Store, bucket: Bucket, rule_id: str, request_id: str) -> None:
+    """Send a test event to the target of one of the bucket's rules. Raises: InvalidArgument, SlowDown."""
+    rule = next((each for each in configuration(bucket) if each.id == rule_id), None)
+    if rule is None:
+        raise InvalidArgument("The bucket no longer has this notification rule.")
+    test_event = records.test_event(bucket.name, request_id, store.now_ms())
+    _THREADS.offload(_validate, rule, _target_of(store, rule), test_event)
 
 
 def consumer_name(target_id: str) -> str:
@@ -84,12 +93,12 @@ def _gets_test_event(rule: Rule) -> bool:
     return not rule.is_minio and rule.element != FUNCTION
 
 
-def _validate(rule: Rule, settings: TargetSettings, test_event: Message) -> None:
+def _validate(rule: Rule, settings: TargetSettings, test_event: Message | None) -> None:
     from bleepstore.core.targets.factory import build_target  # imports the settings of all types of target
 
     target = build_target(settings)
     try:
-        if _gets_test_event(rule):
+        if test_event is not None:
             target.send([test_event])
         else:
             target.check()

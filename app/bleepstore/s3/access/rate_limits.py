@@ -22,6 +22,8 @@ NETWORKS_CACHED_MAX: Final = 1_024
 SHARE: Final = 100  # a worker reserves 1/SHARE of a limit at a time
 # The maximum number of reservations that a worker keeps for access keys, and likewise for addresses.
 SHARES_MAX: Final = 4_096
+KEY_LOGINS_PER_MIN: Final = 5  # failed logins from one address with one access key
+ADDRESS_LOGINS_PER_MIN: Final = 30
 
 # Maps the error codes of failed authentication to the reasons reported in metrics.
 REASONS: Final[Mapping[str, str]] = {
@@ -147,6 +149,27 @@ class FailureLimit:
             f"Too many requests from this address could not be authenticated. The reason for this one: {error.code}"
         )
         return _slow_down(message, self._failures, name, now_s)
+
+
+class LoginLimit:
+    """Limits failed logins to the console. Create it before the workers are forked.
+
+    Beyond the limit, the right secret is rejected too, so that guessing reveals nothing.
+    """
+
+    def __init__(self) -> None:
+        self._counters = RateCounter(KEY_LOGINS_PER_MIN, 60.0), RateCounter(ADDRESS_LOGINS_PER_MIN, 60.0)
+
+    def judge(self, address: str, access_key: str, now_s: float, *, is_correct: bool) -> None:
+        """Count an attempt if it has failed. Raises: SlowDown if too many earlier ones have."""
+        network = network_of(address)
+        counted = list(zip(self._counters, (f"{network} {access_key}", network), strict=True))
+        for counter, name in counted:
+            if counter.wait_s(name, now_s):
+                raise _slow_down("Too many logins have failed. Wait a minute, then try again.", counter, name, now_s)
+        if not is_correct:
+            for counter, name in counted:
+                counter.take(name, now_s)
 
 
 def _store_reservation(shares: dict[str, int], holder: str, taken: int) -> bool:

@@ -24,18 +24,19 @@ SERVICE_PREFIX = "/.bleepstore/"  # no bucket can be called ".bleepstore"
 
 LISTENER = "bleepstore.listener"  # WSGI environ key for the listener's name, which is "" for S3
 WEBSITE = "website"  # name of the listener that serves only websites (s3/web/website.py)
+CONSOLE = "console"  # name of the listener that serves the web console, at all paths but the service paths
 ADMIN = "admin"  # name of the listener that serves the administration API, below ADMIN_PREFIX
 ADMIN_PREFIX = "/admin/"
 ADMIN_METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE")
 DOCS_ASSETS = frozenset({"docs.css", "docs.js", "swagger-ui.css", "swagger-ui-bundle.js"})
-START_PAGE = "/docs"  # "/" redirects to this page
+START_PAGE = "/docs"  # "/" redirects to this page if there is no console
 ADMIN_PAGE, ADMIN_DESCRIPTION = "/docs/admin", "/docs/admin.json"  # served only by the admin listener
 # The service paths that each non-S3 listener serves for GET and HEAD, by listener name (server/listeners.py).
 _DOCS_PATHS = frozenset({"/", START_PAGE, "/openapi.json", *(f"{SERVICE_PREFIX}docs/{name}" for name in DOCS_ASSETS)})
 LISTENER_PATHS: Mapping[str, frozenset[str]] = {
     WEBSITE: frozenset(),
     "metrics": METRICS_PATHS | HEALTH_PATHS,
-    "console": HEALTH_PATHS | _DOCS_PATHS,
+    CONSOLE: HEALTH_PATHS | _DOCS_PATHS,
     ADMIN: HEALTH_PATHS | _DOCS_PATHS | {ADMIN_PAGE, ADMIN_DESCRIPTION},
 }
 
@@ -120,6 +121,13 @@ def is_for_admin(environ: dict[str, Any]) -> bool:
     On the S3 port, /admin is an ordinary bucket.
     """
     return environ.get(LISTENER) == ADMIN and path_of(environ).startswith(ADMIN_PREFIX)
+
+
+def is_for_console(environ: dict[str, Any]) -> bool:
+    if environ.get(LISTENER) != CONSOLE:
+        return False
+    path = path_of(environ)
+    return path not in SERVICE_PATHS and not path.startswith(SERVICE_PREFIX)
 
 
 def is_bearer(authorization: str) -> bool:

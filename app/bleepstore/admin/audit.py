@@ -1,0 +1,56 @@
+"""The admin API view that reads the audit log."""
+
+from __future__ import annotations
+
+import json
+import os
+from contextlib import suppress
+from typing import Any, Final
+
+import flask
+
+from bleepstore import runtime
+from bleepstore.admin.call import PAGED, Paging, allowed, call
+from bleepstore.admin.errors import NotFound
+from bleepstore.domain.identity_errors import ValidationError
+
+bp = flask.Blueprint("audit", __name__)
+
+READ_MAX_BYTES: Final = 4 << 20
+
+
+@bp.get("/audit")
+@allowed("admin:ReadAuditLog")
+def list_audit_entries() -> dict[str, Any]:
+    """Return entries, newest first. `after` is the offset in the file at which the previous page ended."""
+    query, path = call().query(*PAGED, "text"), call().server.config.observability.audit_file
+    paging = Paging.of(query)
+    if not path:
+        raise NotFound("This server keeps no audit log. Set observability.audit_file to switch it on.")
+    if paging.after and not (paging.after.isascii() and paging.after.isdigit() and len(paging.after) <= 18):
+        raise ValidationError("after has to be the value of next in the previous page.")
+    try:
+        return runtime.offload_scan(_read_backwards, path, paging, query.text("text") or "")
+    except OSError as error:
+        raise NotFound(f"The audit log {path} cannot be read: {error.strerror}.") from None
+
+
+def _read_backwards(path: str, paging: Paging, text: str) -> dict[str, Any]:
+    if not os.path.isfile(path):  # reading a pipe would take its lines away
+        raise NotFound(f"The audit log {path} is not a regular file, so it cannot be read back.")
+    with open(path, "rb") as file:
+        size_bytes = file.seek(0, os.SEEK_END)
+        end = min(size_bytes, int(paging.after or size_bytes))
+        start = file.seek(max(0, end - READ_MAX_BYTES))
+        lines = file.read(end - start).splitlines(keepends=True)
+    wanted = json.dumps(text)[1:-1].lower().encode()  # escaped as in the file
+    entries: list[object] = []
+    # The first line may be incomplete. The next page has all of it.
+    for line in reversed(lines[1:] if start and len(lines) > 1 else lines):
+        if len(entries) == paging.limit:
+            break
+        end -= len(line)
+        if line.startswith(b"{") and wanted in line.lower():
+            with suppress(ValueError):  # a full disk has cut the line short
+                entries.append(json.loads(line))
+    return {"entries": entries, "next": str(end) if end else None}

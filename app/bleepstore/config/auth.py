@@ -1,0 +1,90 @@
+"""The `auth` settings: the root user, further users, and the OpenID provider."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from bleepstore.config.addresses import printable, token
+from bleepstore.config.kinds import Flag, FlagOr, Text, setting
+from bleepstore.config.paths import FilePath
+from bleepstore.config.storage import endpoint
+from bleepstore.config.users import User, Users
+
+DEFAULT_SECRET_KEY = "bleepstore-secret"
+
+
+@dataclass(frozen=True, slots=True)
+class Auth:
+    """Authentication settings.
+
+    A setting such as `secret_key_file` names a file that contains a secret. If it is given, the configuration loader
+    reads the corresponding setting (`secret_key`) from that file. The loader also appends the users listed in
+    `users_file` to the `users` setting.
+    """
+
+    enabled: bool = setting(True, Flag(), "authenticate requests; false: anyone has full access")
+    allow_v2: bool | str = setting(
+        "presigned",
+        FlagOr("presigned"),
+        "accept Signature Version 2: true, false, or presigned (only in presigned URLs and forms, where boto3 uses "
+        "it by default)",
+    )
+    access_key: str = setting("bleepstore", Text(printable), "the root user's access key")
+    access_key_file: str = setting("", FilePath(), "file to read access_key from")
+    secret_key: str = setting(
+        DEFAULT_SECRET_KEY, Text(printable, is_secret=True), "the root user's secret key", is_secret=True
+    )
+    secret_key_file: str = setting("", FilePath(), "file to read secret_key from")
+    users: tuple[User, ...] = setting(
+        (),
+        Users(),
+        "additional users, each with name, access_key, secret_key or secret_key_file, and optionally id",
+        is_secret=True,
+    )
+    users_file: str = setting("", FilePath(), "file of additional users, one ACCESS_KEY:SECRET_KEY per line")
+    admin_token: str = setting(
+        "",
+        Text(token, is_secret=True),
+        "bearer token for the administration API; empty: only signed requests are accepted",
+        is_secret=True,
+    )
+    admin_token_file: str = setting("", FilePath(), "file to read admin_token from")
+    openid_config_url: str = setting(
+        "",
+        Text(endpoint),
+        "OpenID configuration URL of an identity provider, whose tokens can be exchanged for temporary credentials",
+    )
+    openid_client_id: str = setting("", Text(), "audience that OpenID tokens must have")
+    openid_client_secret: str = setting(
+        "", Text(is_secret=True), "the console's secret at the OpenID provider; empty: a public client", is_secret=True
+    )
+    openid_client_secret_file: str = setting("", FilePath(), "file to read openid_client_secret from")
+    openid_scopes: str = setting("openid,profile,email", Text(), "scopes that the console asks for, comma-separated")
+    openid_claim_name: str = setting("policy", Text(), "OpenID token claim that lists the user's policies")
+    openid_keys_url: str = setting(
+        "", Text(endpoint), "URL of the OpenID provider's public keys; empty: the jwks_uri in its configuration"
+    )
+    openid_ca_file: str = setting(
+        "", FilePath(), "PEM file of CA certificates for verifying the OpenID provider; empty: the system's CAs"
+    )
+    openid_token_file: str = setting(
+        "",
+        FilePath(),
+        "file with a bearer token to send to the OpenID provider, as Kubernetes requires; the token may be rotated",
+    )
+    identity_key: str = setting(
+        "",
+        Text(printable, is_secret=True),
+        "passphrase that encrypts the secret keys of users kept in the metadata; empty: use secret_key",
+        is_secret=True,
+    )
+    identity_key_file: str = setting("", FilePath(), "file to read identity_key from")
+    former_identity_key: str = setting(
+        "",
+        Text(printable, is_secret=True),
+        "previous identity_key or secret_key; set it for the first start after changing that key",
+        is_secret=True,
+    )
+    former_identity_key_file: str = setting("", FilePath(), "file to read former_identity_key from")
+    # Not a setting. The identity and secret keys as written in the configuration file, before ${NAME} was expanded.
+    literal_identity_keys: tuple[str, ...] = field(default=(), compare=False, repr=False)

@@ -1,0 +1,1 @@
+"""The pages for users, groups, access keys and policies."""

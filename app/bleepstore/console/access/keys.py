@@ -1,0 +1,54 @@
+"""The pages of access keys, and the snippets that connect a client."""
+
+from __future__ import annotations
+
+import flask
+
+from bleepstore.console import forms
+from bleepstore.console.access.choices import names_of, page_of
+from bleepstore.console.access.policies import from_preset
+from bleepstore.console.gateway import admin
+from bleepstore.console.pages import done, render
+from bleepstore.domain.dates import iso_date
+
+bp = flask.Blueprint("keys", __name__)
+
+
+@bp.get("/keys")
+def index() -> str:
+    return render("access/keys", found=page_of("credentials"))
+
+
+@bp.get("/keys/new")
+def form() -> str:
+    return render("access/new_key", users=names_of("users"))
+
+
+@bp.post("/keys")
+def create() -> str:
+    """Show the new secret key. No later page can."""
+    expires_ms = forms.day_ms("expires")
+    fields = {
+        "user": forms.required("user"),
+        "label": forms.text("label"),
+        "expires": None if expires_ms is None else iso_date(expires_ms),
+        "policy": from_preset() or None,
+    }
+    return render("access/created_key", key=admin("POST", "credentials", body=fields))
+
+
+@bp.post("/key/switch")
+def switch() -> flask.Response:
+    key = admin("PATCH", "credentials", forms.required("key"), body={"enabled": bool(forms.text("on"))})
+    return done(f"The key is {'enabled' if key['enabled'] else 'disabled'}.")
+
+
+@bp.post("/key/delete")
+def delete() -> flask.Response:
+    admin("DELETE", "credentials", forms.required("key"))
+    return done("Deleted the key.")
+
+
+@bp.get("/connect")
+def connect() -> str:
+    return render("access/connect")

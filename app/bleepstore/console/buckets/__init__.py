@@ -1,0 +1,1 @@
+"""The list of buckets, and the pages of a bucket's settings."""

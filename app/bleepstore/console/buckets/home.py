@@ -1,0 +1,80 @@
+"""The start page, which lists the visitor's buckets and folders."""
+
+from __future__ import annotations
+
+import flask
+from werkzeug import Response
+
+from bleepstore.console import forms, gateway, xml
+from bleepstore.console.context import may, visitor
+from bleepstore.console.errors import Failure, attempt
+from bleepstore.console.objects import reach
+from bleepstore.console.objects.listing import PAGE_ROWS
+from bleepstore.console.pages import done, render
+
+bp = flask.Blueprint("home", __name__)
+
+
+@bp.get("/")
+def index() -> str:
+    principal = visitor().principal
+    buckets, following = _all_buckets() if may("admin:DataUsageInfo", "admin:GetBucketQuota") else _own_buckets()
+    names, identity = {each["name"] for each in buckets}, principal.member
+    granted = [] if (principal.is_root and identity is None) or forms.text("after") else reach.everywhere()
+    return render(
+        "buckets/home",
+        buckets=buckets,
+        following=following,
+        folders=[(bucket, prefix) for bucket, prefix in granted if prefix or bucket not in names],
+    )
+
+
+@bp.get("/open")
+def open_path() -> Response:
+    """Go to a bucket, folder or object that no listing leads to."""
+    bucket, _, key = forms.required("path").removeprefix("s3://").lstrip("/").partition("/")
+    if key and not key.endswith("/"):
+        return flask.redirect(flask.url_for("details.page", bucket=bucket, key=key))
+    return flask.redirect(flask.url_for("browse.folder", bucket=bucket, prefix=key or None))
+
+
+@bp.post("/buckets")
+def create() -> flask.Response:
+    name = forms.required("name")
+    if attempt(gateway.s3, "HEAD", gateway.target(name)):  # in us-east-1, CreateBucket would succeed again
+        raise Failure("A bucket with this name already exists.", 409)
+    gateway.s3(
+        "PUT",
+        gateway.target(name),
+        headers={"x-amz-bucket-object-lock-enabled": "true" if forms.text("lock") else None},
+    )
+    message = f"Created the bucket {name}."
+    if forms.text("versioning"):
+        enabled = xml.build("VersioningConfiguration", Status="Enabled")
+        if isinstance(
+            failure := attempt(gateway.s3, "PUT", gateway.target(name, None, {"versioning": ""}), enabled), Failure
+        ):
+            message = f"Created the bucket {name}, but without versioning: {failure.message}"
+    return done(message, flask.url_for("browse.folder", bucket=name))
+
+
+def _all_buckets() -> tuple[list[dict[str, object]], str | None]:
+    found = gateway.admin("GET", "buckets", query={"after": forms.text("after"), "limit": str(PAGE_ROWS)})
+    return found["buckets"], found["next"]
+
+
+def _own_buckets() -> tuple[list[dict[str, object]], str | None]:
+    found = attempt(
+        gateway.s3,
+        "GET",
+        gateway.target(query={"continuation-token": forms.text("after") or None, "max-buckets": "1000"}),
+    )
+    if isinstance(found, Failure):
+        if found.status != 403:
+            raise found
+        return [], None
+    listed = found.document
+    buckets: list[dict[str, object]] = [
+        {"name": each.findtext("Name"), "created": each.findtext("CreationDate")} for each in listed.iter("Bucket")
+    ]
+    return buckets, listed.findtext("ContinuationToken")

@@ -1,0 +1,28 @@
+"""The error that the console shows to a visitor."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import ParamSpec, TypeVar
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+class Failure(Exception):
+    """An API has rejected a call, or a form is invalid. It is false, so that templates can test `attempt`'s result."""
+
+    def __init__(self, message: str, status: int = 400, code: str = "") -> None:
+        super().__init__(message)
+        self.message, self.status, self.code = message, status, code
+
+    def __bool__(self) -> bool:
+        return False
+
+
+def attempt(call: Callable[P, T], *args: P.args, **options: P.kwargs) -> T | Failure:
+    """Return a call's result or its failure, for a page that is still useful without that result."""
+    try:
+        return call(*args, **options)
+    except Failure as failure:
+        return failure.with_traceback(None)

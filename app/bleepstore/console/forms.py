@@ -1,0 +1,78 @@
+"""Reads the fields of a form or a query. Each function raises a Failure that names an invalid field."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Final
+
+import flask
+
+from bleepstore.config.kinds import Size
+from bleepstore.console.errors import Failure
+
+_SIZE: Final = Size(0, 1 << 62)
+
+
+def exact(name: str) -> str:
+    """Return a field as it was sent. White space is significant in keys and prefixes."""
+    return flask.request.values.get(name, "")
+
+
+def text(name: str) -> str:
+    return exact(name).strip()
+
+
+def required(name: str) -> str:
+    if not text(name):
+        raise Failure(f"{_label(name)} is required.")
+    return text(name)
+
+
+def several(name: str) -> list[str]:
+    return flask.request.values.getlist(name)
+
+
+def words(name: str) -> list[str]:
+    return exact(name).replace(",", " ").split()
+
+
+def number(name: str) -> int | None:
+    value = text(name)
+    if value and not (value.isascii() and value.isdigit() and len(value) <= 18):
+        raise Failure(f"{_label(name)} must be a whole number.")
+    return int(value) if value else None
+
+
+def size_bytes(name: str) -> int | None:
+    try:
+        return _SIZE.parse(text(name)) if text(name) else None
+    except ValueError:
+        raise Failure(f"{_label(name)} must be a whole number with a unit, such as 500 KiB or 10 GB.") from None
+
+
+def day_ms(name: str) -> int | None:
+    """Return the start of a day in UTC."""
+    if not text(name):
+        return None
+    with suppress(ValueError):
+        return int(datetime.strptime(text(name), "%Y-%m-%d").replace(tzinfo=UTC).timestamp() * 1000)
+    raise Failure(f"{_label(name)} must be a date, such as 2030-01-31.")
+
+
+def pairs() -> dict[str, str]:
+    """Return the rows of a table of names and values, except those without a name."""
+    rows = [(name, value) for name, value in zip(several("name"), several("value"), strict=False) if name.strip()]
+    if len(dict(rows)) < len(rows):
+        raise Failure("Two rows have the same name.")
+    return dict(rows)
+
+
+def folder(name: str) -> str:
+    """Return a typed folder as a prefix: empty, or with a slash at its end."""
+    value = exact(name)
+    return "" if value.strip() in ("", "/") else value.removesuffix("/") + "/"
+
+
+def _label(name: str) -> str:
+    return name.replace("_", " ").capitalize()

@@ -1,0 +1,1 @@
+"""Logging in with an access key or through an OpenID provider, and the session cookie."""

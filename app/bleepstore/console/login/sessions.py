@@ -1,0 +1,107 @@
+"""The session cookie. It is encrypted with the store's identity key, so every worker and node can read it.
+
+    sealed([session id, CSRF token, expiry, access key, fingerprint]) [ "~" STS session token ]
+
+Each request looks the access key up again. The fingerprint ends the session when the key's secret changes or its
+user's sessions are revoked. The ids of sessions that have logged out are kept in a system property until they expire.
+"""
+
+from __future__ import annotations
+
+import hmac
+import json
+import secrets
+import time
+from functools import cache
+from hashlib import sha256
+from typing import Any, Final
+
+import flask
+from werkzeug import Response
+
+from bleepstore.auth.credentials import Credential
+from bleepstore.console.context import Visitor, console_origin, store
+from bleepstore.console.errors import Failure
+from bleepstore.domain.errors import InvalidToken
+from bleepstore.domain.identity_errors import ExpiredToken, SessionEnded
+from bleepstore.keys.sealing import WrongKey
+from bleepstore.metadata.base import STORE_NOTE, MetadataStore, attempts_at
+
+SESSION_S: Final = 12 * 3_600
+COOKIE_MAX_CHARS: Final = 3_900
+LOGOUTS_MAX: Final = 1_000
+LOGOUTS_NOTE: Final = "console_logouts"
+
+
+def begin(response: Response, credential: Credential, token: str | None = None) -> None:
+    fields = [secrets.token_urlsafe(9), secrets.token_urlsafe(18), int(time.time()) + SESSION_S, credential.access_key]
+    value = seal("session", [*fields, _fingerprint(credential, token)]) + ("" if token is None else f"~{token}")
+    if len(value) > COOKIE_MAX_CHARS:
+        raise Failure("Your identity provider's token is too large for a cookie. It may list too many groups.")
+    set_cookie(response, "session", value, SESSION_S)
+
+
+def resume() -> Visitor | None:
+    """Return the visitor of the current request, or None if it has no valid session."""
+    values = flask.request.cookies.getlist(cookie_name("session"))
+    if len(values) != 1:  # a page on another port of this host may have added a cookie of its own
+        return None
+    sealed, _, rest = values[0].partition("~")
+    fields, token, now_s = unseal("session", sealed), rest or None, time.time()
+    if fields is None:
+        return None
+    session_id, csrf_token, until_s, access_key, fingerprint = fields
+    if now_s >= until_s or f'"{session_id}"' in (store().metadata.note(LOGOUTS_NOTE) or ""):
+        return None
+    try:
+        credential = store().identities().any_credential(access_key, now_s, token)
+    except (InvalidToken, ExpiredToken, SessionEnded):
+        return None
+    if credential is None or fingerprint != _fingerprint(credential, token):
+        return None
+    return Visitor(credential, session_id, csrf_token, until_s, token)
+
+
+def revoke(visitor: Visitor) -> None:
+    """Make every copy of the visitor's cookie useless."""
+    metadata = store().metadata
+    for _ in attempts_at("the console's sessions"):
+        old = metadata.note(LOGOUTS_NOTE)
+        kept = [each for each in json.loads(old or "[]") if each[1] > time.time()]
+        if metadata.put_note(
+            LOGOUTS_NOTE, json.dumps([*kept, [visitor.session_id, visitor.until_s]][-LOGOUTS_MAX:]), old
+        ):
+            return
+
+
+def cookie_name(purpose: str) -> str:
+    """Cookies ignore ports, so the name tells several stores on one host apart."""
+    return f"bleepstore-{purpose}-{_short_id(store().metadata)}"
+
+
+def set_cookie(response: Response, purpose: str, value: str, age_s: int | None) -> None:
+    """With SameSite=Strict, neither a shared URL nor the return from an identity provider would have the cookie."""
+    path, is_secure = flask.request.script_root or "/", console_origin().startswith("https:")
+    response.set_cookie(cookie_name(purpose), value, age_s, path=path, secure=is_secure, httponly=True, samesite="Lax")
+
+
+def seal(purpose: str, fields: list[Any]) -> str:
+    return store().identities().key.seal(json.dumps(fields), f"console {purpose}")
+
+
+def unseal(purpose: str, sealed: str) -> list[Any] | None:
+    try:
+        return list(json.loads(store().identities().key.unseal(sealed, f"console {purpose}")))
+    except WrongKey:
+        return None
+
+
+@cache
+def _short_id(metadata: MetadataStore) -> str:
+    return sha256((metadata.note(STORE_NOTE) or "").encode()).hexdigest()[:8]
+
+
+def _fingerprint(credential: Credential, token: str | None) -> str:
+    origin = store().identities().origin_of(credential.principal.name) if token is None else None
+    state = "" if origin is None else f"{origin.user_id} {origin.revocation}"
+    return hmac.new(credential.secret_key.encode(), state.encode(), sha256).hexdigest()[:32]

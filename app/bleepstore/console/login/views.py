@@ -1,0 +1,102 @@
+"""The login form, and logging out."""
+
+from __future__ import annotations
+
+import hmac
+import re
+import secrets
+import time
+
+import flask
+from werkzeug import Response
+
+from bleepstore.auth.credentials import Credential
+from bleepstore.config.addresses import printable
+from bleepstore.config.auth import DEFAULT_SECRET_KEY
+from bleepstore.console import forms
+from bleepstore.console.context import browser_request, config, services, store, visitor
+from bleepstore.console.login import sessions
+from bleepstore.console.pages import render
+from bleepstore.domain.errors import S3Error, SignatureDoesNotMatch
+from bleepstore.domain.names import new_request_id
+from bleepstore.domain.principals import ANONYMOUS, Principal
+from bleepstore.s3.outcome import Outcome
+
+bp = flask.Blueprint("login", __name__)
+
+_LOCAL_PATH = re.compile(r"/(?!/)[^\\\x00-\x20]*")
+
+
+@bp.get("/login")
+def form() -> Response:
+    if config().auth.enabled:
+        return login_page()
+    root = store().identities().any_credential(config().auth.access_key, time.time())
+    assert root is not None
+    return welcome(root, forms.exact("next"))
+
+
+@bp.post("/login")
+def log_in() -> Response:
+    access_key, secret_key, address = (
+        forms.text("access_key"),
+        forms.text("secret_key"),
+        browser_request().remote_address,
+    )
+    found = None if printable(access_key) else store().identities().any_credential(access_key, time.time())
+    is_correct = hmac.compare_digest(secret_key.encode(), (found.secret_key if found else secrets.token_hex()).encode())
+    try:
+        services().logins.judge(address, access_key, store().monotonic(), is_correct=is_correct)
+        if found is None or not is_correct:
+            raise SignatureDoesNotMatch("The access key or the secret key is wrong, or the key is no longer valid.")
+    except S3Error as error:
+        _record("ConsoleLogin", ANONYMOUS, error)
+        return login_page(error.message, error.status)
+    return welcome(found, forms.exact("next"))
+
+
+@bp.post("/logout")
+def log_out() -> Response:
+    @flask.after_this_request
+    def forget(response: Response) -> Response:  # even if the metadata cannot be written
+        sessions.set_cookie(response, "session", "", 0)
+        return response
+
+    sessions.revoke(visitor())
+    _record("ConsoleLogout", visitor().principal)
+    return flask.redirect(flask.url_for("login.form"), 303)
+
+
+def login_page(problem: str = "", status: int = 200) -> Response:
+    auth, csrf_token = (
+        config().auth,
+        flask.request.cookies.get(sessions.cookie_name("login")) or secrets.token_urlsafe(),
+    )
+    page = render(
+        "login",
+        problem=problem,
+        csrf_token=csrf_token,
+        has_openid=bool(auth.openid_config_url),
+        has_default_secret=auth.secret_key == DEFAULT_SECRET_KEY,
+    )
+    response = flask.Response(page, status)
+    sessions.set_cookie(response, "login", csrf_token, None)
+    return response
+
+
+def welcome(credential: Credential, wanted: str, token: str | None = None) -> Response:
+    """Begin a session, and go to the page that the visitor wanted if it is on this host."""
+    response = flask.redirect(wanted if _LOCAL_PATH.fullmatch(wanted) else flask.url_for("home.index"), 303)
+    sessions.begin(response, credential, token)
+    _record("ConsoleLogin", credential.principal)
+    return response
+
+
+def _record(operation: str, principal: Principal, error: S3Error | None = None) -> None:
+    server, address = services().server, browser_request().remote_address
+    outcome = Outcome(new_request_id(), flask.request.method, operation, "", "", principal, address, 200)
+    if error is not None:
+        outcome.status, outcome.code = error.status, error.code
+        if server.failures is not None:
+            server.failures.judge(error, address)  # for the metrics
+    server.record(outcome, 0.0)

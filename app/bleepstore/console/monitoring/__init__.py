@@ -1,0 +1,1 @@
+"""The overview of the server, with its traffic, batch jobs, audit log and configuration."""

@@ -1,0 +1,1 @@
+"""The pages that browse, search, transfer, preview and change objects."""

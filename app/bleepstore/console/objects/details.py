@@ -1,0 +1,94 @@
+"""The page of one object, and the forms for its tags, metadata, retention and legal hold."""
+
+from __future__ import annotations
+
+import re
+
+import flask
+
+from bleepstore.console import forms, gateway, xml
+from bleepstore.console.errors import Failure, attempt
+from bleepstore.console.objects import copying, kinds, paths, properties, reach
+from bleepstore.console.objects.address import Address
+from bleepstore.console.objects.versions import history_of
+from bleepstore.console.pages import done, render
+from bleepstore.domain.dates import iso_date
+
+bp = flask.Blueprint("details", __name__)
+
+_HEADER_NAME = re.compile(r"[a-z0-9!#$%&'*+.^_`|~-]+")
+
+
+@bp.get("/object")
+def page(bucket: str) -> str:
+    address = Address.requested(bucket)
+    can, head = reach.in_folder(bucket, paths.parent(address.key)), attempt(address.head)
+    history = attempt(history_of, address) if can.sees_versions else None
+    shown = {
+        "bucket": bucket,
+        "key": address.key,
+        "at": address._asdict(),
+        "can": can,
+        "head": head,
+        "history": history,
+    }
+    if isinstance(head, Failure):
+        return render("objects/object", **shown)
+    # A bucket without Object Lock gives 400, and a version without a lock gives 404.
+    locks = [
+        attempt(gateway.s3, "GET", address.target(name))
+        for name in ("retention", "legal-hold")
+        if "x-amz-version-id" in head
+    ]
+    return render(
+        "objects/object",
+        **shown,
+        kind=kinds.classify(address.key, head.get("content-type", ""))[0],
+        tags=attempt(copying.tags_of, address),
+        metadata=properties.user_metadata(head),
+        is_lockable=any(not isinstance(each, Failure) or each.status == 404 for each in locks),
+    )
+
+
+@bp.post("/object/tags")
+def set_tags(bucket: str) -> flask.Response:
+    tags = [{"Key": name, "Value": value} for name, value in forms.pairs().items()]
+    gateway.s3("PUT", Address.requested(bucket).target("tagging"), xml.build("Tagging", TagSet={"Tag": tags}))
+    return done("Saved the tags.")
+
+
+@bp.post("/object/metadata")
+def set_metadata(bucket: str) -> flask.Response:
+    """S3 changes metadata by copying the object onto itself. The ETag keeps that from undoing another client's write."""
+    address = Address(bucket, forms.exact("key"))
+    described = {name: value for name, value in address.head().items() if not name.startswith(properties.META)}
+    if described["etag"] != forms.exact("etag"):
+        raise Failure("The object has changed since this page was loaded. Reload the page.", 409)
+    described["content-type"] = properties.to_header(forms.required("content_type"))
+    for typed, value in forms.pairs().items():
+        name = typed.strip().lower().removeprefix(properties.META)
+        if not _HEADER_NAME.fullmatch(name):
+            raise Failure(f"{typed} is not a valid name. Use ASCII letters, digits and hyphens.")
+        described[properties.META + name] = properties.to_header(value)
+    copying.copy(address, address, described, {"if-match": described["etag"]})
+    return done("Saved the metadata.")
+
+
+@bp.post("/object/retention")
+def set_retention(bucket: str) -> flask.Response:
+    mode, until_ms = forms.text("mode"), forms.day_ms("until")
+    if mode and until_ms is None:
+        raise Failure("Choose the date until which the version is kept.")
+    document = (
+        xml.build("Retention", Mode=mode, RetainUntilDate=iso_date(until_ms or 0)) if mode else xml.build("Retention")
+    )
+    bypass = {"x-amz-bypass-governance-retention": "true" if forms.text("bypass") else None}
+    gateway.s3("PUT", Address.requested(bucket).target("retention"), document, bypass)
+    return done("Saved the retention.")
+
+
+@bp.post("/object/legal-hold")
+def set_legal_hold(bucket: str) -> flask.Response:
+    status = "ON" if forms.text("on") else "OFF"
+    gateway.s3("PUT", Address.requested(bucket).target("legal-hold"), xml.build("LegalHold", Status=status))
+    return done(f"The legal hold is {status.lower()}.")

@@ -1,0 +1,17 @@
+"""Treats keys as paths. A folder is a prefix that ends with a slash."""
+
+from __future__ import annotations
+
+
+def parent(key: str) -> str:
+    """Return the folder that contains an object or a folder, or "" at the top of the bucket."""
+    return key[: key.removesuffix("/").rfind("/") + 1]
+
+
+def basename(key: str) -> str:
+    return key[len(parent(key)) :].removesuffix("/") or "/"
+
+
+def ancestors(key: str) -> list[str]:
+    """Return the folders above a key, outermost first."""
+    return [key[: at + 1] for at, character in enumerate(key[:-1]) if character == "/"]

@@ -1,0 +1,78 @@
+"""Renders the beginning of an object as text, Markdown or a table, in a sandboxed frame."""
+
+from __future__ import annotations
+
+import io
+import zlib
+from typing import Any, Final, NamedTuple
+
+import flask
+from markdown_it import MarkdownIt
+
+from bleepstore import runtime
+from bleepstore.console import forms, gateway
+from bleepstore.console.errors import Failure
+from bleepstore.console.guards import SANDBOX_POLICY
+from bleepstore.console.objects import json_text, kinds, tables
+from bleepstore.console.objects.address import Address
+from bleepstore.console.pages import render
+from bleepstore.util.text_files import text_stream
+
+bp = flask.Blueprint("preview", __name__)
+
+PREVIEW_MAX_BYTES: Final = 128 << 10
+
+
+class Beginning(NamedTuple):
+    text: str
+    is_cut: bool
+    is_gzip: bool
+
+
+@bp.get("/preview")
+def frame(bucket: str) -> flask.Response:
+    try:
+        shown = _content(Address.requested(bucket), forms.text("sql"))
+    except Failure as failure:
+        shown = {"problem": failure.message}
+    page = render("objects/preview", max_bytes=PREVIEW_MAX_BYTES, **shown)
+    return flask.Response(page, headers={"Content-Security-Policy": SANDBOX_POLICY})
+
+
+def _content(address: Address, sql: str) -> dict[str, Any]:
+    head = address.head()
+    kind, size_bytes = kinds.classify(address.key, head.get("content-type", ""))[0], int(head["content-length"])
+    if kind == "parquet":
+        return {"table": tables.select(address, sql or tables.FIRST_ROWS, {"Parquet": {}})}
+    text, is_cut, is_gzip = _beginning(address, size_bytes)
+    if sql:
+        source = {"CSV": tables.csv_options(text)} if kind == "csv" else {"JSON": {"Type": "DOCUMENT"}}
+        return {"table": tables.select(address, sql, {"CompressionType": "GZIP" if is_gzip else "NONE", **source})}
+    if kind == "csv":
+        return {"table": runtime.offload_scan(tables.from_csv, text, is_cut)}
+    if kind == "markdown":
+        markdown = MarkdownIt("js-default").disable("image")  # this preset escapes HTML
+        return {"html": runtime.offload_scan(markdown.render, text), "is_cut": is_cut}
+    return {"text": runtime.offload_scan(json_text.indented, text) if kind == "json" else text, "is_cut": is_cut}
+
+
+def _beginning(address: Address, size_bytes: int) -> Beginning:
+    is_cut = size_bytes > PREVIEW_MAX_BYTES
+    data = (
+        gateway.s3("GET", address.target(), headers={"range": f"bytes=0-{PREVIEW_MAX_BYTES - 1}"}).content
+        if size_bytes
+        else b""
+    )
+    if is_gzip := data.startswith(b"\x1f\x8b"):
+        inflater = zlib.decompressobj(zlib.MAX_WBITS | 16)
+        try:
+            data = inflater.decompress(data, PREVIEW_MAX_BYTES)
+        except zlib.error:
+            raise Failure("This object begins like a gzip file, but cannot be decompressed.") from None
+        is_cut = is_cut or not inflater.eof or bool(inflater.unused_data)
+    with text_stream(io.BytesIO(data)) as stream:
+        stream.reconfigure(errors="replace")
+        text = stream.read()
+    if "\ufffd" in text[:-1] and text.replace("\ufffd", "").isascii() and stream.encoding == "utf-8":
+        text = data.decode("cp1252", "replace")  # as spreadsheets on Windows save it
+    return Beginning(text, is_cut, is_gzip)

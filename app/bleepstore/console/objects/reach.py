@@ -1,0 +1,134 @@
+"""Finds out what a visitor can do in a bucket, so that pages offer only that. Nothing here grants access.
+
+A user with one prefix may list neither the buckets nor the folders above that prefix. Their policies name it, though.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from fnmatch import fnmatchcase
+from itertools import islice
+from typing import Final, NamedTuple
+
+from bleepstore.auth.authz import resource as access
+from bleepstore.auth.authz.identity import IamIdentity
+from bleepstore.auth.authz.identity_policies import S3_ARN
+from bleepstore.console import gateway
+from bleepstore.core import iterate, lookup
+from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.domain.policy.model import Statement
+from bleepstore.domain.policy.patterns import Pattern
+from bleepstore.domain.types import Bucket
+from bleepstore.runtime import paced
+from bleepstore.s3.access.authorize import PolicyContext
+from bleepstore.s3.request import S3Request
+
+BUCKETS_MAX: Final = 1_000  # that are examined for the start page
+FOLDERS_MAX: Final = 100  # in each bucket
+
+_SETTINGS: Final = (
+    "s3:GetBucketVersioning", "s3:GetBucketPolicy", "s3:GetBucketCORS", "s3:GetBucketWebsite", "s3:DeleteBucket",
+    "s3:GetLifecycleConfiguration", "s3:GetBucketNotification", "s3:GetReplicationConfiguration",
+)  # fmt: skip
+
+
+class Reach(NamedTuple):
+    writes: bool
+    deletes: bool
+    configures: bool
+    publishes: bool
+    sees_versions: bool  # the bucket has had versioning, and the visitor may list versions here
+    search_prefix: str  # the widest folder around this one that the visitor may search
+    folders: list[str]  # folders further down that the visitor can use, if they may not list this one
+
+
+def in_folder(bucket: str, prefix: str) -> Reach:
+    def view(request: S3Request) -> Reach:
+        found = request.bucket
+        lists = _may(request, "s3:ListBucket", found, prefix)
+        named = _folders(request, found)
+        return Reach(
+            writes=_may_below(request, "s3:PutObject", found, prefix),
+            deletes=_may_below(request, "s3:DeleteObject", found, prefix),
+            configures=any(_may(request, action, found) for action in _SETTINGS),
+            publishes=_may(request, "s3:PutBucketPolicy", found),
+            sees_versions=bool(found.versioning.value) and _may(request, "s3:ListBucketVersions", found, prefix),
+            search_prefix=next(
+                (
+                    each
+                    for each in ("", *named)
+                    if prefix.startswith(each)
+                    and access.may_list(request.principal, found, each, PolicyContext(request))
+                ),
+                prefix,
+            ),
+            folders=[] if lists else [each for each in named if each.startswith(prefix) and each != prefix],
+        )
+
+    return gateway.run("ConsolePermissions", "", gateway.target(bucket), view)
+
+
+def everywhere() -> list[tuple[str, str]]:
+    """Return the (bucket, folder) pairs that policies grant to the visitor."""
+
+    def view(request: S3Request) -> list[tuple[str, str]]:
+        found: list[tuple[str, str]] = []
+        for name in paced(islice(iterate.bucket_names(request.store.metadata), BUCKETS_MAX)):
+            with suppress(NoSuchBucket):
+                found += [(name, each) for each in _folders(request, lookup.bucket(request.store, name))]
+        return found
+
+    return gateway.run("ConsolePermissions", "", "/", view)
+
+
+def _folders(request: S3Request, bucket: Bucket) -> list[str]:
+    """Return the folders that policies name and that the visitor may list or write to, in order."""
+    named = sorted({path[: path.rfind("/") + 1] for path in _named_paths(request, bucket)})[:FOLDERS_MAX]
+    return [
+        each
+        for each in paced(named)
+        if _may(request, "s3:ListBucket", bucket, each) or _may(request, "s3:PutObject", bucket, key=f"{each}a")
+    ]
+
+
+def _named_paths(request: S3Request, bucket: Bucket) -> Iterator[str]:
+    """Yield the literal beginning of each key pattern that a statement allows something on."""
+    values = access.values_of(bucket, None, PolicyContext(request))
+    for statement in paced(_statements(request, bucket)):
+        for text in () if statement.denies or statement.resources.negated else statement.resources.texts:
+            name, _, path = (
+                (Pattern(text, with_variables=True).expanded(values) or "").removeprefix(S3_ARN).partition("/")
+            )
+            # A wildcard alone does not reveal the names of buckets to a visitor who may not list them.
+            if fnmatchcase(bucket.name, name) and (name == bucket.name or Pattern(path).head):
+                yield Pattern(path).head
+
+
+def _statements(request: S3Request, bucket: Bucket) -> Iterator[Statement]:
+    identity = request.principal.member
+    if isinstance(identity, IamIdentity):
+        for policies in (identity.own_policies.policies or (), *identity.own_policies.limits):
+            yield from (each for policy in policies for each in policy.statements)
+    if (policy := access.bucket_policy(bucket)) is not None:
+        yield from (
+            each
+            for each in policy.statements
+            if not each.principals.everybody and each.principals.cover(request.principal)
+        )
+
+
+def _may_below(request: S3Request, action: str, bucket: Bucket, prefix: str) -> bool:
+    """Return whether the action may be allowed on some object in a folder. A policy can allow only certain names."""
+    is_partly_named = any(
+        path.startswith(prefix) and "/" not in path[len(prefix) :] for path in _named_paths(request, bucket) if path
+    )
+    return _may(request, action, bucket, key=f"{prefix}a") or (
+        is_partly_named and access.might_permit(request.principal, action, bucket)
+    )
+
+
+def _may(request: S3Request, action: str, bucket: Bucket, prefix: str | None = None, key: str | None = None) -> bool:
+    listing = {} if prefix is None else {"s3:prefix": (prefix,), "s3:delimiter": ("/",)}
+    context = access.ContextOverride(PolicyContext(request), listing)
+    return not request.enforces_access or access.permits(request.principal, action, bucket, None, key, context)

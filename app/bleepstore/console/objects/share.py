@@ -1,0 +1,74 @@
+"""Shares an object with a temporary link, or a folder with everyone."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+from urllib.parse import urlsplit
+
+import flask
+import segno
+
+from bleepstore import runtime
+from bleepstore.auth.presigned_parser import EXPIRES_MAX_S
+from bleepstore.auth.signing import presign
+from bleepstore.config.storage import endpoint
+from bleepstore.console import forms, gateway
+from bleepstore.console.buckets import public
+from bleepstore.console.context import region, visitor
+from bleepstore.console.errors import Failure
+from bleepstore.console.objects.address import Address
+from bleepstore.console.pages import render
+
+bp = flask.Blueprint("share", __name__)
+
+QR_MAX_CHARS: Final = 1_500  # a camera cannot read a denser code from a screen
+
+
+@bp.post("/share/link")
+def link(bucket: str) -> str:
+    """A link cannot outlive the credential that signs it."""
+    address, who, now_s = Address.requested(bucket), visitor(), int(time.time())
+    address.head()  # otherwise the link would not work
+    expires_ms = who.until_s * 1000 if who.token else who.principal.origin.expires_ms
+    valid_s = min(forms.number("valid_for") or 3_600, EXPIRES_MAX_S)
+    if expires_ms is not None:
+        valid_s = max(1, min(valid_s, expires_ms // 1000 - now_s))
+    token = [("X-Amz-Security-Token", who.token)] if who.token else []
+    url = presign(
+        "GET",
+        _server() + address.target(),
+        who.credential,
+        expires_s=valid_s,
+        region=region(),
+        now_s=now_s,
+        query=token,
+    )
+    return render("objects/shared", url=url, qr_code=_qr_code(url), key=address.key, until_ms=(now_s + valid_s) * 1000)
+
+
+@bp.post("/share/folder")
+def folder(bucket: str) -> str:
+    server, prefix, is_listed = _server(), forms.exact("prefix"), bool(forms.text("listed"))
+    public.publish(bucket, prefix, is_listed=is_listed)
+    base = server + gateway.target(bucket, prefix or None).removesuffix("/") + "/"
+    url = server + gateway.target(bucket, None, {"list-type": "2", "prefix": prefix}) if is_listed else base
+    return render("objects/shared", url=url, qr_code=_qr_code(url), base=base, bucket=bucket)
+
+
+def _server() -> str:
+    """Return the S3 address in the form, as a browser would send it in the Host header that the link signs."""
+    url = forms.required("server").rstrip("/").lower()
+    try:
+        is_valid = url.isascii() and endpoint(url) is None and not urlsplit(url).path
+    except ValueError:
+        is_valid = False
+    if not is_valid:
+        raise Failure("The server's address must be a URL without a path, such as https://s3.example.com.")
+    return url.removesuffix(":443" if url.startswith("https:") else ":80")
+
+
+def _qr_code(url: str) -> str | None:
+    if len(url) > QR_MAX_CHARS:
+        return None
+    return runtime.offload_scan(lambda: segno.make_qr(url, error="L").svg_inline(omitsize=True, light="#fff"))

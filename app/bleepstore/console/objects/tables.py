@@ -1,0 +1,89 @@
+"""The first rows of a CSV object, or of the result of an S3 Select query."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import re
+from collections.abc import Mapping
+from contextlib import closing
+from itertools import islice
+from typing import Final, NamedTuple
+
+from bleepstore.console import gateway, xml
+from bleepstore.console.errors import Failure
+from bleepstore.console.objects.address import Address
+from bleepstore.runtime import paced
+from bleepstore.s3 import select_events
+
+ROWS_MAX: Final = 200
+COLUMNS_MAX: Final = 100
+RESULT_MAX_BYTES: Final = 2 << 20
+FIRST_ROWS: Final = f"SELECT * FROM S3Object LIMIT {ROWS_MAX + 1}"  # noqa: S608 - a constant
+
+_QUOTED: Final = re.compile('"[^"]*"')
+
+
+class Table(NamedTuple):
+    columns: list[str]
+    rows: list[list[str]]
+    is_cut: bool
+
+
+def from_csv(text: str, is_cut: bool) -> Table:
+    """This needs no S3 Select, which is an optional package."""
+    reader = csv.reader(io.StringIO(text, newline=""), delimiter=csv_options(text)["FieldDelimiter"])
+    try:
+        columns, *rows = list(islice(filter(None, reader), ROWS_MAX + 2)) or [[]]
+    except csv.Error as error:
+        raise Failure(f"Line {reader.line_num} is not valid CSV: {error}.") from None
+    return _table(columns, rows[:-1] if is_cut else rows, is_cut)
+
+
+def csv_options(text: str) -> dict[str, str]:
+    """Return S3 Select's description of a CSV text. The delimiter is the most frequent one in the first line."""
+    first = _QUOTED.sub("", text[:8192]).lstrip("\r\n").partition("\n")[0]
+    return {
+        "FileHeaderInfo": "USE",
+        "FieldDelimiter": max(",;\t|", key=first.count),
+        "AllowQuotedRecordDelimiter": "true",
+    }
+
+
+def select(address: Address, sql: str, source: Mapping[str, object]) -> Table:
+    """Run a query until it has filled a table. Raises: Failure."""
+    if address.version is not None:
+        raise Failure("S3 Select reads only the current version of an object.")
+    query = xml.build(
+        "SelectObjectContentRequest",
+        Expression=sql,
+        ExpressionType="SQL",
+        InputSerialization=source,
+        OutputSerialization={"JSON": {}},
+    )
+    result, is_cut = b"", False
+    with closing(gateway.stream("POST", address.target("select", **{"select-type": "2"}), query).body) as body:
+        for headers, payload in select_events.decode(body):
+            if ":error-message" in headers:
+                raise Failure(headers[":error-message"])
+            result += payload if headers.get(":event-type") == "Records" else b""
+            if is_cut := len(result) > RESULT_MAX_BYTES or result.count(b"\n") > ROWS_MAX:
+                break
+    records = [_cells(line) for line in paced(result.split(b"\n", ROWS_MAX)[:-1])]
+    columns = list(dict.fromkeys(name for each in records for name in each))[: COLUMNS_MAX + 1]
+    return _table(columns, [[each.get(name, "") for name in columns] for each in records], is_cut)
+
+
+def _cells(line: bytes) -> dict[str, str]:
+    """Return a record's values as text. A number keeps all of its digits."""
+    exact, parsed = json.loads(line, parse_float=str, parse_int=str), json.loads(line)
+    return {
+        name: value if isinstance(value, str) else json.dumps(parsed[name], ensure_ascii=False)
+        for name, value in exact.items()
+    }
+
+
+def _table(columns: list[str], rows: list[list[str]], is_cut: bool) -> Table:
+    is_cut = is_cut or len(rows) > ROWS_MAX or len(columns) > COLUMNS_MAX
+    return Table(columns[:COLUMNS_MAX], [each[:COLUMNS_MAX] for each in rows[:ROWS_MAX]], is_cut)

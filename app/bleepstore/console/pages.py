@@ -1,0 +1,50 @@
+"""Renders pages, and formats the values on them."""
+
+from __future__ import annotations
+
+import json
+from typing import Any, Final
+
+import flask
+from markupsafe import Markup
+
+from bleepstore.domain.dates import iso_date, parse_date
+from bleepstore.runtime import paced
+
+_UNITS: Final = {"TiB": 1 << 40, "TB": 10**12, "GiB": 1 << 30, "GB": 10**9, "MiB": 1 << 20, "MB": 10**6}
+
+
+def render(template: str, /, **values: Any) -> str:
+    """Render a template in steps, so that a long table does not hold up other requests (I8)."""
+    steps = flask.current_app.jinja_env.get_template(f"{template}.html").stream(values)
+    steps.enable_buffering(100)
+    return "".join(paced(steps))
+
+
+def done(message: str, location: str | None = None) -> flask.Response:
+    """Answer a successful action. console.js shows the message, and loads `location` or the current page again."""
+    return flask.Response(
+        status=204, headers={"HX-Trigger": json.dumps({"done": {"message": message[:300], "location": location}})}
+    )
+
+
+def counted(count: int, noun: str) -> str:
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+
+
+def exact_size(count: int) -> str:
+    """Return a size for a form, in the largest unit that needs no rounding."""
+    return next((f"{count // each} {name}" for name, each in _UNITS.items() if count % each == 0), str(count))
+
+
+def moment(value: int | str | None) -> Markup:
+    """Show milliseconds since the epoch, or a date from an API. console.js converts it to the visitor's time zone."""
+    moment_ms = (parse_date(value) or 0) * 1000 if isinstance(value, str) else value
+    if not moment_ms:
+        return Markup("–")
+    date = iso_date(moment_ms)
+    return Markup('<time datetime="{0}" title="{0}">{1} {2} UTC</time>').format(date, date[:10], date[11:16])
+
+
+def pretty(document: object) -> str:
+    return json.dumps(document, indent=2, ensure_ascii=False)

@@ -1,0 +1,118 @@
+// What all pages share: requests and their errors, dialogs, and notices. Text from elsewhere only ever enters textContent.
+
+const NOTICE_MS = 5000;
+const ERROR_NOTICE_MS = 15000;
+const dates = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
+
+export const find = (selector) => document.querySelector(selector);
+export const csrfToken = () => find("#csrf")?.value ?? "";
+
+/** Calls `handle(element, event)` for events within any element that matches, including those of later pages. */
+export function on(type, selector, handle) {
+  const listener = (event) => {
+    const element = event.target.closest?.(selector);
+    if (element) handle(element, event);
+  };
+  document.addEventListener(type, listener, true);
+}
+
+/** Loads a page, or the current one again, without interrupting uploads. */
+export function visit(url) {
+  const path = url ?? location.pathname + location.search;
+  return htmx.ajax("GET", path, { target: "body", headers: { "HX-Boosted": "true" }, push: url ?? undefined });
+}
+
+export function notify(message, isError = false) {
+  const notice = Object.assign(document.createElement("p"), { textContent: message, className: isError ? "bad" : "" });
+  find("#notices").replaceChildren(notice);
+  setTimeout(() => notice.remove(), isError ? ERROR_NOTICE_MS : NOTICE_MS);
+}
+
+const problemNear = (element) => element.closest("form")?.querySelector(".problem");
+
+function report(element, message) {
+  const problem = problemNear(element);
+  if (problem) problem.textContent = message;
+  else notify(message, true);
+}
+
+function localiseDates() {
+  for (const time of document.querySelectorAll("time:not([data-local])")) {
+    time.textContent = dates.format(new Date(time.dateTime));
+    time.dataset.local = "";
+  }
+}
+
+// Requests
+
+let pageRequest = null;
+
+on("htmx:configRequest", "*", (element, { detail }) => {
+  detail.headers["X-CSRF-Token"] = csrfToken();
+  problemNear(element)?.replaceChildren();
+});
+on("htmx:beforeSend", "*", (_, { detail }) => {
+  if (detail.target === document.body) pageRequest = detail.xhr;
+});
+on("htmx:beforeSwap", "*", (element, { detail }) => {
+  if (element !== document.body || detail.xhr.status === 204) return;
+  // Show error pages too, but never a page that a later request has overtaken.
+  Object.assign(detail, { shouldSwap: detail.xhr === pageRequest, isError: false });
+});
+on("htmx:responseError", "*", (element, { detail: { xhr } }) => report(element, messageOf(xhr)));
+on("htmx:sendError", "*", (element) => report(element, "The server cannot be reached. Check the connection and try again."));
+on("htmx:afterSettle", "*", () => {
+  localiseDates();
+  if (document.activeElement === document.body) find("#main")?.focus({ preventScroll: true });
+});
+on("done", "*", async (_, { detail }) => {
+  await visit(detail.location);
+  notify(detail.message);
+});
+
+/** The console's errors are plain text. Anything else comes from a proxy. */
+export function messageOf(xhr) {
+  const isOurs = xhr.getResponseHeader("Content-Type")?.startsWith("text/plain");
+  return isOurs ? xhr.responseText : `The request failed with the status ${xhr.status} ${xhr.statusText}.`;
+}
+
+// Dialogs
+
+on("click", "[data-opens]", (button) => document.getElementById(button.dataset.opens).showModal());
+on("click", "[data-closes]", (button) => button.closest("dialog").close());
+on("input", "dialog .fields", (fields) => fields.nextElementSibling.replaceChildren());
+on("htmx:afterSettle", "#loaded-dialog", (place, event) => event.target === place && place.firstElementChild.showModal());
+on("htmx:afterSettle", "dialog .result", (result) => {
+  const dialog = result.closest("dialog");
+  (result.querySelector("[data-copies]") ?? dialog.querySelector("[data-closes]")).focus();
+});
+on("submit", "#bulk", (dialog) => (dialog.dataset.started = "true"));
+on("close", "#bulk", (dialog) => {
+  dialog.remove(); // so that no further step is requested
+  if (dialog.dataset.started) visit();
+});
+
+on("htmx:confirm", "*", (element, event) => {
+  const { question, verb, issueRequest } = event.detail;
+  const isRepeated = verb === "post" && element.matches(".htmx-request");
+  if (question || isRepeated) event.preventDefault();
+  if (!question || isRepeated) return;
+  const dialog = find("#confirmation");
+  const agree = dialog.querySelector("[value=yes]");
+  const isDestructive = agree.classList.toggle("danger", element.matches(".danger"));
+  agree.textContent = isDestructive ? element.textContent : "Continue";
+  find("#question").textContent = question;
+  dialog.returnValue = "";
+  dialog.onclose = () => dialog.returnValue === "yes" && issueRequest(true);
+  dialog.showModal();
+});
+
+on("click", "[data-copies]", (button) => {
+  const label = button.querySelector("span");
+  getSelection().selectAllChildren(button.closest("figure").querySelector("pre"));
+  // navigator.clipboard does not exist on a page without TLS.
+  if (document.execCommand("copy")) label.textContent = "Copied";
+  setTimeout(() => (label.textContent = "Copy"), NOTICE_MS);
+});
+
+localiseDates();

@@ -1,0 +1,22 @@
+// The editor of names and values, and the JSON beside a policy's presets.
+
+import { find, on } from "./console.js";
+
+on("input", ".pair:last-child", (pair) => {
+  const empty = pair.cloneNode(true);
+  for (const input of empty.querySelectorAll("input")) input.value = "";
+  pair.after(empty);
+});
+
+on("click", "[data-removes-pair]", ({ parentElement: pair }) => {
+  pair.nextElementSibling.firstElementChild.focus();
+  pair.remove();
+});
+
+const isCustom = () => find("#preset-field").value === "custom";
+
+on("input", "form:has(#presets) textarea", () => (find("#preset-field").value = "custom"));
+on("htmx:beforeRequest", "#presets", (_, event) => isCustom() && event.preventDefault());
+on("htmx:afterRequest", "#presets", (_, { detail }) => {
+  if (detail.successful && !isCustom()) find("#document-field").value = detail.xhr.responseText;
+});

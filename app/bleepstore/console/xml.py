@@ -1,0 +1,35 @@
+"""Builds the XML of the console's S3 requests, and parses the server's own responses."""
+
+from __future__ import annotations
+
+from typing import TypeAlias
+
+from lxml import etree
+
+from bleepstore.console.errors import Failure
+
+Element: TypeAlias = etree._Element
+
+
+def parse(document: bytes) -> Element:
+    """Return the root element, without namespaces. S3 may quote keys with characters that XML forbids."""
+    root = etree.fromstring(document, etree.XMLParser(recover=True, resolve_entities=False))
+    for each in root.iter("*"):
+        each.tag = etree.QName(each).localname
+    etree.cleanup_namespaces(root)
+    return root
+
+
+def build(name: str, /, **children: object) -> Element:
+    """Return an element. A child is a text, a number, a dictionary of children, a list of those, or None for no child."""
+    element = etree.Element(name)
+    for tag, values in children.items():
+        for value in values if isinstance(values, list) else [values]:
+            if isinstance(value, dict):
+                element.append(build(tag, **value))
+            elif value is not None:
+                try:
+                    etree.SubElement(element, tag).text = str(value)
+                except ValueError:
+                    raise Failure(f"{tag} must not contain control characters.") from None
+    return element

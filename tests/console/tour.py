@@ -1,0 +1,170 @@
+"""Visits every page of a sample store. `python -m tests.console.tour DIRECTORY [PAGE …]` saves screenshots of them."""
+
+from __future__ import annotations
+
+import json
+import sys
+import tempfile
+from contextlib import contextmanager
+from itertools import product
+from pathlib import Path
+
+from tests.console.browser import Tab, launched
+from tests.console.site import ROOT, Site, at, in_folder, settings
+from tests.support.jobs import Jobs, rows
+from tests.support.servers import RunningServer
+from tests.support.webhooks import Receiver
+
+LOOKS = tuple(product((1280, 390), ("light", "dark")))
+BUCKET = "research"
+PICTURE = (
+    '<svg xmlns="http://www.w3.org/2000/svg" width="900" height="560" viewBox="0 0 90 56"><path d="M0 0h90v56H0" fill="#fde3c8"/>'
+    '<circle cx="62" cy="20" r="8" fill="#f59e6b"/><path d="M0 56V38l22-20 24 22 14-10 30 18v8" fill="#7c83c4"/>'
+    '<path d="M0 56v-8l34-12 56 20" fill="#454b8c"/></svg>'
+)
+READINGS = "station,day,temperature,rain_mm\n" + "".join(
+    f"{('ridge', 'valley', 'lake')[day % 3]},2026-03-{day:02},{day * 37 % 140 / 10},{day * 7 % 23}\n"
+    for day in range(1, 32)
+)
+
+
+def _object(name):
+    return at(BUCKET, "/object", key=f"weather/{name}")
+
+
+def _select(tab):
+    tab.press("Select raw", "checkbox")
+    tab.press("Select report.pdf", "checkbox")
+
+
+def _upload(tab):
+    tab.upload([{"name": name, "mimeType": "text/plain", "buffer": b"new"} for name in ("README.md", "readings.csv")])
+    tab.see("Uploaded: 0 of 2")
+
+
+FOLDER = at(BUCKET, prefix="weather/")
+# The path of each page, and what to do there.
+PAGES = {
+    "login": ("/login",),
+    "buckets": ("/",),
+    "new-bucket": ("/", lambda tab: tab.press("Create bucket")),
+    "folder": (FOLDER, _select),
+    "delete": (FOLDER, _select, lambda tab: tab.press("Delete"), lambda tab: tab.see("This affects")),
+    "upload": (FOLDER, _upload),
+    "empty": (at("uploads"),),
+    "search": (at(BUCKET, "/search", name="*.csv"),),
+    "image": (_object("ridge.svg"),),
+    "table": (_object("readings.csv"),),
+    "markdown": (_object("README.md"),),
+    "json": (_object("stations.json"),),
+    "locked": (at("backups", "/object", key="database.dump"),),
+    "tags": (_object("readings.csv"), lambda tab: tab.press("Edit tags")),
+    "share": (_object("ridge.svg"), lambda tab: tab.submit("Share", {}, "Create link", "Anyone with this link")),
+    "settings": (at(BUCKET, "/settings"),),
+    **{
+        name: (at(BUCKET, f"/settings/{name}"),)
+        for name in ("access", "web", "lifecycle", "notifications", "replication")
+    },
+    "forecast": (
+        at(BUCKET, "/settings/lifecycle"),
+        lambda tab: tab.submit(
+            "Add rule", {"Name": "raw data", "Prefix": "weather/raw/", "Objects": "30"}, "Preview", "Due at once"
+        ),
+    ),
+    **{
+        name: (f"/{name}",)
+        for name in ("connect", "users", "groups", "keys", "policies", "jobs", "audit", "configuration")
+    },
+    "user": ("/user?name=weather-app",),
+    "group": ("/group?name=analysts",),
+    "new-key": ("/keys/new",),
+    "created-key": ("/keys/new?user=weather-app", lambda tab: tab.press("Create key")),
+    "policy": ("/policy?name=weather-app",),
+    "new-policy": ("/policies/new",),
+    "check": (f"/check?user=weather-app&path={BUCKET}/weather/readings.csv",),
+    "overview": ("/overview", lambda tab: tab.page.locator(".chart rect").first.wait_for()),
+    "error": (at("no-such-bucket"),),
+}
+
+
+@contextmanager
+def sample_site(folder: Path):
+    with Receiver() as webhook:
+        server = RunningServer(folder / "data", environ=settings(folder, webhook.url))
+        try:
+            yield _filled(Site(server.start()))
+        finally:
+            server.kill9()
+
+
+def looks_of(tab: Tab, name: str):
+    """Open a page, and yield a name for each width and theme while the page has them."""
+    path, *steps = PAGES[name]
+    assert tab.page.goto(tab.url + path).ok == (name != "error")
+    tab.settle()
+    for step in steps:
+        step(tab)
+    for width, theme in LOOKS:
+        tab.page.set_viewport_size({"width": width, "height": 800})
+        tab.page.emulate_media(color_scheme=theme)
+        yield f"{name}-{width}-{theme}"
+    tab.page.set_viewport_size({"width": LOOKS[0][0], "height": 800})
+
+
+def _filled(site: Site) -> Site:
+    objects = {
+        "README.md": "# Weather stations\n\nDaily readings from **three** stations.\n\n## Files\n\n* `readings.csv`: one row a day\n* `raw/`: what the sensors sent\n",
+        "readings.csv": READINGS[:400],
+        "report.pdf": bytes(2_400_000),
+        "ridge.svg": PICTURE,
+        "stations.json": json.dumps([{"name": "ridge", "height_m": 2140}, {"name": "valley", "height_m": 610}]),
+        "storm.mp4": bytes(18_000_000),
+        "models/forecast.onnx": bytes(5_000_000),
+        **{f"raw/2026-0{month}.csv": READINGS * 40 * month for month in range(1, 5)},
+    }
+    site.bucket({f"weather/{key}": body for key, body in objects.items()}, name=BUCKET, versioned=True)
+    described = {
+        "Tagging": "project=climate&reviewed=yes",
+        "Metadata": {"source": "sensors"},
+        "ContentType": "text/csv",
+    }
+    site.s3.put_object(Bucket=BUCKET, Key="weather/readings.csv", Body=READINGS, **described)
+    site.bucket({"database.dump": bytes(9_000_000)}, name="backups", ObjectLockEnabledForBucket=True)
+    site.bucket(name="uploads")
+    site.user(*in_folder(BUCKET, "weather/"), name="weather-app")
+    rule = {
+        "ID": "old versions",
+        "Status": "Enabled",
+        "Filter": {},
+        "NoncurrentVersionExpiration": {"NoncurrentDays": 90},
+    }
+    site.s3.put_bucket_lifecycle_configuration(Bucket=BUCKET, LifecycleConfiguration={"Rules": [rule]})
+    Jobs(site.server, "reports").run({"S3DeleteObjectTagging": {}}, rows(BUCKET, ["weather/storm.mp4"]))
+    client = site.client()
+    for path, fields in {
+        "/groups": {"name": "analysts"},
+        "/group/members/add": {"group": "analysts", "user": "weather-app"},
+        at(BUCKET, "/share/folder"): {"prefix": "published/", "server": site.server.endpoint},
+        at(BUCKET, "/settings/cors"): {"origins": "https://app.example.com", "method": "GET"},
+        at(BUCKET, "/settings/notifications"): {"target": "arn:minio:sqs::hook:webhook", "event": "s3:ObjectCreated:*"},
+        at(BUCKET, "/settings/replication"): {
+            "destination_bucket": "backups",
+            "prefix": "weather/raw/",
+            "existing": "1",
+        },
+    }.items():
+        response = client.post(path, **fields)
+        assert response.ok, response.text
+    return site
+
+
+def main(directory: str, *names: str) -> None:
+    with tempfile.TemporaryDirectory() as folder, sample_site(Path(folder)) as site, launched() as browser:
+        tab = Tab(browser, site.url).log_in(ROOT)
+        for name in names or PAGES:
+            for look in looks_of(tab, name):
+                tab.page.screenshot(path=Path(directory) / f"{look}.png")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
