@@ -24,6 +24,7 @@ server:
   max_object_size_bytes: 53687091200000
   default_buckets: []      # created at startup if missing: [photos, "logs:versioned", "site:download"]
   console_bind: ""         # the web console, such as ":9001"; auto: the S3 port + 1, if it is free
+  console_enabled: true    # false: console_bind serves only the API reference and health checks
   console_url: ""          # URL at which browsers reach the console through a proxy; it may have a path
   public_url: ""           # URL at which clients reach S3, for the links that the console shows
   admin_bind: ""           # listener for the administration API, which `bleepstore admin` uses, such as

@@ -54,6 +54,13 @@ def test_server_starts_without_the_console_if_its_automatic_port_is_taken(start_
 
 
 @pytest.mark.full
+def test_disabled_console_keeps_its_port_for_probes(start_site):
+    client = Client(start_site("--server.console_enabled", "false").url)
+    assert [client.get(path).status_code for path in ("/login", "/readyz")] == [404, 200]
+    assert client.get("/").headers["Location"] == "/docs"
+
+
+@pytest.mark.full
 def test_server_without_authentication_needs_no_login(start_site):
     site = start_site("--auth.enabled", "false")
     assert site.bucket() in requests.Session().get(site.url).text

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import gzip
+import html
 import io
+import re
 import tarfile
 
 import pytest
@@ -14,6 +16,11 @@ from bleepstore.console.objects.json_text import indented
 from tests.console.site import at, in_folder, names
 
 ODD_KEYS = ("../up", "a//b", " spaced ", "line\nend", "nul\0", "100% +?#&", "größe 日本")
+
+
+def action_on(page, part):
+    """Return the first URL that a page posts to and that contains `part`."""
+    return html.unescape(re.search(f'hx-post="([^"]*{part}[^"]*)"', page.text)[1])
 
 
 def test_odd_keys_survive_every_action(site, root):
@@ -42,6 +49,11 @@ def test_copy_keeps_encryption_tags_and_metadata(site, root):
     site.s3.put_object(Bucket=bucket, Key="a", Body=b"1", Tagging="t=1", **kept)
     root.bulk(bucket, "copy", "a", to_bucket=bucket, new_name="b")
     assert {**kept, "TagCount": 1}.items() <= site.s3.get_object(Bucket=bucket, Key="b").items()
+    for algorithm in ("", "AES256"):
+        other = site.bucket()
+        assert root.post(at(other, "/settings/encryption"), algorithm=algorithm).ok
+        root.bulk(bucket, "copy", "a", to_bucket=other)
+        assert site.s3.head_object(Bucket=other, Key="a")["ServerSideEncryption"] == (algorithm or "aws:kms")
 
 
 @pytest.mark.full
@@ -92,9 +104,28 @@ def test_purge_spares_longer_keys_and_reports_locked_versions(site, root):
     assert site.contents(bucket) == {"a": b"held", "ab": b"2"}
 
 
-def test_stale_metadata_form_does_not_touch_a_newer_object(site, root):
-    bucket = site.bucket({"a": b"new"})
-    assert root.post(at(bucket, "/object/metadata", key="a", etag='"0"'), content_type="text/plain").status_code == 409
+def test_purge_does_not_bring_a_locked_version_back(site, root):
+    bucket = site.bucket(ObjectLockEnabledForBucket=True)
+    site.s3.put_object(Bucket=bucket, Key="a", Body=b"held", ObjectLockLegalHoldStatus="ON")
+    site.s3.delete_object(Bucket=bucket, Key="a")
+    assert "The current version is kept" in root.bulk(bucket, "purge", "", confirmation=bucket)
+    assert site.contents(bucket) == {}
+
+
+def test_folder_that_moves_up_moves_no_object_twice(site, root):
+    bucket = site.bucket({"a/a/a/z": b"1", "a/a/b": b"2"})
+    assert "would be inside" in root.bulk(bucket, "move", "a/a/", to_folder="/")
+    assert site.contents(bucket) == {"a/a/a/z": b"1", "a/b": b"2"}
+
+
+@pytest.mark.parametrize("form", ["object/metadata", "object/tags", "versions/delete"])
+def test_stale_page_does_not_touch_a_newer_object(site, root, form):
+    bucket = site.bucket({"a": b"old"})
+    site.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Suspended"})
+    stale = action_on(root.get(at(bucket, "/object", key="a")), form)
+    site.s3.put_object(Bucket=bucket, Key="a", Body=b"new", Tagging="t=1")
+    fresh = action_on(root.get(at(bucket, "/object", key="a")), form)
+    assert [root.post(each, content_type="text/plain").status_code for each in (stale, fresh)] == [409, 204]
 
 
 def test_search_applies_each_criterion_and_hides_what_the_visitor_may_not_read(site, root):
@@ -157,3 +188,5 @@ def test_sharing_a_folder_with_a_wildcard_in_its_name_publishes_no_other(site, r
     assert "now public" in root.post(at(bucket, "/share/folder", prefix="a*/"), server=server, listed="1").text
     paths = ("/a*/x", "?prefix=a*/", "/ab/x", "?prefix=ab/")
     assert [requests.get(f"{server}/{bucket}{path}").status_code for path in paths] == [200, 200, 403, 403]
+    root.post(action_on(root.get(at(bucket, "/settings/access")), "statement=0"))
+    assert {requests.get(f"{server}/{bucket}{path}").status_code for path in paths} == {403}

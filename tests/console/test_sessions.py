@@ -12,6 +12,7 @@ from bleepstore.domain.errors import SlowDown
 from bleepstore.s3.access.rate_limits import ADDRESS_LOGINS_PER_MIN, KEY_LOGINS_PER_MIN, LoginLimit
 from tests.admin.api import Keys
 from tests.console.site import ROOT, Client, at
+from tests.support.jobs import allow
 from tests.support.waiting import wait_until
 
 
@@ -86,6 +87,15 @@ def test_session_ends_with_its_key(site, method, path, body):
     assert client.is_logged_in
     site.admin.ask(method, f"/admin/{path.format(keys.access_key)}", body)
     assert not client.is_logged_in
+
+
+def test_user_replaces_their_own_key_through_iam(site):
+    old = site.user(allow("iam:*AccessKey*", "arn:aws:iam::000000000000:user/${aws:username}"))
+    first = site.client(old)
+    second = site.client(Keys(*re.findall("<pre.*?>(.*)</pre>", first.post("/connect/keys").text)))
+    assert f"delete?key={old.access_key}" in second.get("/connect").text
+    second.post("/connect/keys/delete", key=old.access_key)
+    assert not first.is_logged_in
 
 
 def test_logout_revokes_copies_of_the_cookie_but_no_other_session(site, root):

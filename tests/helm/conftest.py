@@ -83,7 +83,7 @@ class PodServer(RunningServer):
         moved = {"BLEEPSTORE_SERVER_HOST": self.host, "BLEEPSTORE_SERVER_PORT": str(self.port)}
         if "metrics_bind" in self.sandbox.chart.config["observability"]:
             moved["BLEEPSTORE_OBSERVABILITY_METRICS_BIND"] = f"{self.host}:{self.metrics_port}"
-        if self.sandbox.chart.config["server"].get("console_bind"):
+        if "console_bind" in self.sandbox.chart.config["server"]:
             moved["BLEEPSTORE_SERVER_CONSOLE_BIND"] = f"{self.host}:{self.console_port}"
         if "website_bind" in self.sandbox.chart.config["server"]:
             moved["BLEEPSTORE_SERVER_WEBSITE_BIND"] = f"{self.host}:{self.website_port}"

@@ -1,4 +1,4 @@
-"""Signs requests with Signature Version 4, for `bleepstore presign`, the benchmark and the tests.
+"""Signs requests with Signature Version 4, for `bleepstore presign`, the console, the benchmark and the tests.
 
 The canonical request is built by the same code that the server uses to verify signatures.
 """
@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 from bleepstore.auth import payload_mode
 from bleepstore.auth.canonical import (
     ALGORITHM,
+    SERVICE,
     canonical_path,
     canonical_query,
     canonical_request,
@@ -49,6 +50,7 @@ def sign_headers(
     region: str,
     now_s: float,
     payload_hash: str = payload_mode.UNSIGNED_PAYLOAD,
+    service: str = SERVICE,
 ) -> Signed:
     """Sign a request with an Authorization header. All `headers` are signed and included in the result.
 
@@ -61,10 +63,10 @@ def sign_headers(
         sent.append(("host", parts.netloc))
     timestamp = write_timestamp(now_s)
     sent += [("x-amz-date", timestamp), (payload_mode.HEADER, payload_hash)]
-    scope = scope_of(credential, timestamp, region)
+    scope = scope_of(credential, timestamp, region)._replace(service=service)
     values = joined_headers(sent)
     signed = tuple(sorted(values))
-    key = signing_key(credential.secret_key, scope.date, region)
+    key = signing_key(credential.secret_key, scope.date, region, service)
     path, query = canonical_path(parts.path), canonical_query(query_pairs(parts.query))
     signature = _signature(key, timestamp, scope, canonical_request(method, path, query, values, signed, payload_hash))
     authorization = (

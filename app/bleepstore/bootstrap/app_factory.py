@@ -108,7 +108,7 @@ def create_app(config: Config) -> WsgiApp:
         application.register_blueprint(admin_blueprint(administered()))
         return application
 
-    logins = LoginLimit() if config.console_address else None
+    logins = LoginLimit() if config.console_address and config.server.console_enabled else None
 
     def make_console() -> Application:
         from bleepstore.console.app import create_console
@@ -130,7 +130,7 @@ def create_app(config: Config) -> WsgiApp:
         greets_browsers=config.auth.enabled,
         websites=websites,
         make_administration=make_administration if config.admin_address else None,
-        make_console=make_console if config.console_address else None,
+        make_console=None if logins is None else make_console,
         console_url=config.server.console_url,
     )
 

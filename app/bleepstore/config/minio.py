@@ -120,10 +120,6 @@ def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:
     return given
 
 
-def has_no_console(environ: Mapping[str, str]) -> bool:
-    return environ.get("MINIO_BROWSER", "").lower() in ("off", "false")
-
-
 def _address(source: str, text: str) -> dict[str, str]:
     """Convert "host:port" to the settings `server.host` and `server.port`.
 
@@ -173,9 +169,10 @@ DEFAULTS = {
 
 
 def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, str]) -> Config:
-    """Return the configuration with two final adjustments for MinIO compatibility.
+    """Return the configuration with the final adjustments for MinIO compatibility.
 
     * The names of the MINIO_ variables that had no effect are recorded in `ignored_variables`.
+    * MINIO_BROWSER=off switches the console off.
     * The default CORS origin "*" is removed if authentication is off or the secret key is the default. Otherwise any
       web page, opened in a browser that can reach the server, would have full access to the store.
     """
@@ -183,7 +180,9 @@ def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, 
     if origins is not None and not origins.rank and not (config.auth.enabled and "auth.secret_key" in given):
         config = replace(config, server=replace(config.server, cors_origins=()))
     used = {entry.source for entry in given.values()}
-    if has_no_console(environ) and not config.server.console_bind:
+    is_off = environ.get("MINIO_BROWSER", "").lower() in ("off", "false")
+    if is_off and config.server.console_bind and "server.console_enabled" not in given:
+        config = replace(config, server=replace(config.server, console_enabled=False))
         used.add("MINIO_BROWSER")
     if os.path.exists(environ.get(ENV_FILE, "")):
         used.add(ENV_FILE)

@@ -146,6 +146,9 @@ class Server:
         "HOST:PORT or :PORT of the web console; auto: server.host on server.port + 1, if that port is free; "
         "empty: disabled",
     )
+    console_enabled: bool = setting(
+        True, Flag(), "false: console_bind serves only the API reference and health checks, and auto opens no port"
+    )
     console_url: str = setting(
         "", Text(endpoint), "URL at which browsers reach the console through a proxy; it may have a path"
     )
@@ -419,7 +422,7 @@ class Config:
         if server.console_bind != AUTO:
             return server.console_bind
         host = f"[{server.host}]" if ":" in server.host else server.host
-        return self._automatic(host, server.port + CONSOLE_PORT_DISTANCE)
+        return self._automatic(host, server.port + CONSOLE_PORT_DISTANCE) if server.console_enabled else ""
 
     def _automatic(self, host: str, port: int) -> str:
         """Return HOST:PORT, or "" if a setting gives that port to another listener."""

@@ -85,11 +85,7 @@ def gather(
         name: Given(value, variable, MINIO) for name, (value, variable) in minio.from_environment(environ).items()
     }
     variables, console = _from_environment(settings, environ, referred), "server.console_bind"
-    if (
-        console in variables
-        and variables[console].value == AUTO
-        and (console in given or minio.has_no_console(environ))
-    ):
+    if console in variables and variables[console].value == AUTO and console in given:
         del variables[console]  # the image sets this variable, which must not override the operator's choice
     given |= variables
     given |= _from_flags(settings, overrides)

@@ -79,7 +79,7 @@ def may(*actions: str) -> bool:
 
 
 def might(action: str) -> bool:
-    """Return whether the visitor's own policies may allow an S3 action on anything. See `may`."""
+    """Return whether the visitor's own policies may allow an action on anything. See `may`."""
     principal = visitor().principal
     return not isinstance(principal.member, IamIdentity) or principal.member.own_policies.might_allow(principal, action)
 

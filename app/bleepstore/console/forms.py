@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import suppress
 from datetime import UTC, datetime
+from hashlib import sha256
 from typing import Final
 
 import flask
+from lxml import etree
 
 from bleepstore.config.kinds import Size
+from bleepstore.console import xml
 from bleepstore.console.errors import Failure
 
+CHANGED: Final = "Someone has changed this since the page was loaded. Reload the page."
 _SIZE: Final = Size(0, 1 << 62)
 
 
@@ -70,8 +75,20 @@ def pairs() -> dict[str, str]:
 
 def folder(name: str) -> str:
     """Return a typed folder as a prefix: empty, or with a slash at its end."""
-    value = exact(name)
-    return "" if value.strip() in ("", "/") else value.removesuffix("/") + "/"
+    value = exact(name).strip("/")
+    return f"{value}/" if value.strip() else ""
+
+
+def fingerprint(shown: object) -> str:
+    """Identify what a page shows: an XML element, or anything that JSON can express."""
+    data = etree.tostring(shown) if isinstance(shown, xml.Element) else json.dumps(shown, sort_keys=True).encode()
+    return sha256(data).hexdigest()[:16]
+
+
+def require_unchanged(current: object) -> None:
+    """Reject a form that would undo a change that its page did not show. The field `seen` has the fingerprint."""
+    if fingerprint(current) != text("seen"):
+        raise Failure(CHANGED, 409)
 
 
 def _label(name: str) -> str:

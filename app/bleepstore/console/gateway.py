@@ -118,12 +118,19 @@ def admin(method: str, *segments: str, query: Fields | None = None, body: object
     return document
 
 
+def iam(action: str, version: str = "2010-05-08", **parameters: object) -> xml.Element:
+    """Call an action of IAM or, before the login and with that API's version, of STS. Raises: Failure."""
+    form = urlencode({"Action": action, "Version": version, **parameters}).encode()
+    incoming = _signed("POST", "/", form, {"content-type": "application/x-www-form-urlencoded"}, "iam")
+    return xml.parse(_read(_handle(incoming, None).body))
+
+
 def _query(fields: Fields | None) -> str:
     given = {name: value for name, value in (fields or {}).items() if value is not None}
     return f"?{urlencode(given, quote_via=quote)}" if given else ""
 
 
-def _signed(method: str, path: str, body: bytes | Wire, fields: Fields) -> Incoming:
+def _signed(method: str, path: str, body: bytes | Wire, fields: Fields, service: str = "s3") -> Incoming:
     """Return a request that seems to come from the browser's address. It is anonymous before the login."""
     request, digest = flask.request, UNSIGNED_PAYLOAD
     headers = [("host", HOST), *((name, value) for name, value in fields.items() if value is not None)]
@@ -137,7 +144,7 @@ def _signed(method: str, path: str, body: bytes | Wire, fields: Fields) -> Incom
         token, credential = visitor().token, visitor().credential
         headers += [] if token is None else [(TOKEN, token)]
         headers, _ = sign_headers(
-            method, path, headers, credential, region=region(), now_s=time.time(), payload_hash=digest
+            method, path, headers, credential, region=region(), now_s=time.time(), payload_hash=digest, service=service
         )
     headers += [each for each in request.environ["bleepstore.fields"] if each[0] in _PASSED_ON]
     protocols = request.environ.get("bleepstore.protocols", PLAIN[1])

@@ -88,7 +88,8 @@ def _require_own_form(token: str) -> None:
     given = request.headers.get(CSRF_HEADER) or request.form.get("csrf", "")
     is_foreign = request.headers.get("Sec-Fetch-Site", "same-origin") != "same-origin"
     if is_foreign or not token or not hmac.compare_digest(given.encode(), token.encode()):
-        raise Failure("This form is out of date, or cookies are blocked. Reload the page and try again.", 403)
+        advice = f"Open {url}" if (url := config().server.console_url) else "Reload the page"
+        raise Failure(f"This form is out of date, or cookies are blocked. {advice} and try again.", 403)
 
 
 def _to_login() -> Response:

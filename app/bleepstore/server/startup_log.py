@@ -70,7 +70,7 @@ def announce(config: Config, binds: Sequence[str]) -> None:
         "server.listening",
         extra={"pid": os.getpid(), **urls, "docs": f"{opened}/docs", **who, **describe_locations(config)},
     )
-    if "console_url" in urls:
+    if "console_url" in urls and config.server.console_enabled:
         _log.info("console.ready", extra={"open": config.server.console_url or _for_browser(urls["console_url"])})
     if targets := config.notifications.targets:
         _log.info("notifications.targets", extra={"arns": ",".join(each.arn(config.server.region) for each in targets)})

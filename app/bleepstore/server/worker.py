@@ -160,7 +160,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         """
         tls = _tls_context(self.cfg.certfile, self.cfg.keyfile) if self.cfg.is_ssl else None
         has_websites = WEBSITE in self.listener_names
-        shares, limits = self.shares, fitting_limits(self.limits, 1 + has_websites + (self.grpc is not None))
+        with_files = 1 + has_websites + (CONSOLE in self.listener_names) + (self.grpc is not None)
+        shares, limits = self.shares, fitting_limits(self.limits, with_files)
         short_way, counters = (None, None) if lifecycle is None else (lifecycle.short_way, lifecycle.counters)
         rejected = None if counters is None else counters.rejected
         note = None if shares is None else partial(shares.note, self.slot)

@@ -10,8 +10,6 @@
 {{- end -}}
 {{- if .Values.console.enabled -}}
 {{- $_ := set $server "console_bind" (printf "%s:%d" (include "bleepstore.bindHost" .) (int .Values.console.port)) -}}
-{{- else -}}
-{{- $_ := set $server "console_bind" "" -}}{{- /* otherwise the image would open it */ -}}
 {{- end -}}
 {{- if (.Values.website).enabled -}}
 {{- $_ := set $server "website_bind" (printf "%s:%d" (include "bleepstore.bindHost" .) (int (.Values.website).port)) -}}
@@ -120,6 +118,8 @@
   value: /data
 - name: BLEEPSTORE_SERVER_HOST
   value: {{ .Values.service.listenAddress | quote }}
+- name: BLEEPSTORE_SERVER_CONSOLE_BIND
+  value: {{ ternary (printf "%s:%d" (include "bleepstore.bindHost" .) (int .Values.console.port)) "" .Values.console.enabled | quote }}
 {{- /* "auto" lets `bleepstore admin` work inside the pod. */}}
 - name: BLEEPSTORE_SERVER_ADMIN_BIND
   value: {{ ternary (printf "%s:%s" (include "bleepstore.bindHost" .) (include "bleepstore.adminPort" .)) "auto" (ne (include "bleepstore.hasAdmin" .) "") | quote }}

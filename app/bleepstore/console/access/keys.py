@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import flask
 
-from bleepstore.console import forms
+from bleepstore.console import forms, xml
 from bleepstore.console.access.choices import names_of, page_of
 from bleepstore.console.access.policies import from_preset
-from bleepstore.console.gateway import admin
+from bleepstore.console.context import may, might, visitor
+from bleepstore.console.errors import attempt
+from bleepstore.console.gateway import admin, iam
 from bleepstore.console.pages import done, render
 from bleepstore.domain.dates import iso_date
 
@@ -51,4 +53,20 @@ def delete() -> flask.Response:
 
 @bp.get("/connect")
 def connect() -> str:
-    return render("access/connect")
+    """A user who is no administrator may still manage their own keys through IAM."""
+    has_own = visitor().token is None and might("iam:ListAccessKeys") and not may("admin:ListServiceAccounts")
+    found = attempt(iam, "ListAccessKeys") if has_own else None
+    return render("access/connect", keys=found.findall(".//member") if isinstance(found, xml.Element) else [])
+
+
+@bp.post("/connect/keys")
+def create_own() -> str:
+    made = iam("CreateAccessKey")
+    fields = {"user": "UserName", "access_key": "AccessKeyId", "secret_key": "SecretAccessKey"}
+    return render("access/created_key", key={name: made.findtext(f".//{tag}") for name, tag in fields.items()})
+
+
+@bp.post("/connect/keys/delete")
+def delete_own() -> flask.Response:
+    iam("DeleteAccessKey", AccessKeyId=forms.required("key"))
+    return done("Deleted the key.")

@@ -52,6 +52,7 @@ def page() -> str:
 
 @bp.post("/policy")
 def save() -> flask.Response:
+    forms.require_unchanged(admin("GET", "policies", forms.required("name"))["document"])
     admin("PUT", "policies", forms.required("name"), body=forms.required("document").encode())
     return done("Saved the policy.")
 
@@ -74,7 +75,7 @@ def from_preset() -> str:
 
     The JSON in the form counts only if the visitor has edited it. Otherwise it may lag behind the other fields.
     """
-    chosen, bucket, prefix = forms.text("preset"), forms.text("bucket"), forms.folder("folder").lstrip("/")
+    chosen, bucket, prefix = forms.text("preset"), forms.text("bucket"), forms.folder("folder")
     if chosen == "custom":
         return forms.required("document")
     if chosen not in presets.ACTIONS:

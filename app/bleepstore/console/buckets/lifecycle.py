@@ -11,8 +11,9 @@ import flask
 from lxml import etree
 
 from bleepstore.console import forms, gateway, xml
-from bleepstore.console.buckets.rules import Setting, fingerprint
+from bleepstore.console.buckets.rules import Setting
 from bleepstore.console.errors import Failure, attempt
+from bleepstore.console.forms import fingerprint
 from bleepstore.console.pages import done, render
 from bleepstore.core.lifecycle.preview import NextAction, next_actions
 from bleepstore.domain.config.lifecycle import Action, Configuration, check

@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import json
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import flask
 
 from bleepstore.auth.authz.identity_policies import S3_ARN
 from bleepstore.console import forms, gateway
 from bleepstore.console.access.presets import VERSION, literal
-from bleepstore.console.buckets.rules import CHANGED, fingerprint
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.pages import done, render
 from bleepstore.domain.policy import parser
 
 bp = flask.Blueprint("public", __name__)
+
+_ANYONE: Final = {"Effect": "Allow", "Principal": {"AWS": ["*"]}}
 
 
 class BucketPolicy(NamedTuple):
@@ -39,8 +40,14 @@ def switch(bucket: str) -> flask.Response:
         publish(bucket, "", is_listed=False)
         return done("Everyone can now download this bucket's objects.")
     policy, position = _unchanged(bucket), forms.number("statement")
-    removed = policy.public if position is None else [position]
-    _write(bucket, policy, [each for at, each in enumerate(policy.statements) if at not in removed])
+    removed = [policy.statements[at] for at in policy.public if position in (None, at)]
+    # Without this, the names in a folder would stay public after its objects.
+    removed += [
+        _listing(bucket, each["Resource"][0].partition("/")[2])
+        for each in removed
+        if each.get("Action") == ["s3:GetObject"] and "Resource" in each
+    ]
+    _write(bucket, policy, [each for each in policy.statements if each not in removed])
     return done("Removed the public access.")
 
 
@@ -53,14 +60,18 @@ def set_policy(bucket: str) -> flask.Response:
 
 def publish(bucket: str, prefix: str, *, is_listed: bool) -> None:
     """Let everyone download the objects below a prefix. The policy's other statements are kept."""
-    policy, pattern, anyone = _read(bucket), f"{literal(prefix)}*", {"Effect": "Allow", "Principal": {"AWS": ["*"]}}
+    policy, pattern = _read(bucket), f"{literal(prefix)}*"
     if literal(prefix) != prefix and policy.document.get("Version") != VERSION:
         raise Failure(f"A folder with *, ? or $ in its name needs a bucket policy of the version {VERSION}.")
-    added = [{**anyone, "Action": ["s3:GetObject"], "Resource": [f"{S3_ARN}{bucket}/{pattern}"]}]
+    added = [{**_ANYONE, "Action": ["s3:GetObject"], "Resource": [f"{S3_ARN}{bucket}/{pattern}"]}]
     if is_listed:
-        below = {"Condition": {"StringLike": {"s3:prefix": [pattern]}}} if prefix else {}
-        added.append({**anyone, "Action": ["s3:ListBucket"], "Resource": [f"{S3_ARN}{bucket}"], **below})
+        added.append(_listing(bucket, pattern))
     _write(bucket, policy, [*policy.statements, *(each for each in added if each not in policy.statements)])
+
+
+def _listing(bucket: str, pattern: str) -> dict[str, Any]:
+    below = {} if pattern == "*" else {"Condition": {"StringLike": {"s3:prefix": [pattern]}}}
+    return {**_ANYONE, "Action": ["s3:ListBucket"], "Resource": [f"{S3_ARN}{bucket}"], **below}
 
 
 def _read(bucket: str) -> BucketPolicy:
@@ -79,8 +90,7 @@ def _read(bucket: str) -> BucketPolicy:
 
 def _unchanged(bucket: str) -> BucketPolicy:
     policy = _read(bucket)
-    if fingerprint(policy.text) != forms.text("seen"):
-        raise Failure(CHANGED, 409)
+    forms.require_unchanged(policy.text)
     return policy
 
 

@@ -5,21 +5,19 @@ Forms add or remove one rule and keep the others as they are, so they never drop
 
 from __future__ import annotations
 
-from hashlib import sha256
 from typing import Final
 
 import flask
-from lxml import etree
 
 from bleepstore.console import forms, gateway, xml
 from bleepstore.console.errors import Failure
+from bleepstore.console.forms import CHANGED, fingerprint
 from bleepstore.console.objects.properties import only
 from bleepstore.console.pages import done
 from bleepstore.s3.views.lifecycle import SMALL_OBJECTS
 
 bp = flask.Blueprint("rules", __name__)
 
-CHANGED: Final = "These settings have changed since the page was loaded. Reload the page."
 _ROOTS: Final = {
     "cors": "CORSConfiguration",
     "encryption": "ServerSideEncryptionConfiguration",
@@ -63,11 +61,6 @@ class Setting:
 
     def delete(self) -> None:
         gateway.s3("DELETE", self._path)
-
-
-def fingerprint(rule: xml.Element | str) -> str:
-    """Identify a rule by its content. Its position may change, and it need not have an id."""
-    return sha256(rule.encode() if isinstance(rule, str) else etree.tostring(rule)).hexdigest()[:16]
 
 
 @bp.post("/settings/<any(cors, lifecycle, notification, replication):name>/remove")

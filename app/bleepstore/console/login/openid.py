@@ -70,15 +70,9 @@ def callback() -> Response:
     id_token = identities.issuers.redeem(provider, config().auth.openid_client_secret, grant)
     if openid.verify(id_token, identities).claims.get("nonce") != nonce:
         raise Failure("The identity provider's token belongs to another login.", 403)
-    call = {
-        "Action": "AssumeRoleWithWebIdentity",
-        "Version": "2011-06-15",
-        "WebIdentityToken": id_token,
-        "DurationSeconds": sessions.SESSION_S,
-    }
-    issued = gateway.s3(
-        "POST", "/", urlencode(call).encode(), {"content-type": "application/x-www-form-urlencoded"}
-    ).document
+    issued = gateway.iam(
+        "AssumeRoleWithWebIdentity", "2011-06-15", WebIdentityToken=id_token, DurationSeconds=sessions.SESSION_S
+    )
     token = issued.findtext(".//SessionToken", "")
     response = welcome(identities.session(issued.findtext(".//AccessKeyId", ""), token, time.time()), wanted, token)
     sessions.set_cookie(response, "openid", "", 0)

@@ -18,6 +18,8 @@ bp = flask.Blueprint("browse", __name__)
 @bp.get("")
 def folder(bucket: str) -> str:
     prefix, after, shows_deleted = forms.exact("prefix"), forms.exact("after"), bool(forms.text("deleted"))
+    if prefix and not prefix.endswith("/"):  # a typed address; sharing "photos" would also publish "photos-private/"
+        prefix += "/"
     can = reach.in_folder(bucket, prefix)
     page = (
         attempt(_with_deleted, VersionQuery(bucket, prefix, "/", after, limit=listing.PAGE_ROWS))

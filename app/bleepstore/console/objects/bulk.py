@@ -17,9 +17,11 @@ from urllib.parse import unquote
 import flask
 
 from bleepstore.console import forms, gateway, xml
+from bleepstore.console.buckets.rules import Setting
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects import copying, paths, reach, selection
 from bleepstore.console.objects.address import Address
+from bleepstore.console.objects.properties import ENCRYPTION
 from bleepstore.console.objects.selection import Selected
 from bleepstore.console.pages import counted, done, render
 
@@ -58,9 +60,7 @@ def ask(bucket: str, action: str) -> str:
     for each in islice(_selected(bucket, action, items), COUNT_MAX):
         size = _size_of(Address(bucket, each.key)) if each.size_bytes is None else each.size_bytes
         count, size_bytes, is_exact = count + 1, size_bytes + (size or 0), is_exact and size is not None
-    status = (
-        attempt(gateway.s3, "GET", gateway.target(bucket, None, {"versioning": ""})) if action == "delete" else None
-    )
+    status = attempt(Setting(bucket, "versioning").read) if action == "delete" else None
     return render(
         "objects/ask",
         bucket=bucket,
@@ -69,7 +69,7 @@ def ask(bucket: str, action: str) -> str:
         count=count,
         size_bytes=size_bytes if is_exact else None,
         has_more=count == COUNT_MAX,
-        versioning=status.document.findtext("Status", "") if isinstance(status, gateway.Reply) else None,
+        versioning=status.findtext("Status", "") if isinstance(status, xml.Element) else None,
         can=reach.in_folder(bucket, paths.parent(items[0])),
     )
 
@@ -110,17 +110,30 @@ def _size_of(address: Address) -> int | None:
 
 
 def _delete_some(bucket: str, remaining: Iterator[Selected], progress: Progress) -> bool:
-    """Delete the next keys, and return whether more may follow. A step never ends among the versions of one key."""
-    wanted = (each for _, same in islice(groupby(remaining, attrgetter("key")), DELETE_KEYS) for each in same)
-    keys: set[str] = set()
-    while batch := list(islice(wanted, DELETE_KEYS)):
+    """Delete the next keys, and return whether more may follow. A step never ends among the versions of one key.
+
+    A key's current version goes last, and stays if an older one does. Otherwise a locked version would become current.
+    """
+    current: list[Selected] = []
+    kept: set[str] = set()
+
+    def delete(batch: list[Selected]) -> None:
         problems = list(_delete(bucket, batch))
+        progress.succeeded += len(batch) - len(problems)
         for key, message in problems:
             progress.fail(key, message)
-        progress.succeeded += len(batch) - len(problems)
+            kept.add(key)
+
+    keys = groupby(remaining, attrgetter("key"))
+    wanted = (each for _, same in islice(keys, DELETE_KEYS) for each in same)
+    while batch := list(islice(wanted, DELETE_KEYS)):
+        current += [each for each in batch if each.is_current]
+        delete([each for each in batch if not each.is_current])
         progress.after = batch[-1].key
-        keys.update(each.key for each in batch)
-    return len(keys) == DELETE_KEYS
+    for key in sorted(kept):
+        progress.fail(key, "The current version is kept, so that an older one does not take its place.")
+    delete([each for each in current if each.key not in kept])
+    return next(keys, None) is not None
 
 
 def _delete(bucket: str, batch: list[Selected]) -> Iterator[tuple[str, str]]:
@@ -140,7 +153,7 @@ def _delete(bucket: str, batch: list[Selected]) -> Iterator[tuple[str, str]]:
 def _destinations(bucket: str, action: str, items: list[str]) -> Callable[[Selected], Address]:
     """Return a function that gives an object's new address. Raises: Failure if the work would feed on its own results."""
     to_bucket = forms.required("to_bucket") if action == "copy" else bucket
-    name = forms.exact("new_name").removesuffix("/") if len(items) == 1 else ""
+    name = forms.exact("new_name").strip("/") if len(items) == 1 else ""
     moved = {}
     for item in items:
         folder = paths.parent(item) if action == "rename" else forms.folder("to_folder")
@@ -148,7 +161,14 @@ def _destinations(bucket: str, action: str, items: list[str]) -> Callable[[Selec
     folders = tuple(filter(selection.is_folder, items))
     if to_bucket == bucket and any(new in moved or new.startswith(folders) for new in moved.values()):
         raise Failure("Choose another name, or a folder outside of what you have selected.")
-    return lambda each: Address(to_bucket, moved[each.item] + each.key[len(each.item) :])
+
+    def destination_of(each: Selected) -> Address:
+        key = moved[each.item] + each.key[len(each.item) :]
+        if to_bucket == bucket and key.startswith(folders):  # a/a/ moves up, and has a folder a/ of its own
+            raise Failure(f"{key} would be inside what you have selected.")
+        return Address(to_bucket, key)
+
+    return destination_of
 
 
 def _transfer_some(
@@ -159,12 +179,14 @@ def _transfer_some(
     progress: Progress,
 ) -> bool:
     """Copy or rename objects for STEP_S, and return whether more may follow. Nothing is overwritten."""
-    until_s = time.monotonic() + STEP_S
+    until_s, to_bucket = time.monotonic() + STEP_S, forms.text("to_bucket") or bucket
+    dropped = (ENCRYPTION,) if to_bucket != bucket and _has_default_encryption(to_bucket) else ()
     for each in remaining:
-        source, destination = Address(bucket, each.key), destination_of(each)
         try:
+            source, destination = Address(bucket, each.key), destination_of(each)
             if action == "copy":
-                copying.copy(source, destination, source.head(), _IF_ABSENT)
+                described = {name: value for name, value in source.head().items() if not name.startswith(dropped)}
+                copying.copy(source, destination, described, _IF_ABSENT)
             else:
                 gateway.s3(
                     "PUT",
@@ -180,3 +202,8 @@ def _transfer_some(
         if time.monotonic() >= until_s:
             return True
     return False
+
+
+def _has_default_encryption(bucket: str) -> bool:
+    found = attempt(Setting(bucket, "encryption").read)
+    return isinstance(found, xml.Element) and bool(found.findtext(".//SSEAlgorithm"))

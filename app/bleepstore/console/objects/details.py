@@ -34,24 +34,19 @@ def page(bucket: str) -> str:
     }
     if isinstance(head, Failure):
         return render("objects/object", **shown)
-    # A bucket without Object Lock gives 400, and a version without a lock gives 404.
-    locks = [
-        attempt(gateway.s3, "GET", address.target(name))
-        for name in ("retention", "legal-hold")
-        if "x-amz-version-id" in head
-    ]
     return render(
         "objects/object",
         **shown,
         kind=kinds.classify(address.key, head.get("content-type", ""))[0],
         tags=attempt(copying.tags_of, address),
         metadata=properties.user_metadata(head),
-        is_lockable=any(not isinstance(each, Failure) or each.status == 404 for each in locks),
+        locks=[name for name in ("retention", "legal-hold") if "x-amz-version-id" in head and _applies(address, name)],
     )
 
 
 @bp.post("/object/tags")
 def set_tags(bucket: str) -> flask.Response:
+    forms.require_unchanged(copying.tags_of(Address.requested(bucket)))
     tags = [{"Key": name, "Value": value} for name, value in forms.pairs().items()]
     gateway.s3("PUT", Address.requested(bucket).target("tagging"), xml.build("Tagging", TagSet={"Tag": tags}))
     return done("Saved the tags.")
@@ -61,9 +56,9 @@ def set_tags(bucket: str) -> flask.Response:
 def set_metadata(bucket: str) -> flask.Response:
     """S3 changes metadata by copying the object onto itself. The ETag keeps that from undoing another client's write."""
     address = Address(bucket, forms.exact("key"))
-    described = {name: value for name, value in address.head().items() if not name.startswith(properties.META)}
-    if described["etag"] != forms.exact("etag"):
-        raise Failure("The object has changed since this page was loaded. Reload the page.", 409)
+    head = address.head()
+    forms.require_unchanged([head["etag"], head.get("content-type"), properties.user_metadata(head)])
+    described = {name: value for name, value in head.items() if not name.startswith(properties.META)}
     described["content-type"] = properties.to_header(forms.required("content_type"))
     for typed, value in forms.pairs().items():
         name = typed.strip().lower().removeprefix(properties.META)
@@ -92,3 +87,9 @@ def set_legal_hold(bucket: str) -> flask.Response:
     status = "ON" if forms.text("on") else "OFF"
     gateway.s3("PUT", Address.requested(bucket).target("legal-hold"), xml.build("LegalHold", Status=status))
     return done(f"The legal hold is {status.lower()}.")
+
+
+def _applies(address: Address, lock: str) -> bool:
+    """Return whether the bucket has Object Lock and the visitor may read this lock. A version without one gives 404."""
+    found = attempt(gateway.s3, "GET", address.target(lock))
+    return not isinstance(found, Failure) or found.status == 404

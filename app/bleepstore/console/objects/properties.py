@@ -8,6 +8,7 @@ from typing import Final
 from bleepstore.console.errors import Failure
 
 META: Final = "x-amz-meta-"
+ENCRYPTION: Final = "x-amz-server-side-encryption"
 # CopyObject inherits these from the source, unless it replaces the metadata.
 CONTENT: Final = (
     "cache-control",
@@ -19,7 +20,7 @@ CONTENT: Final = (
     META,
 )
 # It never inherits these.
-STORAGE: Final = ("x-amz-server-side-encryption", "x-amz-storage-class", "x-amz-website-redirect-location")
+STORAGE: Final = (ENCRYPTION, "x-amz-storage-class", "x-amz-website-redirect-location")
 
 
 def only(headers: Mapping[str, str], prefixes: tuple[str, ...]) -> dict[str, str]:

@@ -19,6 +19,7 @@ class Selected(NamedTuple):
     key: str
     size_bytes: int | None = None  # only a listing gives it
     version: str | None = None
+    is_current: bool = True
 
 
 def requested() -> list[str]:
@@ -54,7 +55,7 @@ def versions(bucket: str, items: list[str], after: str = "") -> Iterator[Selecte
         for each in paced(listing.versions_below(bucket, item, after)):
             if each.key != item and not is_folder(item):
                 break
-            yield Selected(item, each.key, each.size_bytes, each.version_id)
+            yield Selected(item, each.key, each.size_bytes, each.version_id, each.is_current)
 
 
 def _remaining(items: list[str], after: str) -> Iterator[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import takewhile
 
 import flask
 
@@ -54,5 +55,10 @@ def undelete(bucket: str) -> flask.Response:
 @bp.post("/versions/delete")
 def delete(bucket: str) -> flask.Response:
     address = Address(bucket, forms.exact("key"), forms.required("version"))
+    if address.version == "null":  # a later write takes over this id
+        own = takewhile(lambda each: each.key == address.key, listing.versions_below(bucket, address.key))
+        forms.require_unchanged(
+            next(([each.modified_ms, each.etag] for each in own if each.version_id == "null"), None)
+        )
     gateway.s3("DELETE", address.target())
     return done("Deleted the version.", flask.url_for("details.page", bucket=bucket, key=address.key))

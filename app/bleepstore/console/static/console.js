@@ -55,8 +55,8 @@ on("htmx:beforeSend", "*", (_, { detail }) => {
   if (detail.target === document.body) pageRequest = detail.xhr;
 });
 on("htmx:beforeSwap", "*", (element, { detail }) => {
-  if (element !== document.body || detail.xhr.status === 204) return;
-  // Show error pages too, but never a page that a later request has overtaken.
+  if (element !== document.body || !detail.serverResponse.includes('id="overlay"')) return;
+  // Show our own error pages too, but never a page that a later request has overtaken.
   Object.assign(detail, { shouldSwap: detail.xhr === pageRequest, isError: false });
 });
 on("htmx:responseError", "*", (element, { detail: { xhr } }) => report(element, messageOf(xhr)));

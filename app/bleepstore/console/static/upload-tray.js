@@ -35,7 +35,7 @@ async function work() {
   }
   // Show the new objects, unless the visitor is in the middle of something.
   const isBusy = find("dialog[open], #rows :checked, input:focus, .htmx-request");
-  if (running === 1 && find("#drop-zone") && !isBusy) await visit().catch(() => {});
+  if (running === 1 && find("#drop-zone") && !isBusy && inState("done").length) await visit().catch(() => {});
   running -= 1;
   draw();
 }
@@ -146,4 +146,4 @@ on("drop", "html:has(#drop-zone:not([hidden]))", async (_, event) => {
   }
 });
 
-addEventListener("beforeunload", (event) => inState("waiting", "sending").length && event.preventDefault());
+addEventListener("beforeunload", (event) => inState("waiting", "sending", "failed").length && event.preventDefault());
