@@ -65,7 +65,7 @@ def test_bucket_from_creation_to_deletion(site, new_tab, webhook, is_root):
     }
     s3.put_bucket_lifecycle_configuration(**it, LifecycleConfiguration={"Rules": [other]})
     tab.press("Lifecycle", "link")
-    tab.submit("Add rule", {"Name": "logs", "Prefix": "logs/", "Objects": "7"}, "Preview", "Later: 1 with 5 B.")
+    tab.submit("Add rule", {"Name": "logs", "Prefix": "logs/", "Objects": "7"}, "Preview", "Later: 1 item with 5 B.")
     assert s3.get_bucket_lifecycle_configuration(**it)["Rules"] == [other]
     tab.press("Add this rule")
     tab.see("Added the lifecycle rule.")

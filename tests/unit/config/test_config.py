@@ -83,8 +83,10 @@ def other_value(setting: Setting, draw: st.DataObject) -> tuple[str, object]:
     if setting.path.endswith(("_bind", "_addr")):
         port = draw.draw(st.integers(9_100, 65_535))
         texts = ["", f"127.0.0.1:{port}", f"[::1]:{port}"]
-        # The default secret key is public, so the admin API may listen only on loopback.
-        texts += ["auto"] if setting.path == "server.admin_bind" else [f":{port}", f"host-1.example:{port}"]
+        # The default secret key is public, so the admin API and gRPC may listen only on loopback.
+        if setting.path not in ("server.admin_bind", "server.grpc_bind"):
+            texts += [f":{port}", f"host-1.example:{port}"]
+        texts += ["auto"] if setting.path in ("server.admin_bind", "server.console_bind") else []
         text = draw.draw(st.sampled_from(texts))
         return text, text
     words = st.text("abcdefghijklmnopqrstuvwxyz0123456789", min_size=1, max_size=20)
@@ -93,7 +95,7 @@ def other_value(setting: Setting, draw: st.DataObject) -> tuple[str, object]:
         texts = draw.draw(st.lists(names, max_size=4))
         return ",".join(texts), tuple(texts)
     text = draw.draw(words)
-    if setting.path.endswith(("endpoint_url", "cosmos.endpoint")):
+    if setting.path.endswith(("endpoint_url", "console_url", "public_url", "cosmos.endpoint")):
         text = f"https://{text}.example.com"
     return text, text
 

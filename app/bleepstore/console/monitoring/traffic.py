@@ -50,7 +50,8 @@ def charts() -> str:
         if sample["name"] == "bleepstore_s3_requests_total" and not sample["labels"]["operation"].startswith("Console"):
             operation, count = sample["labels"]["operation"], int(sample["value"])
             requests[operation] += count
-            errors[operation] += count if sample["labels"]["code"] >= "400" else 0
+            status = sample["labels"]["code"]
+            errors[operation] += count if status >= "400" and status != "404" else 0  # clients often ask what exists
     # After a restart, or behind a load balancer, the earlier readings may be those of other counters.
     earlier = _earlier() if forms.text("node") == node else []
     readings = [*earlier, Reading(int(time.time() * 1000), requests.total(), errors.total())][-READINGS_MAX:]

@@ -40,7 +40,7 @@ def page(bucket: str) -> str:
         kind=kinds.classify(address.key, head.get("content-type", ""))[0],
         tags=attempt(copying.tags_of, address),
         metadata=properties.user_metadata(head),
-        locks=[name for name in ("retention", "legal-hold") if "x-amz-version-id" in head and _applies(address, name)],
+        locks=[name for name in ("retention", "legal-hold") if can.has_object_lock and _may_read(address, name)],
     )
 
 
@@ -89,7 +89,7 @@ def set_legal_hold(bucket: str) -> flask.Response:
     return done(f"The legal hold is {status.lower()}.")
 
 
-def _applies(address: Address, lock: str) -> bool:
-    """Return whether the bucket has Object Lock and the visitor may read this lock. A version without one gives 404."""
+def _may_read(address: Address, lock: str) -> bool:
+    """Return whether the visitor may read this lock. A version without one gives 404."""
     found = attempt(gateway.s3, "GET", address.target(lock))
     return not isinstance(found, Failure) or found.status == 404

@@ -16,6 +16,7 @@ from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.authz.identity_policies import S3_ARN
 from bleepstore.console import gateway
 from bleepstore.core import iterate, lookup
+from bleepstore.core.buckets import object_lock
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.policy.model import Statement
 from bleepstore.domain.policy.patterns import Pattern
@@ -38,6 +39,7 @@ class Reach(NamedTuple):
     deletes: bool
     configures: bool
     publishes: bool
+    has_object_lock: bool
     sees_versions: bool  # the bucket has had versioning, and the visitor may list versions here
     search_prefix: str  # the widest folder around this one that the visitor may search
     folders: list[str]  # folders further down that the visitor can use, if they may not list this one
@@ -53,6 +55,7 @@ def in_folder(bucket: str, prefix: str) -> Reach:
             deletes=_may_below(request, "s3:DeleteObject", found, prefix),
             configures=any(_may(request, action, found) for action in _SETTINGS),
             publishes=_may(request, "s3:PutBucketPolicy", found),
+            has_object_lock=object_lock.configuration(found) is not None,
             sees_versions=bool(found.versioning.value) and _may(request, "s3:ListBucketVersions", found, prefix),
             search_prefix=next(
                 (
