@@ -53,6 +53,13 @@ def test_files_and_folders_are_chosen_or_dropped(site, visit, tmp_path):
     assert site.s3.head_object(Bucket=bucket, Key="team/old.txt")["ContentType"] == "text/plain"
 
 
+def test_early_rejection_of_a_large_body_shows_its_reason(site, proxy, new_tab, tmp_path):
+    tab = new_tab(proxy.url).log_in(ROOT, at(site.bucket({"large": b"old"})))
+    tab.upload(sparse_file(tmp_path / "large", 16))
+    tab.see("An object with this name exists.")
+    assert proxy.count("PUT") == 1
+
+
 def test_retry_resumes_and_cancel_leaves_nothing(site, proxy, new_tab, tmp_path):
     bucket = site.bucket()
     tab = new_tab(proxy.url).log_in(ROOT, at(bucket))

@@ -5,7 +5,7 @@ A user with one prefix may list neither the buckets nor the folders above that p
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from fnmatch import fnmatchcase
 from itertools import islice
@@ -15,6 +15,7 @@ from bleepstore.auth.authz import resource as access
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.authz.identity_policies import S3_ARN
 from bleepstore.console import gateway
+from bleepstore.console.context import might
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import object_lock
 from bleepstore.domain.errors import NoSuchBucket
@@ -40,6 +41,7 @@ class Reach(NamedTuple):
     configures: bool
     publishes: bool
     has_object_lock: bool
+    might: Callable[[str], bool]  # whether an action may be allowed on any object, also by the bucket's policy
     sees_versions: bool  # the bucket has had versioning, and the visitor may list versions here
     search_prefix: str  # the widest folder around this one that the visitor may search
     folders: list[str]  # folders further down that the visitor can use, if they may not list this one
@@ -56,6 +58,7 @@ def in_folder(bucket: str, prefix: str) -> Reach:
             configures=any(_may(request, action, found) for action in _SETTINGS),
             publishes=_may(request, "s3:PutBucketPolicy", found),
             has_object_lock=object_lock.configuration(found) is not None,
+            might=lambda action: might(action) or access.might_permit(request.principal, action, found),
             sees_versions=bool(found.versioning.value) and _may(request, "s3:ListBucketVersions", found, prefix),
             search_prefix=next(
                 (

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 import flask
 
 from bleepstore.console import forms, gateway
@@ -12,6 +14,8 @@ from bleepstore.console.objects.properties import to_header
 
 bp = flask.Blueprint("uploads", __name__)
 
+DISCARD_MAX_BYTES: Final = 16 << 20  # the usual size of a part
+
 
 @bp.put("/upload")
 def send(bucket: str) -> dict[str, str]:
@@ -19,7 +23,14 @@ def send(bucket: str) -> dict[str, str]:
     query = flask.request.args
     path = Address(bucket, query["key"]).target(uploadId=query.get("upload"), partNumber=query.get("part"))
     headers = {} if "upload" in query else {**_content_type(), **_condition()}
-    return {"etag": gateway.s3("PUT", path, flask.request.environ["bleepstore.body"], headers).headers["etag"]}
+    wire = flask.request.environ["bleepstore.body"]
+    try:
+        return {"etag": gateway.s3("PUT", path, wire, headers).headers["etag"]}
+    except Failure:
+        # A browser or proxy that is still sending would report a lost connection instead of this error.
+        while 0 < (wire.length or 0) <= DISCARD_MAX_BYTES and wire.receive(1 << 18):
+            pass
+        raise
 
 
 @bp.post("/upload")
