@@ -28,7 +28,6 @@ from loadtests import filling, peers
 from loadtests.measure import quantile
 from tests.support.footprint import own_bytes
 from tests.support.ports import free_port
-from tests.support.process_tree import tree
 from tests.support.servers import RunningServer
 
 PAUSE_S = 0.005
@@ -84,7 +83,7 @@ def beside_puts(server: peers.Server, work: Callable[[], object]) -> tuple[float
 
 
 def memory_mb(pid: int) -> float:
-    return sum(map(own_bytes, tree(pid))) / 1e6
+    return own_bytes(pid) / 1e6
 
 
 def unopened(folder: Path, bind: str) -> tuple[float, float]:

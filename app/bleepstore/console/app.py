@@ -12,7 +12,7 @@ import flask
 from werkzeug.exceptions import HTTPException
 
 from bleepstore.cli.tables import size
-from bleepstore.console import context, forms, guards, pages
+from bleepstore.console import context, forms, guards, pacing, pages
 from bleepstore.console.access import groups, keys, policies, users
 from bleepstore.console.buckets import home, lifecycle, notifications, public, replication, rules, settings, web
 from bleepstore.console.errors import Failure
@@ -80,6 +80,7 @@ def _prepare_templates(app: flask.Flask) -> None:
     templates = app.jinja_env
     templates.trim_blocks = templates.lstrip_blocks = True
     templates.globals.update(
+        cached_url=pages.cached_url,
         may=context.may,
         might=context.might,
         may_list_jobs=context.may_list_jobs,
@@ -91,6 +92,7 @@ def _prepare_templates(app: flask.Flask) -> None:
         size=size, counted=pages.counted, moment=pages.moment, pretty=pages.pretty, grouped="{:,}".format,
         quoted=quote, shell=shlex.quote, icon=kinds.icon, parent=paths.parent, basename=paths.basename,
         ancestors=paths.ancestors, fingerprint=forms.fingerprint, exact_size=pages.exact_size,
+        giving_way=pacing.giving_way,
     )  # fmt: skip
     for name in templates.list_templates():
         templates.get_template(name)

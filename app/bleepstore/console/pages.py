@@ -8,17 +8,20 @@ from typing import Any, Final
 import flask
 from markupsafe import Markup
 
+from bleepstore.console.pacing import giving_way
 from bleepstore.domain.dates import iso_date, parse_date
-from bleepstore.runtime import paced
 
 _UNITS: Final = {"TiB": 1 << 40, "TB": 10**12, "GiB": 1 << 30, "GB": 10**9, "MiB": 1 << 20, "MB": 10**6}
 
 
 def render(template: str, /, **values: Any) -> str:
-    """Render a template in steps, so that a long table does not hold up other requests (I8)."""
+    """Render a template in steps, so that it does not hold up other requests (I8).
+
+    A macro is one step, so a long loop in a macro or a call block needs the filter `giving_way`.
+    """
     steps = flask.current_app.jinja_env.get_template(f"{template}.html").stream(values)
-    steps.enable_buffering(100)
-    return "".join(paced(steps))
+    steps.enable_buffering(20)
+    return "".join(giving_way(steps))
 
 
 def done(message: str, location: str | None = None) -> flask.Response:
@@ -26,6 +29,14 @@ def done(message: str, location: str | None = None) -> flask.Response:
     return flask.Response(
         status=204, headers={"HX-Trigger": json.dumps({"done": {"message": message[:300], "location": location}})}
     )
+
+
+def cached_url(endpoint: str, **values: Any) -> str:
+    """Like `url_for`, for a URL that each row of a table repeats."""
+    known: dict[object, str] = flask.g.setdefault("urls", {})
+    if (key := (endpoint, *values.items())) not in known:
+        known[key] = flask.url_for(endpoint, **values)
+    return known[key]
 
 
 def counted(count: int, noun: str) -> str:

@@ -162,6 +162,12 @@ def wait_for_socket(fd: int, wait_max_s: float, *, is_write: bool) -> None:
         raise TimeoutError("timed out")
 
 
+def yield_now() -> None:
+    """Let the hub serve its other sockets once. See `Yielder`, which does this only now and then."""
+    if _gevent is not None and _gevent.is_hub_thread():
+        _gevent.wait_for_next_tick()
+
+
 class Yielder:
     """Keeps a long computation from blocking the gevent hub. Call `pause()` between the steps of the computation.
 
@@ -182,8 +188,7 @@ class Yielder:
     def pause(self) -> None:
         if time.perf_counter() < self._until_s:
             return
-        if _gevent is not None and _gevent.is_hub_thread():
-            _gevent.wait_for_next_tick()
+        yield_now()
         self._until_s = time.perf_counter() + STEP_MAX_S
 
 

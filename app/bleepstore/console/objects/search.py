@@ -15,6 +15,7 @@ from bleepstore.console import forms, gateway
 from bleepstore.console.errors import Failure
 from bleepstore.console.objects import listing, reach
 from bleepstore.console.objects.properties import from_header
+from bleepstore.console.pacing import give_way
 from bleepstore.console.pages import render
 from bleepstore.core.objects import versions
 from bleepstore.domain.encryption import SSE_C
@@ -127,7 +128,7 @@ def hits(bucket: str) -> str:
 
 def _scan(query: ListQuery, criteria: Criteria, wanted: int, request: S3Request) -> Slice:
     found: list[Listed] = []
-    scanned, until_s, yielder = 0, time.monotonic() + SLICE_S, runtime.Yielder()
+    scanned, until_s = 0, time.monotonic() + SLICE_S
     while True:
         listed = versions.list_current(request.store, query, whole=bool(criteria.tag or criteria.metadata))
         found += criteria.select(request, listed.entries)
@@ -138,7 +139,7 @@ def _scan(query: ListQuery, criteria: Criteria, wanted: int, request: S3Request)
         if not listed.is_truncated or len(found) == wanted or time.monotonic() >= until_s:
             return Slice(found, scanned, listed.last if listed.is_truncated else None)
         query = replace(query, after=listed.last)
-        yielder.pause()
+        give_way(own=1)
 
 
 def _has(pairs: Sequence[tuple[str, str]], wanted: str) -> bool:

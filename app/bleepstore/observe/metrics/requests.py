@@ -107,6 +107,11 @@ class RequestCounts:
         """Decrement the gauge of requests in flight."""
         self.values[self._in_flight] -= 1.0
 
+    @property
+    def in_flight(self) -> float:
+        """The number of requests that this worker is serving."""
+        return self.values[self._in_flight] if self._is_open else 0
+
     def whole(self, request: Request, seconds: float, sent_bytes: int) -> None:
         """Count a request whose response is about to be sent in one chunk."""
         offset = self._offset(request, request.bytes_in, sent_bytes)
