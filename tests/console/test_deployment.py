@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import socket
+import subprocess
+import sys
 from contextlib import closing
 
 import pytest
@@ -58,6 +60,25 @@ def test_disabled_console_keeps_its_port_for_probes(start_site):
     client = Client(start_site("--server.console_enabled", "false").url)
     assert [client.get(path).status_code for path in ("/login", "/readyz")] == [404, 200]
     assert client.get("/").headers["Location"] == "/docs"
+
+
+@pytest.mark.full
+def test_sessions_and_logouts_survive_export_and_import(start_site, tmp_path):
+    site, file = start_site(), tmp_path / "export.jsonl"
+    server, kept, ended = site.server, site.client(), site.client()
+    cookies = dict(ended.cookies)
+    ended.post("/logout")
+    server.terminate()
+    for command in (("export", "--with-secrets"), ("import",)):
+        subprocess.run(
+            [sys.executable, "-m", "bleepstore", *command, file, "--data-dir", server.data_dir],
+            env=server.environment(),
+            check=True,
+        )
+        server.data_dir = tmp_path / "new"
+    server.start()
+    ended.cookies = cookies
+    assert (kept.is_logged_in, ended.is_logged_in) == (True, False)
 
 
 @pytest.mark.full

@@ -49,11 +49,32 @@ def test_copy_keeps_encryption_tags_and_metadata(site, root):
     site.s3.put_object(Bucket=bucket, Key="a", Body=b"1", Tagging="t=1", **kept)
     root.bulk(bucket, "copy", "a", to_bucket=bucket, new_name="b")
     assert {**kept, "TagCount": 1}.items() <= site.s3.get_object(Bucket=bucket, Key="b").items()
-    for algorithm in ("", "AES256"):
-        other = site.bucket()
-        assert root.post(at(other, "/settings/encryption"), algorithm=algorithm).ok
-        root.bulk(bucket, "copy", "a", to_bucket=other)
-        assert site.s3.head_object(Bucket=other, Key="a")["ServerSideEncryption"] == (algorithm or "aws:kms")
+
+
+@pytest.mark.parametrize(("source", "default"), [("aws:kms", ""), ("aws:kms", "AES256"), ("AES256", "aws:kms")])
+def test_copy_to_another_bucket_never_loses_a_kms_key(site, root, source, default):
+    bucket, other = site.bucket(), site.bucket()
+    site.s3.put_object(Bucket=bucket, Key="a", ServerSideEncryption=source)
+    assert root.post(at(other, "/settings/encryption"), algorithm=default).ok
+    assert root.post(at(other, "/settings/encryption"), algorithm="aws:kms", key_id="typo").status_code == 400
+    root.bulk(bucket, "copy", "a", to_bucket=other)
+    assert site.s3.head_object(Bucket=other, Key="a")["ServerSideEncryption"] == "aws:kms"
+
+
+def test_pages_warn_of_public_objects_and_of_suspended_versioning(site, root):
+    bucket = site.bucket({"closed": b""})
+    site.s3.put_object(Bucket=bucket, Key="open", ACL="public-read")
+    assert ["is public" in root.get(at(bucket, "/object", key=key)).text for key in ("closed", "open")] == [False, True]
+    for status in ("Enabled", "Suspended"):
+        site.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": status})
+        assert ("for good" in root.post(at(bucket, "/ask/rename"), item="open").text) == (status == "Suspended")
+
+
+def test_archive_names_the_object_that_cannot_be_read(site):
+    bucket = site.bucket({"team/a": bytes(100_000), "team/z": b""})
+    denial = {"Effect": "Deny", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{bucket}/team/z"}
+    response = site.client(site.user(*in_folder(bucket, "team/"), denial)).post(at(bucket, "/archive"), item="team/")
+    assert (response.status_code, response.text) == (403, "team/z cannot be read. Your permissions do not allow this.")
 
 
 @pytest.mark.full

@@ -12,9 +12,9 @@ T = TypeVar("T")
 class Failure(Exception):
     """An API has rejected a call, or a form is invalid. It is false, so that templates can test `attempt`'s result."""
 
-    def __init__(self, message: str, status: int = 400, code: str = "") -> None:
+    def __init__(self, message: str, status: int = 400, code: str = "", key: str = "") -> None:
         super().__init__(message)
-        self.message, self.status, self.code = message, status, code
+        self.message, self.status, self.code, self.key = message, status, code, key
 
     def __bool__(self) -> bool:
         return False

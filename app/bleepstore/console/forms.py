@@ -76,6 +76,8 @@ def pairs() -> dict[str, str]:
 def folder(name: str) -> str:
     """Return a typed folder as a prefix: empty, or with a slash at its end."""
     value = exact(name).strip("/")
+    if value.startswith("s3://"):
+        raise Failure(f"{_label(name)} must be a path inside the bucket, such as photos/2026.")
     return f"{value}/" if value.strip() else ""
 
 

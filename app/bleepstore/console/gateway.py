@@ -160,7 +160,7 @@ def _handle(incoming: Incoming, routed: Routed | None) -> Stream:
     message = error.findtext(".//Message") or HTTPStatus(status).phrase
     if message in ("Access Denied", "Forbidden"):
         message = "Your permissions do not allow this."
-    raise Failure(message, status, error.findtext(".//Code") or "")
+    raise Failure(message, status, error.findtext(".//Code", ""), error.findtext("Key", ""))
 
 
 def _read(body: SentBody) -> bytes:

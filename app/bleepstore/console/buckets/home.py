@@ -5,7 +5,8 @@ from __future__ import annotations
 import flask
 from werkzeug import Response
 
-from bleepstore.console import forms, gateway, xml
+from bleepstore.console import forms, gateway
+from bleepstore.console.buckets.rules import Setting
 from bleepstore.console.context import may, visitor
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects import reach
@@ -50,10 +51,9 @@ def create() -> flask.Response:
     )
     message = f"Created the bucket {name}."
     if forms.text("versioning"):
-        enabled = xml.build("VersioningConfiguration", Status="Enabled")
-        if isinstance(
-            failure := attempt(gateway.s3, "PUT", gateway.target(name, None, {"versioning": ""}), enabled), Failure
-        ):
+        try:
+            Setting(name, "versioning").replace(Status="Enabled")
+        except Failure as failure:
             message = f"Created the bucket {name}, but without versioning: {failure.message}"
     return done(message, flask.url_for("browse.folder", bucket=name))
 

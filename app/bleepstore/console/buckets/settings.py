@@ -10,6 +10,7 @@ from bleepstore.console.context import may
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects import reach
 from bleepstore.console.pages import done, render
+from bleepstore.domain.encryption import SSE_KMS, EncryptionSpec
 
 bp = flask.Blueprint("settings", __name__)
 
@@ -49,6 +50,14 @@ def set_quota(bucket: str) -> flask.Response:
 @bp.post("/settings/encryption")
 def set_encryption(bucket: str) -> flask.Response:
     setting, algorithm = Setting(bucket, "encryption"), forms.text("algorithm")
+    if algorithm == SSE_KMS:  # S3 accepts an unknown key, and every upload would then fail
+        spec = EncryptionSpec(SSE_KMS, forms.text("key_id"))
+        gateway.run(
+            "ConsoleTestKey",
+            "s3:PutEncryptionConfiguration",
+            gateway.target(bucket),
+            lambda request: request.store.keys.make(spec),
+        )
     default = {
         "SSEAlgorithm": algorithm,
         "KMSMasterKeyID": None if algorithm == "AES256" else forms.text("key_id") or None,

@@ -22,6 +22,7 @@ from werkzeug import Response
 from bleepstore.auth.credentials import Credential
 from bleepstore.console.context import Visitor, console_origin, store
 from bleepstore.console.errors import Failure
+from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE
 from bleepstore.domain.errors import InvalidToken
 from bleepstore.domain.identity_errors import ExpiredToken, SessionEnded
 from bleepstore.keys.sealing import WrongKey
@@ -30,7 +31,6 @@ from bleepstore.metadata.base import STORE_NOTE, MetadataStore, attempts_at
 SESSION_S: Final = 12 * 3_600
 COOKIE_MAX_CHARS: Final = 3_900
 LOGOUTS_MAX: Final = 1_000
-LOGOUTS_NOTE: Final = "console_logouts"
 
 
 def begin(response: Response, credential: Credential, token: str | None = None) -> None:

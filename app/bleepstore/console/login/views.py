@@ -38,12 +38,9 @@ def form() -> Response:
 
 @bp.post("/login")
 def log_in() -> Response:
-    access_key, secret_key, address = (
-        forms.text("access_key"),
-        forms.text("secret_key"),
-        browser_request().remote_address,
-    )
-    found = None if printable(access_key) else store().identities().any_credential(access_key, time.time())
+    access_key, secret_key = forms.text("access_key"), forms.text("secret_key")
+    address, is_malformed = browser_request().remote_address, printable(access_key) is not None
+    found = None if is_malformed else store().identities().any_credential(access_key, time.time())
     is_correct = hmac.compare_digest(secret_key.encode(), (found.secret_key if found else secrets.token_hex()).encode())
     try:
         services().logins.judge(address, access_key, store().monotonic(), is_correct=is_correct)
@@ -68,10 +65,8 @@ def log_out() -> Response:
 
 
 def login_page(problem: str = "", status: int = 200) -> Response:
-    auth, csrf_token = (
-        config().auth,
-        flask.request.cookies.get(sessions.cookie_name("login")) or secrets.token_urlsafe(),
-    )
+    auth = config().auth
+    csrf_token = flask.request.cookies.get(sessions.cookie_name("login")) or secrets.token_urlsafe()
     page = render(
         "login",
         problem=problem,

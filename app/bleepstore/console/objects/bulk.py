@@ -24,6 +24,7 @@ from bleepstore.console.objects.address import Address
 from bleepstore.console.objects.properties import ENCRYPTION
 from bleepstore.console.objects.selection import Selected
 from bleepstore.console.pages import counted, done, render
+from bleepstore.domain.encryption import SSE_KMS
 
 bp = flask.Blueprint("bulk", __name__)
 
@@ -144,9 +145,9 @@ def _delete(bucket: str, batch: list[Selected]) -> Iterator[tuple[str, str]]:
         )
         yield from ((each.findtext("Key", ""), each.findtext("Message", "")) for each in result.document.iter("Error"))
     for each in (each for each in batch if not each.key.isprintable()):
-        if isinstance(
-            failure := attempt(gateway.s3, "DELETE", Address(bucket, each.key, each.version).target()), Failure
-        ):
+        try:
+            gateway.s3("DELETE", Address(bucket, each.key, each.version).target())
+        except Failure as failure:
             yield each.key, failure.message
 
 
@@ -180,7 +181,7 @@ def _transfer_some(
 ) -> bool:
     """Copy or rename objects for STEP_S, and return whether more may follow. Nothing is overwritten."""
     until_s, to_bucket = time.monotonic() + STEP_S, forms.text("to_bucket") or bucket
-    dropped = (ENCRYPTION,) if to_bucket != bucket and _has_default_encryption(to_bucket) else ()
+    dropped = (ENCRYPTION,) if to_bucket != bucket and _has_default_kms_key(to_bucket) else ()
     for each in remaining:
         try:
             source, destination = Address(bucket, each.key), destination_of(each)
@@ -204,6 +205,7 @@ def _transfer_some(
     return False
 
 
-def _has_default_encryption(bucket: str) -> bool:
+def _has_default_kms_key(bucket: str) -> bool:
+    """Such a default wins over the source's encryption, or the copy would escape the permissions for that key."""
     found = attempt(Setting(bucket, "encryption").read)
-    return isinstance(found, xml.Element) and bool(found.findtext(".//SSEAlgorithm"))
+    return isinstance(found, xml.Element) and found.findtext(".//SSEAlgorithm") == SSE_KMS

@@ -38,6 +38,7 @@ def page(bucket: str) -> str:
         "objects/object",
         **shown,
         kind=kinds.classify(address.key, head.get("content-type", ""))[0],
+        is_public=reach.is_public(address),
         tags=attempt(copying.tags_of, address),
         metadata=properties.user_metadata(head),
         locks=[name for name in ("retention", "legal-hold") if can.has_object_lock and _may_read(address, name)],
@@ -74,9 +75,9 @@ def set_retention(bucket: str) -> flask.Response:
     mode, until_ms = forms.text("mode"), forms.day_ms("until")
     if mode and until_ms is None:
         raise Failure("Choose the date until which the version is kept.")
-    document = (
-        xml.build("Retention", Mode=mode, RetainUntilDate=iso_date(until_ms or 0)) if mode else xml.build("Retention")
-    )
+    stored = forms.text("stored")  # it may have a time of day, which the form does not show
+    until = stored if stored[:10] == forms.text("until") else iso_date(until_ms or 0)
+    document = xml.build("Retention", Mode=mode, RetainUntilDate=until) if mode else xml.build("Retention")
     bypass = {"x-amz-bypass-governance-retention": "true" if forms.text("bypass") else None}
     gateway.s3("PUT", Address.requested(bucket).target("retention"), document, bypass)
     return done("Saved the retention.")

@@ -10,7 +10,7 @@ from urllib.parse import quote
 import flask
 
 from bleepstore.console import forms, gateway
-from bleepstore.console.errors import Failure
+from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.guards import SANDBOX_POLICY
 from bleepstore.console.objects import kinds, paths, selection
 from bleepstore.console.objects.address import Address
@@ -37,16 +37,25 @@ def content(bucket: str) -> flask.Response:
 
 @bp.post("/archive")
 def archive(bucket: str) -> flask.Response:
-    """Send the selected objects and folders as one ZIP file."""
+    """Send the selected objects and folders as one ZIP file. A list of keys is checked before the download begins."""
     items = selection.requested()
-    if len(items) == 1 and selection.is_folder(items[0]):
-        found = gateway.stream("GET", gateway.target(bucket, None, {ARCHIVE: "zip", "prefix": items[0]}))
-        return _attachment(found, f"{paths.basename(items[0] or bucket)}.zip")
     keys = [each.key for each in islice(selection.objects(bucket, items), KEYS_MAX + 1)]
-    if len(keys) > KEYS_MAX:
+    if not keys:
+        raise Failure("This selection has no objects.", 404)
+    if len(keys) <= KEYS_MAX:
+        found = attempt(
+            gateway.stream,
+            "POST",
+            gateway.target(bucket, None, {ARCHIVE: "zip"}),
+            json.dumps(keys, ensure_ascii=False).encode(),
+        )
+    elif len(items) == 1:
+        found = attempt(gateway.stream, "GET", gateway.target(bucket, None, {ARCHIVE: "zip", "prefix": items[0]}))
+    else:
         raise Failure(f"This selection has more than {KEYS_MAX:,} objects. A single folder can have any number.")
-    found = gateway.stream("POST", gateway.target(bucket, None, {ARCHIVE: "zip"}), json.dumps(keys).encode())
-    return _attachment(found, f"{bucket}.zip")
+    if isinstance(found, Failure):
+        raise Failure(f"{found.key} cannot be read. {found.message}", found.status) if found.key else found
+    return _attachment(found, f"{paths.basename(items[0] or bucket) if len(items) == 1 else bucket}.zip")
 
 
 def _attachment(found: gateway.Stream, name: str) -> flask.Response:

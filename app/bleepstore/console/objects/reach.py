@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from dataclasses import replace
 from fnmatch import fnmatchcase
 from itertools import islice
 from typing import Final, NamedTuple
@@ -16,12 +17,14 @@ from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.authz.identity_policies import S3_ARN
 from bleepstore.console import gateway
 from bleepstore.console.context import might
+from bleepstore.console.objects.address import Address
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import object_lock
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.policy.model import Statement
 from bleepstore.domain.policy.patterns import Pattern
-from bleepstore.domain.types import Bucket
+from bleepstore.domain.principals import ANONYMOUS
+from bleepstore.domain.types import Bucket, Versioning
 from bleepstore.runtime import paced
 from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.request import S3Request
@@ -41,6 +44,7 @@ class Reach(NamedTuple):
     configures: bool
     publishes: bool
     has_object_lock: bool
+    is_suspended: bool  # the bucket's versioning
     might: Callable[[str], bool]  # whether an action may be allowed on any object, also by the bucket's policy
     sees_versions: bool  # the bucket has had versioning, and the visitor may list versions here
     search_prefix: str  # the widest folder around this one that the visitor may search
@@ -59,6 +63,7 @@ def in_folder(bucket: str, prefix: str) -> Reach:
             publishes=_may(request, "s3:PutBucketPolicy", found),
             has_object_lock=object_lock.configuration(found) is not None,
             might=lambda action: might(action) or access.might_permit(request.principal, action, found),
+            is_suspended=found.versioning is Versioning.SUSPENDED,
             sees_versions=bool(found.versioning.value) and _may(request, "s3:ListBucketVersions", found, prefix),
             search_prefix=next(
                 (
@@ -73,6 +78,24 @@ def in_folder(bucket: str, prefix: str) -> Reach:
         )
 
     return gateway.run("ConsolePermissions", "", gateway.target(bucket), view)
+
+
+def is_public(address: Address) -> bool:
+    """Return whether an ACL or a policy lets the visitor's browser download an object without a key."""
+
+    def view(request: S3Request) -> bool:
+        version = lookup.version(request.store, *address).version
+        action = "s3:GetObjectVersion" if address.version else "s3:GetObject"
+        return access.permits(
+            ANONYMOUS,
+            action,
+            request.bucket,
+            version,
+            address.key,
+            PolicyContext(replace(request, principal=ANONYMOUS)),
+        )
+
+    return gateway.run("ConsolePermissions", "", gateway.target(address.bucket), view)
 
 
 def everywhere() -> list[tuple[str, str]]:
@@ -103,9 +126,8 @@ def _named_paths(request: S3Request, bucket: Bucket) -> Iterator[str]:
     values = access.values_of(bucket, None, PolicyContext(request))
     for statement in paced(_statements(request, bucket)):
         for text in () if statement.denies or statement.resources.negated else statement.resources.texts:
-            name, _, path = (
-                (Pattern(text, with_variables=True).expanded(values) or "").removeprefix(S3_ARN).partition("/")
-            )
+            resource = Pattern(text, with_variables=True).expanded(values) or ""
+            name, _, path = resource.removeprefix(S3_ARN).partition("/")
             # A wildcard alone does not reveal the names of buckets to a visitor who may not list them.
             if fnmatchcase(bucket.name, name) and (name == bucket.name or Pattern(path).head):
                 yield Pattern(path).head

@@ -49,11 +49,8 @@ class Criteria:
     def requested(cls) -> Criteria:
         if len(forms.text("name")) > NAME_MAX_CHARS:
             raise Failure(f"Search for at most {NAME_MAX_CHARS} characters.")
-        terms, largest, last_ms = (
-            forms.text("name").lower().split(),
-            forms.size_bytes("size_at_most"),
-            forms.day_ms("changed_until"),
-        )
+        terms = forms.text("name").lower().split()
+        largest, last_ms = forms.size_bytes("size_at_most"), forms.day_ms("changed_until")
         return cls(
             tuple(each for each in terms if "*" not in each),
             tuple(Glob([(f"*{each}", True)]) for each in terms if "*" in each),
@@ -69,9 +66,8 @@ class Criteria:
         for glob in self.globs:
             entries = [each for each in runtime.paced(entries) if glob.matches(each.key.lower())]
         found = [each for each in entries if each.size_bytes in self.sizes and each.modified_ms in self.moments_ms]
-        found = [
-            each for each in found if not each.key.endswith("/")
-        ]  # ticking a folder would select all that is in it
+        # Folders are no hits, because ticking one would select all that is in it.
+        found = [each for each in found if not each.key.endswith("/")]
         if self.tag or self.metadata:
             return [
                 each for each in runtime.paced(found) if isinstance(each, Version) and self._describes(request, each)

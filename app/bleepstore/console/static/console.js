@@ -60,7 +60,9 @@ on("htmx:beforeSwap", "*", (element, { detail }) => {
   Object.assign(detail, { shouldSwap: detail.xhr === pageRequest, isError: false });
 });
 on("htmx:responseError", "*", (element, { detail: { xhr } }) => report(element, messageOf(xhr)));
-on("htmx:sendError", "*", (element) => report(element, "The server cannot be reached. Check the connection and try again."));
+on("htmx:sendError", "*", (element) =>
+  report(element, "The server cannot be reached. Check the connection and try again."),
+);
 on("htmx:afterSettle", "*", () => {
   localiseDates();
   if (document.activeElement === document.body) find("#main")?.focus({ preventScroll: true });
@@ -73,6 +75,7 @@ on("done", "*", async (_, { detail }) => {
 /** The console's errors are plain text. Anything else comes from a proxy. */
 export function messageOf(xhr) {
   const isOurs = xhr.getResponseHeader("Content-Type")?.startsWith("text/plain");
+  if (!isOurs && xhr.status === 413) return "A proxy in front of the console allows only smaller requests (413).";
   return isOurs ? xhr.responseText : `The request failed with the status ${xhr.status} ${xhr.statusText}.`;
 }
 
@@ -81,7 +84,11 @@ export function messageOf(xhr) {
 on("click", "[data-opens]", (button) => document.getElementById(button.dataset.opens).showModal());
 on("click", "[data-closes]", (button) => button.closest("dialog").close());
 on("input", "dialog .fields", (fields) => fields.nextElementSibling.replaceChildren());
-on("htmx:afterSettle", "#loaded-dialog", (place, event) => event.target === place && place.firstElementChild.showModal());
+on(
+  "htmx:afterSettle",
+  "#loaded-dialog",
+  (place, event) => event.target === place && place.firstElementChild.showModal(),
+);
 on("htmx:afterSettle", "dialog .result", (result) => {
   const dialog = result.closest("dialog");
   (result.querySelector("[data-copies]") ?? dialog.querySelector("[data-closes]")).focus();

@@ -59,7 +59,9 @@ function draw() {
   clearTimeout(drawing);
   drawing = null;
   const tray = find("#uploads");
-  const [existing, failed, sending, waiting] = ["exists", "failed", "sending", "waiting"].map((state) => inState(state));
+  const [existing, failed, sending, waiting] = ["exists", "failed", "sending", "waiting"].map((state) =>
+    inState(state),
+  );
   const open = [...sending, ...failed, ...existing, ...waiting];
   tray.hidden = !uploads.length;
   const title = `${running ? "Uploading" : "Uploaded"}: ${inState("done").length} of ${uploads.length}`;
@@ -84,9 +86,16 @@ function drawRow(upload, tray) {
   }
   const row = rows.get(upload);
   const share = upload.sentBytes / (upload.file.size || 1);
-  const texts = { waiting: "Waiting", exists: "An object with this name exists. Without versioning, replacing it is final." };
+  const texts = {
+    waiting: "Waiting",
+    exists: "An object with this name exists. Without versioning, replacing it is final.",
+  };
   row.querySelector("bdi").textContent = upload.key;
-  Object.assign(row.querySelector("progress"), { value: share, ariaLabel: upload.key, hidden: upload.state !== "sending" });
+  Object.assign(row.querySelector("progress"), {
+    value: share,
+    ariaLabel: upload.key,
+    hidden: upload.state !== "sending",
+  });
   Object.assign(row.querySelector("small"), {
     textContent: texts[upload.state] ?? (upload.problem || `${Math.floor(100 * share)} %`),
     className: upload.state === "failed" ? "bad" : "",
@@ -100,7 +109,9 @@ function setButtons(parent, actions, chosen) {
   for (const button of [...place.children]) if (!(button.textContent in actions)) button.remove();
   for (const [label, act] of Object.entries(actions)) {
     const kept = [...place.children].find((button) => button.textContent === label);
-    const button = kept ?? place.appendChild(Object.assign(document.createElement("button"), { textContent: label, className: "quiet" }));
+    const button =
+      kept ??
+      place.appendChild(Object.assign(document.createElement("button"), { textContent: label, className: "quiet" }));
     button.onclick = () => {
       act(chosen);
       draw();
@@ -113,7 +124,11 @@ function setButtons(parent, actions, chosen) {
 on("click", "[data-picks]", (button) => {
   const destination = { ...find("#drop-zone").dataset };
   const picker = Object.assign(find("#picker"), { value: "", webkitdirectory: button.dataset.picks === "folder" });
-  picker.onchange = () => add([...picker.files].map((file) => [file.webkitRelativePath || file.name, file]), destination);
+  picker.onchange = () =>
+    add(
+      [...picker.files].map((file) => [file.webkitRelativePath || file.name, file]),
+      destination,
+    );
   picker.click();
 });
 
@@ -123,7 +138,7 @@ async function filesIn(entry) {
   if (entry.isFile) return [[path, await new Promise((resolve, reject) => entry.file(resolve, reject))]];
   const reader = entry.createReader();
   const found = [];
-  for (let batch; (batch = await new Promise((resolve, reject) => reader.readEntries(resolve, reject))).length; ) {
+  for (let batch; (batch = await new Promise((resolve, reject) => reader.readEntries(resolve, reject))).length;) {
     found.push(...(await Promise.all(batch.map(filesIn))));
   }
   return found.length ? found.flat() : [[`${path}/`, new Blob()]];
@@ -146,4 +161,4 @@ on("drop", "html:has(#drop-zone:not([hidden]))", async (_, event) => {
   }
 });
 
-addEventListener("beforeunload", (event) => inState("waiting", "sending", "failed").length && event.preventDefault());
+addEventListener("beforeunload", (event) => inState(...Object.keys(ACTIONS)).length && event.preventDefault());

@@ -73,7 +73,10 @@ export class Upload {
   // fetch() cannot report the progress of an upload.
   #request(method, query, body, start = 0) {
     const xhr = new XMLHttpRequest();
-    xhr.open(method, `${this.url}?${new URLSearchParams({ key: this.key, type: this.file.type, replace: this.replaces, ...query })}`);
+    xhr.open(
+      method,
+      `${this.url}?${new URLSearchParams({ key: this.key, type: this.file.type, replace: this.replaces, ...query })}`,
+    );
     xhr.setRequestHeader("X-CSRF-Token", csrfToken());
     const abort = () => xhr.abort();
     let stall = setTimeout(abort, STALL_MAX_MS);

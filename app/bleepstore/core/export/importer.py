@@ -43,7 +43,7 @@ from bleepstore.core.export.file_reader import (
 )
 from bleepstore.core.export.import_state import NOTE, ImportProgress
 from bleepstore.core.feed import subscriptions
-from bleepstore.core.identities.sealing_key import NOTE as IDENTITY_KEY
+from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE, NOTE as IDENTITY_KEY
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.config import replication, reports
 from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, NoSuchBucket, NoSuchUpload, S3Error
@@ -267,11 +267,14 @@ class Importer:
         Two properties are imported only conditionally:
 
         * The id of the exported store is imported only if the destination store is new and empty.
-        * The key that encrypts the users' secrets is imported only if the file's users are imported too.
+        * The key that encrypts the users' secrets is imported only if the file's users are imported too. The
+          console's logouts go with it.
         """
         if name == key_checks.NOTE:
             key_checks.import_check_values(self._metadata, text)
-        elif (name == STORE_NOTE and self._state.is_new) or (name == IDENTITY_KEY and not self._state.keeps_identities):
+        elif (name == STORE_NOTE and self._state.is_new) or (
+            name in (IDENTITY_KEY, LOGOUTS_NOTE) and not self._state.keeps_identities
+        ):
             self._metadata.put_note(name, text, self._metadata.note(name))
 
     def _identity(self, kind: Kind, name: str, record: dict[str, Any]) -> None:

@@ -28,6 +28,7 @@ from bleepstore.keys.sealing import WrongKey, seal, unseal
 from bleepstore.metadata.base import MetadataStore, attempts_at
 
 NOTE: Final = "identity_key"
+LOGOUTS_NOTE: Final = "console_logouts"  # cookies that this key has sealed and that are revoked; copy it with the key
 KEY_BYTES: Final = 32
 ROUNDS: Final = 200_000  # PBKDF2 iterations; they take about 0.1 s per process and key
 RETIRED_MAX: Final = 3
