@@ -96,12 +96,14 @@ class Site:
 class Client:
     """Sends the requests that the console's pages would. It does not follow redirects."""
 
+    timeout_s: float | None = PATIENCE_S
+
     def __init__(self, url: str) -> None:
         self.url, self.cookies, self.csrf = url, {}, ""
 
     def request(self, method: str, path: str, **options) -> requests.Response:
         response = requests.request(
-            method, self.url + path, cookies=self.cookies, allow_redirects=False, timeout=PATIENCE_S, **options
+            method, self.url + path, cookies=self.cookies, allow_redirects=False, timeout=self.timeout_s, **options
         )
         self.cookies |= response.cookies.get_dict()
         return response

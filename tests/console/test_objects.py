@@ -78,7 +78,10 @@ def test_archive_names_the_object_that_cannot_be_read(site):
 
 
 @pytest.mark.full
-def test_object_above_the_limit_of_copy_object_is_copied_in_parts(site, root):
+@pytest.mark.timeout(1_800)
+def test_object_above_the_limit_of_copy_object_is_copied_in_parts(site):
+    root = site.client()
+    root.timeout_s = None  # one request copies 5 GiB
     bucket = site.bucket({"piece": bytes(64 << 20)})
     where = {"Bucket": bucket, "Key": "large"}
     where["UploadId"] = site.s3.create_multipart_upload(**where, Tagging="t=1")["UploadId"]

@@ -84,8 +84,8 @@ def other_value(setting: Setting, draw: st.DataObject) -> tuple[str, object]:
         port = draw.draw(st.integers(9_100, 65_535))
         texts = ["", f"127.0.0.1:{port}", f"[::1]:{port}"]
         # The default secret key is public, so the admin API and gRPC may listen only on loopback.
-        if setting.path not in ("server.admin_bind", "server.grpc_bind"):
-            texts += [f":{port}", f"host-1.example:{port}"]
+        is_local = setting.path in ("server.admin_bind", "server.grpc_bind")
+        texts += [] if is_local else [f":{port}", f"host-1.example:{port}"]
         texts += ["auto"] if setting.path in ("server.admin_bind", "server.console_bind") else []
         text = draw.draw(st.sampled_from(texts))
         return text, text
