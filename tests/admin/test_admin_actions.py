@@ -109,6 +109,7 @@ OURS = [
     ("AttachUserPolicy", "POST", "users", {"name": "@2", "policies": ["readonly"]}),
     ("AddUserToGroup", "POST", "users", {"name": "@2", "groups": ["@"]}),
     ("GetUser", "GET", "users/@", None),
+    ("SimulatePrincipalPolicy", "GET", "users/@/access", None),
     ("UpdateUser", "PATCH", "users/@", {"enabled": True}),
     ("DeleteUser", "DELETE", "users/@", None),
     ("DeleteAccessKey", "DELETE", "users/@", None),

@@ -38,6 +38,7 @@ ALONE = [
         "auth.openid_keys_url",
         "storage.backends",
         "server.host",
+        "server.grpc_bind",  # needs an optional package
         "encryption.by_default",
         "encryption.kms",
         "cluster.read_consistency",
@@ -83,9 +84,8 @@ def other_value(setting: Setting, draw: st.DataObject) -> tuple[str, object]:
     if setting.path.endswith(("_bind", "_addr")):
         port = draw.draw(st.integers(9_100, 65_535))
         texts = ["", f"127.0.0.1:{port}", f"[::1]:{port}"]
-        # The default secret key is public, so the admin API and gRPC may listen only on loopback.
-        is_local = setting.path in ("server.admin_bind", "server.grpc_bind")
-        texts += [] if is_local else [f":{port}", f"host-1.example:{port}"]
+        # The default secret key is public, so the admin API may listen only on loopback.
+        texts += [] if setting.path == "server.admin_bind" else [f":{port}", f"host-1.example:{port}"]
         texts += ["auto"] if setting.path in ("server.admin_bind", "server.console_bind") else []
         text = draw.draw(st.sampled_from(texts))
         return text, text
