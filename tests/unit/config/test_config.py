@@ -45,6 +45,7 @@ ALONE = [
         "cluster.peers",
         "storage.erasure.disks",
         "notifications.targets",
+        "queue.enabled",
     )
 ]
 
