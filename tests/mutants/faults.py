@@ -247,7 +247,7 @@ def headers_set_internal_metadata() -> None:
     def kept(given: Any) -> tuple[tuple[str, str], ...]:
         return user_metadata(given) + tuple(given.with_prefix("x-amz-bleepstore-"))
 
-    _put(headers, _user_metadata=kept, _DESCRIBING=(*headers._DESCRIBING, "x-amz-bleepstore-"))
+    _put(headers, _user_metadata=kept, ATTRIBUTE_HEADERS=(*headers.ATTRIBUTE_HEADERS, "x-amz-bleepstore-"))
 
 
 # -- Bodies (R-09) -----------------------------------------------------------------------------------------------

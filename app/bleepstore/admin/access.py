@@ -10,11 +10,12 @@ from typing import Any, Final, NamedTuple
 import flask
 
 from bleepstore.admin.call import allowed, call
+from bleepstore.admin.users import need_user
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.authz.identity_policies import S3_ARN
 from bleepstore.core import lookup
-from bleepstore.domain.identities import ROOT, Group, ManagedPolicy, User
-from bleepstore.domain.identity_errors import NoSuchEntity, ValidationError
+from bleepstore.domain.identities import Group, ManagedPolicy, User
+from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import check_key
 from bleepstore.domain.policy import identity as identity_policies
 from bleepstore.domain.policy.model import Policy, Verdict
@@ -47,9 +48,7 @@ def check_user_access(name: str) -> dict[str, Any]:
     action = query.text("action") or ACTIONS[0]
     if action not in ACTIONS:
         raise ValidationError(f"action has to be one of {', '.join(ACTIONS)}.")
-    user = identities.root_user() if name == ROOT else identities.user(name)
-    if user is None:
-        raise NoSuchEntity(f"The user with name {name} cannot be found.")
+    user = need_user(name)
     principal = identities.principal_of_user(name)
     if principal is None:
         return {"allowed": False, "reason": "The user is disabled.", "statements": []}

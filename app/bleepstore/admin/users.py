@@ -102,12 +102,17 @@ def detach_user_policy(name: str, policy: str) -> dict[str, Any]:
     return _described(name)
 
 
-def _described(name: str) -> dict[str, Any]:
+def need_user(name: str) -> User:
+    """Return a stored or configured user, or the root user. Raises: NoSuchEntity."""
     identities = call().identities
     user = identities.root_user() if name == ROOT else identities.user(name)
     if user is None:
         raise NoSuchEntity(f"The user with name {name} cannot be found.")
-    return serializers.user(user)
+    return user
+
+
+def _described(name: str) -> dict[str, Any]:
+    return serializers.user(need_user(name))
 
 
 def _all_users(identities: Identities, after: str) -> Iterator[User]:

@@ -88,3 +88,8 @@ class Auth:
     former_identity_key_file: str = setting("", FilePath(), "file to read former_identity_key from")
     # Not a setting. The identity and secret keys as written in the configuration file, before ${NAME} was expanded.
     literal_identity_keys: tuple[str, ...] = field(default=(), compare=False, repr=False)
+
+    @property
+    def has_default_secret(self) -> bool:
+        """Whether root or another configured user has the default secret key, which is public."""
+        return DEFAULT_SECRET_KEY in (self.secret_key, *(user.secret_key for user in self.users))

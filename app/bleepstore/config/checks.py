@@ -18,7 +18,7 @@ ROOT_NAME = "root"
 MASK = "********"  # printed by `config show` in place of a secret
 
 
-def check(config: Config, given: Mapping[str, Given], default_secret: str) -> None:
+def check(config: Config, given: Mapping[str, Given]) -> None:
     """Reject a configuration that cannot work or is unsafe. Raises: ConfigError."""
     data = {each.path: each.default for each in walk(config) if each.path in METADATA_PATHS.values()}
     for path, value in (("server.host", config.server.host), *data.items()):
@@ -40,7 +40,7 @@ def check(config: Config, given: Mapping[str, Given], default_secret: str) -> No
     _check_users(config, given)
     _check_openid(config, given)
     _check_masks(config, given)
-    _check_default_credentials(config, default_secret)
+    _check_default_credentials(config)
     if config.queue.enabled:
         from bleepstore.config.queue_target import target_of
 
@@ -190,9 +190,8 @@ def _check_readable(source: str, path: str) -> None:
         raise ConfigError(f"{source}: cannot read {path}: {error.strerror}") from None
 
 
-def _check_default_credentials(config: Config, default_secret: str) -> None:
-    secrets = {config.auth.secret_key, *(user.secret_key for user in config.auth.users)}
-    if not config.auth.enabled or default_secret not in secrets:
+def _check_default_credentials(config: Config) -> None:
+    if not config.auth.enabled or not config.auth.has_default_secret:
         return
     hosts = {"server.host": config.server.host}
     for setting, bind in (("server.admin_bind", config.admin_address), ("server.grpc_bind", config.server.grpc_bind)):

@@ -12,7 +12,7 @@ from bleepstore.config.data_paths import default_path_sources, with_data_paths
 from bleepstore.config.expansion import expand
 from bleepstore.config.file_paths import read_pipes, with_file_paths
 from bleepstore.config.kinds import ConfigError, Given, fill
-from bleepstore.config.model import DEFAULT_SECRET_KEY, Config, all_settings
+from bleepstore.config.model import Config, all_settings
 from bleepstore.config.new_store import check_new
 from bleepstore.config.paths import SearchDirs
 from bleepstore.config.sources import config_file, data_dir, gather, resolve
@@ -73,7 +73,7 @@ def load_with_sources(
 
         config = cluster_checks.completed(config, given, search_dirs)
     read_pipes(config)
-    check(config, given, DEFAULT_SECRET_KEY)
+    check(config, given)
     check_new(config, given)
     sources = {name: entry.source for name, entry in given.items()} | default_path_sources(config, given, search_dirs)
     config = minio.completed(config, given, environ)

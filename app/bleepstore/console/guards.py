@@ -10,7 +10,6 @@ import flask
 from werkzeug import Response
 
 from bleepstore.config.addresses import is_loopback
-from bleepstore.config.auth import DEFAULT_SECRET_KEY
 from bleepstore.console.context import config
 from bleepstore.console.errors import Failure
 from bleepstore.console.login import sessions
@@ -71,10 +70,7 @@ def expects_page() -> bool:
 def _require_local_if_unprotected() -> None:
     """Keep a server without a real secret as local as its S3 port, even if the console listens on all addresses."""
     auth = config().auth
-    is_unprotected = not auth.enabled or DEFAULT_SECRET_KEY in (
-        auth.secret_key,
-        *(each.secret_key for each in auth.users),
-    )
+    is_unprotected = not auth.enabled or auth.has_default_secret
     peer = (flask.request.remote_addr or "").removeprefix("::ffff:")
     if is_unprotected and is_loopback(config().server.host) and not is_loopback(peer):
         raise Failure("This server has no secret key of its own, so its console serves only its own machine.", 403)

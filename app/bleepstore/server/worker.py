@@ -166,11 +166,11 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         rejected = None if counters is None else counters.rejected
         note = None if shares is None else partial(shares.note, self.slot)
         services = {S3: Service(self.wsgi, limits, tls, short_way, note, rejected)}
-        few = replace(limits, connections_max=min(limits.connections_max, SERVICE_CONNECTIONS_MAX))
-        services |= {name: Service(self.wsgi, few, tls) for name in self.listener_names if name not in (S3, WEBSITE)}
-        if CONSOLE in self.listener_names:
-            more = replace(limits, connections_max=min(limits.connections_max, CONSOLE_CONNECTIONS_MAX))
-            services[CONSOLE] = Service(self.wsgi, more, tls)
+        for name in self.listener_names:
+            if name not in (S3, WEBSITE):
+                most = CONSOLE_CONNECTIONS_MAX if name == CONSOLE else SERVICE_CONNECTIONS_MAX
+                few = replace(limits, connections_max=min(limits.connections_max, most))
+                services[name] = Service(self.wsgi, few, tls)
         if has_websites:
             services[WEBSITE] = Service(self.wsgi, limits, tls, note_rejected=rejected)
         if self.grpc is not None:

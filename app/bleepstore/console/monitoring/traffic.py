@@ -59,7 +59,7 @@ def charts() -> str:
         "monitoring/traffic",
         node=node,
         readings=readings,
-        poll_s=POLL_S if earlier or forms.text("node") else 1,
+        poll_s=POLL_S if forms.text("node") else 1,
         requests=_chart([(each.moment_ms, each.requests) for each in readings]),
         errors=_chart([(each.moment_ms, each.errors) for each in readings]),
         totals={"requests": (+requests).most_common(OPERATIONS_MAX), "errors": (+errors).most_common(OPERATIONS_MAX)},

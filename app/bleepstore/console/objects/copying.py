@@ -8,8 +8,9 @@ from urllib.parse import quote, urlencode
 from bleepstore.console import gateway, xml
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects.address import Address
-from bleepstore.console.objects.properties import CONTENT, STORAGE, only
+from bleepstore.console.objects.properties import ENCRYPTION, only
 from bleepstore.core.store import COPY_MAX_BYTES
+from bleepstore.s3.parsing.headers import ATTRIBUTE_HEADERS
 
 
 def copy(source: Address, destination: Address, described: Mapping[str, str], condition: gateway.Fields) -> None:
@@ -18,7 +19,7 @@ def copy(source: Address, destination: Address, described: Mapping[str, str], co
     `described` is the result of `source.head()`, with any changes that the copy should have.
     """
     origin = {"x-amz-copy-source": source.target(), "x-amz-copy-source-if-match": described["etag"]}
-    headers, size_bytes = only(described, CONTENT + STORAGE), int(described["content-length"])
+    headers, size_bytes = only(described, (*ATTRIBUTE_HEADERS, ENCRYPTION)), int(described["content-length"])
     if size_bytes <= COPY_MAX_BYTES:
         gateway.s3(
             "PUT",

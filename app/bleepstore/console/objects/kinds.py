@@ -44,4 +44,4 @@ def classify(key: str, stored_type: str = "") -> tuple[str, str]:
 
 
 def icon(key: str) -> str:
-    return "folder" if key.endswith("/") else _ICONS.get(classify(key)[0], "file-text")
+    return _ICONS.get(classify(key)[0], "file-text")

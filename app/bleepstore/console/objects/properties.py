@@ -9,18 +9,6 @@ from bleepstore.console.errors import Failure
 
 META: Final = "x-amz-meta-"
 ENCRYPTION: Final = "x-amz-server-side-encryption"
-# CopyObject inherits these from the source, unless it replaces the metadata.
-CONTENT: Final = (
-    "cache-control",
-    "content-disposition",
-    "content-encoding",
-    "content-language",
-    "content-type",
-    "expires",
-    META,
-)
-# It never inherits these.
-STORAGE: Final = (ENCRYPTION, "x-amz-storage-class", "x-amz-website-redirect-location")
 
 
 def only(headers: Mapping[str, str], prefixes: tuple[str, ...]) -> dict[str, str]:

@@ -5,7 +5,7 @@ A user with one prefix may list neither the buckets nor the folders above that p
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
@@ -55,10 +55,11 @@ def in_folder(bucket: str, prefix: str) -> Reach:
     def view(request: S3Request) -> Reach:
         found = request.bucket
         lists = _may(request, "s3:ListBucket", found, prefix)
-        named = _folders(request, found)
+        paths = set(_named_paths(request, found))
+        named = _folders(request, found, paths)
         return Reach(
-            writes=_may_below(request, "s3:PutObject", found, prefix),
-            deletes=_may_below(request, "s3:DeleteObject", found, prefix),
+            writes=_may_below(request, "s3:PutObject", found, prefix, paths),
+            deletes=_may_below(request, "s3:DeleteObject", found, prefix, paths),
             configures=any(_may(request, action, found) for action in _SETTINGS),
             publishes=_may(request, "s3:PutBucketPolicy", found),
             has_object_lock=object_lock.configuration(found) is not None,
@@ -105,15 +106,16 @@ def everywhere() -> list[tuple[str, str]]:
         found: list[tuple[str, str]] = []
         for name in paced(islice(iterate.bucket_names(request.store.metadata), BUCKETS_MAX)):
             with suppress(NoSuchBucket):
-                found += [(name, each) for each in _folders(request, lookup.bucket(request.store, name))]
+                bucket = lookup.bucket(request.store, name)
+                found += [(name, each) for each in _folders(request, bucket, _named_paths(request, bucket))]
         return found
 
     return gateway.run("ConsolePermissions", "", "/", view)
 
 
-def _folders(request: S3Request, bucket: Bucket) -> list[str]:
+def _folders(request: S3Request, bucket: Bucket, paths: Iterable[str]) -> list[str]:
     """Return the folders that policies name and that the visitor may list or write to, in order."""
-    named = sorted({path[: path.rfind("/") + 1] for path in _named_paths(request, bucket)})[:FOLDERS_MAX]
+    named = sorted({path[: path.rfind("/") + 1] for path in paths})[:FOLDERS_MAX]
     return [
         each
         for each in paced(named)
@@ -146,11 +148,9 @@ def _statements(request: S3Request, bucket: Bucket) -> Iterator[Statement]:
         )
 
 
-def _may_below(request: S3Request, action: str, bucket: Bucket, prefix: str) -> bool:
+def _may_below(request: S3Request, action: str, bucket: Bucket, prefix: str, paths: Iterable[str]) -> bool:
     """Return whether the action may be allowed on some object in a folder. A policy can allow only certain names."""
-    is_partly_named = any(
-        path.startswith(prefix) and "/" not in path[len(prefix) :] for path in _named_paths(request, bucket) if path
-    )
+    is_partly_named = any(path.startswith(prefix) and "/" not in path[len(prefix) :] for path in paths if path)
     return _may(request, action, bucket, key=f"{prefix}a") or (
         is_partly_named and access.might_permit(request.principal, action, bucket)
     )

@@ -53,7 +53,7 @@ def folder(bucket: str) -> str:
     public.publish(bucket, prefix, is_listed=is_listed)
     base = server + gateway.target(bucket, prefix or None).removesuffix("/") + "/"
     url = server + gateway.target(bucket, None, {"list-type": "2", "prefix": prefix}) if is_listed else base
-    return render("objects/shared", url=url, qr_code=_qr_code(url), base=base, bucket=bucket)
+    return render("objects/shared", url=url, qr_code=_qr_code(url), base=base)
 
 
 def _server() -> str:

@@ -53,7 +53,7 @@ _STORED = tuple(
     (name.lower(), name) for name in ("Cache-Control", "Content-Disposition", "Content-Language", "Expires")
 )
 # Prefixes that cover every header that `read_attributes` reads.
-_DESCRIBING = (
+ATTRIBUTE_HEADERS = (
     "cache-control",
     "content-disposition",
     "content-encoding",
@@ -81,7 +81,7 @@ def read_attributes(headers: Headers, own_classes: Collection[str] = ()) -> Attr
     `own_classes` lists the storage classes that this server accepts in addition to the standard S3 ones.
     Raises: InvalidArgument (a value is not valid in a response header), MetadataTooLarge, InvalidStorageClass.
     """
-    if not headers.beginning_with(_DESCRIBING):
+    if not headers.beginning_with(ATTRIBUTE_HEADERS):
         return _DEFAULT_ATTRIBUTES
     stored = [("Content-Type", _sendable(headers, "content-type") or DEFAULT_CONTENT_TYPE)]
     encoding = _without_framing(_sendable(headers, "content-encoding"))
