@@ -9,8 +9,12 @@ from contextlib import closing
 
 import pytest
 import requests
+from werkzeug.test import EnvironBuilder, run_wsgi_app
 
+from bleepstore import create_app
 from bleepstore.config import load_config
+from bleepstore.s3.request import Headers
+from bleepstore.s3.routing.service_paths import CONSOLE, LISTENER
 from tests.console.site import ROOT, Client, Site, at, settings
 from tests.iam.openid_provider import CLIENT, CLIENT_SECRET, CONFIGURATION, OpenIdProvider
 from tests.support.cluster import Cluster, free_range
@@ -36,6 +40,21 @@ def start_page(server, **headers):
 )
 def test_automatic_address_yields_to_other_settings(variables, address):
     assert load_config({}, {"BLEEPSTORE_SERVER_CONSOLE_BIND": "auto", **variables}).console_address == address
+
+
+@pytest.mark.parametrize(
+    ("flags", "peer", "status"),
+    [({}, "192.0.2.1", 403), ({}, "127.0.0.1", 302), ({"auth.secret_key": "a-secret-of-its-own"}, "192.0.2.1", 302)],
+)
+def test_console_with_the_default_secret_serves_only_its_own_machine(tmp_path, flags, peer, status):
+    given = {"data_dir": str(tmp_path), "server.console_bind": ":9001", "observability.metrics": "false", **flags}
+    environ = {LISTENER: CONSOLE, "bleepstore.target": "/", "bleepstore.fields": Headers([]), "REMOTE_ADDR": peer}
+    request = EnvironBuilder("/", environ_overrides=environ).get_environ()
+    application = create_app(load_config(given, {}))
+    with closing(application.lifecycle.store.metadata) as metadata:
+        metadata.migrate()
+        metadata.open()
+        assert run_wsgi_app(application, request, buffered=True)[1].startswith(str(status))
 
 
 def test_s3_port_leads_to_the_console_and_the_service_paths_stay(site):

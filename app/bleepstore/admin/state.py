@@ -7,6 +7,7 @@ import math
 import os
 import time
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import flask
@@ -16,6 +17,7 @@ from bleepstore.admin.call import allowed, call, date
 from bleepstore.admin.errors import NotFound
 from bleepstore.config.display import shown
 from bleepstore.config.locations import describe_locations
+from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.observe.metrics.process_collector import read_process, start_time_s
 from bleepstore.observe.metrics.registry import Metrics, live_workers
@@ -79,8 +81,13 @@ def get_storage_status() -> dict[str, Any]:
         disk = disks.get(name)
         part["disk"] = None if disk is None else {"size_bytes": disk.size_bytes, "free_bytes": disk.free_bytes}
     store = call().store
-    pool = {} if store.cluster_status is None else {"pool": store.cluster_status()["storage"]}
-    return {"parts": parts, "metadata_files": dict(store.metadata.file_bytes()), **pool}
+    status = {"parts": parts, "metadata_files": dict(store.metadata.file_bytes())}
+    if store.cluster_status is not None:
+        from bleepstore.cluster.state import Refusal
+
+        with suppress(Refusal, ServiceUnavailable):  # `parts` reports the outage
+            status["pool"] = store.cluster_status()["storage"]
+    return status
 
 
 @bp.get("/storage/stats")

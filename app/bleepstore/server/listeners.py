@@ -21,6 +21,7 @@ GRPC: Final = "grpc"
 # S3 clients.
 SERVICE_CONNECTIONS_MAX: Final = 64
 CONSOLE_CONNECTIONS_MAX: Final = 256  # a browser keeps up to six connections open
+CONSOLE_WEIGHT: Final = 1 / 8  # its share of scarce file descriptors, relative to the share of S3
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,7 +32,7 @@ from bleepstore.server.http.accept import Acceptor, fitting_limits
 from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
-from bleepstore.server.listeners import CONSOLE_CONNECTIONS_MAX, GRPC, S3, SERVICE_CONNECTIONS_MAX
+from bleepstore.server.listeners import CONSOLE_CONNECTIONS_MAX, CONSOLE_WEIGHT, GRPC, S3, SERVICE_CONNECTIONS_MAX
 from bleepstore.server.locks import DataLock
 from bleepstore.util.text_files import plain_path
 
@@ -160,7 +160,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         """
         tls = _tls_context(self.cfg.certfile, self.cfg.keyfile) if self.cfg.is_ssl else None
         has_websites = WEBSITE in self.listener_names
-        with_files = 1 + has_websites + (CONSOLE in self.listener_names) + (self.grpc is not None)
+        with_files = 1 + has_websites + CONSOLE_WEIGHT * (CONSOLE in self.listener_names) + (self.grpc is not None)
         shares, limits = self.shares, fitting_limits(self.limits, with_files)
         short_way, counters = (None, None) if lifecycle is None else (lifecycle.short_way, lifecycle.counters)
         rejected = None if counters is None else counters.rejected
@@ -170,6 +170,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             if name not in (S3, WEBSITE):
                 most = CONSOLE_CONNECTIONS_MAX if name == CONSOLE else SERVICE_CONNECTIONS_MAX
                 few = replace(limits, connections_max=min(limits.connections_max, most))
+                few = fitting_limits(few, with_files / CONSOLE_WEIGHT) if name == CONSOLE else few
                 services[name] = Service(self.wsgi, few, tls)
         if has_websites:
             services[WEBSITE] = Service(self.wsgi, limits, tls, note_rejected=rejected)

@@ -136,15 +136,16 @@ class Acceptor:
         return True
 
 
-def fitting_limits(limits: WireLimits, listeners: int = 1) -> WireLimits:
+def fitting_limits(limits: WireLimits, listeners: float = 1) -> WireLimits:
     """Return `limits`, with `connections_max` reduced if necessary to fit the process's file descriptor limit.
 
-    `listeners` is the number of listeners that may each have `connections_max` connections.
+    `listeners` is the number of listeners that may each have `connections_max` connections. A listener with fewer
+    connections counts as a fraction.
     """
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY:
         return limits
-    affordable = max(1, (soft - DESCRIPTORS_RESERVED) // DESCRIPTORS_PER_CONNECTION // listeners)
+    affordable = max(1, int((soft - DESCRIPTORS_RESERVED) / DESCRIPTORS_PER_CONNECTION / listeners))
     return replace(limits, connections_max=min(limits.connections_max, affordable))
 
 
