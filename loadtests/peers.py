@@ -24,6 +24,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import requests
+
 from bleepstore.version import __version__
 from loadtests.interrupts import held
 from loadtests.measure import Target
@@ -119,6 +121,8 @@ def minio(directory: Path, program: str, drives: int = 1, environ: Mapping[str, 
         environ |= {"MINIO_STORAGE_CLASS_STANDARD": "EC:2", "MINIO_CI_CD": "1"}
     command = [program, "server", "--address", f"127.0.0.1:{port}", data]
     with _process(command, directory, environ, port) as pid:
+        health = f"http://127.0.0.1:{port}/minio/health/cluster"
+        wait_until(lambda: requests.get(health).ok, "MinIO, which listens before it has read its drives")
         yield _local("minio", f"MinIO {_go_version(program)}", port, pid, ACCESS_KEY, secret_key)
 
 

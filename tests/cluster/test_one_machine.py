@@ -16,6 +16,8 @@ import pytest
 from tests.support.cluster import SAMPLE, RunningNode, free_range
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.timeout(900)  # a recovery starts the server several times, and runs a dozen commands
+
 
 @dataclass
 class Machine(RunningNode):

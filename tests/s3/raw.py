@@ -12,10 +12,10 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.support.waiting import PATIENCE_S
+from tests.support.waiting import LONG_PATIENCE_S
 
 NAMESPACE = "{http://s3.amazonaws.com/doc/2006-03-01/}"
-TIMEOUT_S = PATIENCE_S
+TIMEOUT_S = LONG_PATIENCE_S  # one request for an archive may need a thousand lookups
 
 
 class Place(Protocol):

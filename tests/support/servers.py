@@ -207,7 +207,7 @@ def boto_client(endpoint: str, access_key: str, secret_key: str, **options: Any)
     verify, region = options.pop("verify", None), options.pop("region", "us-east-1")
     token = options.pop("token", None)
     settings = {"s3": {"addressing_style": "path"}, "retries": {"total_max_attempts": 1}, **options}
-    if f"{METADATA_PREFIX}ENGINE" in os.environ:
+    if f"{METADATA_PREFIX}ENGINE" in os.environ or os.environ.get(f"{STORAGE_PREFIX}BACKEND") == "erasure":
         settings.setdefault("read_timeout", ENGINE_TIMEOUT_S)
     with _making_clients:
         return _boto_session().client(
