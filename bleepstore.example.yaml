@@ -23,6 +23,7 @@ server:
   shutdown_timeout_s: 30
   max_object_size_bytes: 53687091200000
   default_buckets: []      # created at startup if missing: [photos, "logs:versioned", "site:download"]
+  state_file: ""           # buckets, users and targets to apply at startup and on SIGHUP (docs/state.md)
   console_bind: ""         # the web console, such as ":9001"; auto: the S3 port + 1, if it is free
   console_enabled: true    # false: console_bind serves only the API reference and health checks
   console_url: ""          # URL at which browsers reach the console through a proxy; it may have a path

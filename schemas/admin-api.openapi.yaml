@@ -5,7 +5,7 @@ openapi: 3.1.0
 info:
   title: BleepStore Administration API
   summary: Users, groups, policies, access keys, buckets, and the state of the server.
-  version: 0.10.1
+  version: 0.11.0
   license: {name: MIT, identifier: MIT}
   description: |
     The server offers this API only at the address in `server.admin_bind`.
@@ -39,6 +39,7 @@ tags:
   - {name: Buckets}
   - {name: Events, description: "The change feed, its consumers, and the dead letters of the event queue."}
   - {name: Replication}
+  - {name: Declared state, description: "Only the root user may call these, except to apply policies, users and keys."}
 
 paths:
 
@@ -954,6 +955,76 @@ paths:
         '404': {$ref: '#/components/responses/Error'}
         default: {$ref: '#/components/responses/Error'}
 
+  /admin/state:
+    get:
+      operationId: GetState
+      tags: [Declared state]
+      summary: GetState
+      description: Returns the buckets, identities and declared targets.
+      x-iam-action: [admin:ExportIAM]
+      parameters:
+        - {name: secrets, in: query, description: Include the secrets., schema: {type: boolean}}
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/DumpedState'}}
+        '400': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: ApplyState
+      tags: [Declared state]
+      summary: ApplyState
+      description: Rehearses a state, and applies it if that finds no problem. The status is 200 even if there are problems.
+      x-iam-action: [admin:GetPolicy, admin:GetUser, admin:ListServiceAccounts]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/NewState'}}}
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/AppliedState'}}
+        '400': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/state/seeds/{bucket}:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    post:
+      operationId: FindMissingSeeds
+      tags: [Declared state]
+      summary: FindMissingSeeds
+      description: Returns those of the given keys that have neither an object nor a delete marker.
+      x-iam-action: [admin:ImportBucketMetadata]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/SeedKeys'}}}
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/SeedKeys'}}
+        '400': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      operationId: PutSeed
+      tags: [Declared state]
+      summary: PutSeed
+      description: Stores an object of up to 64 MiB, unless its key exists.
+      x-iam-action: [admin:ImportBucketMetadata]
+      parameters:
+        - {name: key, in: query, required: true, description: The object's key., schema: {type: string}}
+      requestBody:
+        content: {application/octet-stream: {}}
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Seed'}}
+        '400': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
   /admin/replication:
     get:
       operationId: GetReplicationStatus
@@ -1695,6 +1766,55 @@ components:
       required: [targets]
       properties:
         targets: {type: array, items: {$ref: '#/components/schemas/RemoteTarget'}}
+    State:
+      description: As in state.schema.json, with the secrets themselves instead of their files, and without `seed`.
+      type: object
+    DumpedState:
+      type: object
+      required: [store, state]
+      properties:
+        store: {type: string, description: The store's id.}
+        state: {$ref: '#/components/schemas/State'}
+    NewState:
+      type: object
+      properties:
+        state: {$ref: '#/components/schemas/State'}
+        prune: {type: boolean, description: Remove what the state's lists omit.}
+        dry_run: {type: boolean}
+    AppliedState:
+      type: object
+      required: [changes, problems]
+      properties:
+        changes:
+          type: array
+          items:
+            type: object
+            required: [kind, name, change]
+            properties:
+              kind: {type: string}
+              name: {type: string}
+              change: {type: string}
+              before: {type: [object, 'null']}
+              after: {type: [object, 'null']}
+        problems:
+          type: array
+          items:
+            type: object
+            required: [at, code, message]
+            properties:
+              at: {type: array, items: {type: [string, integer]}, description: The path to the value in the state.}
+              code: {type: string}
+              message: {type: string}
+    SeedKeys:
+      type: object
+      required: [keys]
+      properties:
+        keys: {type: array, items: {type: string}}
+    Seed:
+      type: object
+      required: [created]
+      properties:
+        created: {type: boolean}
     NewResync:
       type: object
       additionalProperties: false

@@ -54,7 +54,7 @@ def test_apply_creates_the_declared_identities_and_is_idempotent(
     s3.create_bucket(Bucket=name)
     with pytest.raises(ClientError, match="AccessDenied"):
         s3.create_bucket(Bucket=f"{name}-other")
-    assert rows(run("apply", "users.yaml", "--json").out) == [("key", "set")]
+    assert rows(run("apply", "users.yaml", "--json").out) == []
     assert s3.list_objects_v2(Bucket=name)["KeyCount"] == 0
 
 
@@ -84,11 +84,12 @@ def test_apply_updates_policies_and_keys_but_leaves_a_user_disabled(
         client_of(administered, Keys(f"{name}-key", "another-secret")).put_object(Bucket=name, Key="k")
 
 
-def test_a_failed_apply_reports_the_reason_and_the_completed_changes(run: Run, name: str, tmp_path: Path) -> None:
+def test_a_refused_entry_prevents_all_changes(run: Run, name: str, tmp_path: Path) -> None:
     (tmp_path / "users.yaml").write_text(file_of(name, "no-such-policy"))
     done = run("apply", "users.yaml", "--json")
-    assert (done.status, rows(done.out)) == (1, [("policy", "created")])
-    assert "no-such-policy" in done.err
+    assert (done.status, rows(done.out)) == (1, [])
+    assert "users.yaml, line 8: users[0].policies: Policy no-such-policy" in done.err
+    assert run("policies", "show", name).status == 1
 
 
 def test_apply_does_not_reassign_another_users_key(run: Run, name: str, tmp_path: Path) -> None:
@@ -97,7 +98,8 @@ def test_apply_does_not_reassign_another_users_key(run: Run, name: str, tmp_path
     run("users", "add", f"{name}-2")
     (tmp_path / "users.yaml").write_text(f"keys: [{{access_key: {name}-key, user: {name}-2, secret_key: {SECRET}}}]")
     done = run("apply", "users.yaml")
-    assert (done.status, done.err) == (1, f"bleepstore: the access key {name}-key belongs to {name}, not to {name}-2\n")
+    assert done.status == 1
+    assert f"the access key {name}-key belongs to {name}, not to {name}-2" in done.err
 
 
 @pytest.mark.parametrize(
@@ -105,13 +107,18 @@ def test_apply_does_not_reassign_another_users_key(run: Run, name: str, tmp_path
     [
         ("user: []", "user is unknown; did you mean users?"),
         ("users: ann", "users has to be a list"),
-        ("users: [ann]", "expected entries with name, policies"),
+        ("users: [ann]", "expected a mapping with name, policies"),
         ("users: [{name: ann, polices: []}]", "polices is unknown; did you mean policies?"),
-        ("users: [{name: ann, policies: readwrite}]", "have to be a list of names"),
+        ("users: [{name: ann, policies: readwrite}]", "policies has to be a list"),
         ("users: [{policies: []}]", "name is missing"),
         ("keys: [{access_key: a, user: ann}]", "give either secret_key or secret_key_file"),
         ("keys: [{access_key: a, user: ann, secret_key_file: /no/such}]", "/no/such"),
         ("policies: [{name: a}]", "document is missing in a"),
+        ("buckets: [{name: abc, lifecycle: {Rules: [{Filter: {Prefx: a}}]}}]", "Rules[0].Filter.Prefx: Prefx is"),
+        ("buckets: [{name: abc, lifecycle: {Rules: [{Prefix: 1.10}]}}]", "put it in quotes"),
+        ("buckets: [{name: abc},\n {name: abc}]", "line 7: buckets[1]: abc is given twice"),
+        ("buckets: [{name: abc, seed: absent}]", "absent: No such file"),
+        ("buckets: [{name: abc, seed: .}]", "users.yaml would become an object"),
         ("[]: [", "is not valid YAML"),
     ],
 )

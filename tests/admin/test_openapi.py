@@ -106,6 +106,10 @@ def test_every_operation_responds_as_documented(admin: Admin, administered: Runn
     assert ask("GET", "/admin/replication").body["destinations"]
     administered.client().delete_bucket_replication(Bucket=source)
     assert ask("DELETE", f"/admin/buckets/{source}/targets/{arn}").status == 204
+    assert ask("GET", "/admin/state").body["state"]["buckets"]
+    assert ask("POST", "/admin/state", {"state": {"buckets": [{"name": name, "versioning": True}]}}).body["changes"]
+    assert [ask("PUT", f"/admin/state/seeds/{name}?key=a").body["created"] for _ in range(2)] == [True, False]
+    assert ask("POST", f"/admin/state/seeds/{name}", {"keys": ["a", "b"]}).body == {"keys": ["b"]}
     of_cluster = {name: each for name, each in operations().items() if each.node["tags"] == ["Cluster"]}
     for each in of_cluster.values():  # tests/cluster/test_operation.py calls them on a node
         assert "not a node of a cluster" in ask(each.method, each.path).body["message"]

@@ -1,4 +1,4 @@
-"""Tests administration in a cluster: the Job that creates users with policies, and the admin API for other pods."""
+"""Tests administration in a cluster: the state file with its optional Job, and the admin API for other pods."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from tests.support.servers import boto_client
 from tests.support.waiting import PATIENCE_S
 
 TIMEOUT_S = 120
+WITH_JOB = "--set=identitiesJob.enabled=true"
 
 
 def apply(chart: Rendered, pod: PodServer, place: Path, secrets: dict[str, Any]) -> subprocess.CompletedProcess[str]:
@@ -38,16 +39,20 @@ def apply(chart: Rendered, pod: PodServer, place: Path, secrets: dict[str, Any])
     return subprocess.run(command, env=environ, cwd=place, capture_output=True, text=True, timeout=TIMEOUT_S)
 
 
-@pytest.mark.ci
-def test_the_job_creates_users_limited_by_their_policies(
-    start_pod: Any, secrets: dict[str, Any], tmp_path: Path
+@pytest.mark.parametrize("has_job", [pytest.param(False, marks=pytest.mark.ci), True])
+def test_users_are_created_and_limited_by_their_policies(
+    start_pod: Any, secrets: dict[str, Any], tmp_path: Path, has_job: bool
 ) -> None:
-    pod = start_pod("embedded-users")
+    pod = start_pod(
+        "embedded-users", "--set=state.buckets[0].name=photos,state.buckets[0].tags.team=web", *[WITH_JOB] * has_job
+    )
     chart = pod.sandbox.chart
-    for run in range(2):  # an install and an upgrade
+    assert bool(chart.of("Job")) == has_job
+    for run in range(2 * has_job):  # an install and an upgrade
         done = apply(chart, pod, tmp_path / f"job{run}", secrets)
         assert (done.returncode, done.stderr) == (0, "")
     root = boto_client(pod.endpoint, "admin", "a-long-random-text")
+    assert root.get_bucket_tagging(Bucket="photos")["TagSet"] == [{"Key": "team", "Value": "web"}]
     root.put_object(Bucket="photos", Key="dogs/1", Body=b"woof")
     ann = boto_client(pod.endpoint, "ann", "anns-secret-text")
     ann.put_object(Bucket="photos", Key="cats/1", Body=b"meow")
@@ -75,7 +80,7 @@ def test_a_policy_that_does_not_exist_fails_the_job_with_the_reason(
     start_pod: Any, secrets: dict[str, Any], tmp_path: Path
 ) -> None:
     further = ("--set=users[0].accessKey=ann,users[0].secretKey=anns-secret-text,users[0].policy=photographer",)
-    pod = start_pod("default", *further)
+    pod = start_pod("default", *further, WITH_JOB)
     keys = {name: (pod.sandbox.place / "auth" / name).read_text() for name in ("access-key", "secret-key")}
     done = apply(pod.sandbox.chart, pod, tmp_path / "job", secrets | {"demo-bleepstore-auth": keys})
     assert done.returncode == 1
@@ -87,7 +92,7 @@ def test_the_job_trusts_the_servers_own_certificate(start_pod: Any, secrets: dic
         "--set=users[0].accessKey=ann,users[0].secretKey=anns-secret-text,users[0].policy=readwrite",
         "--set=auth.secretKey=a-long-random-text",
     )
-    pod = start_pod("embedded-tls", *further, scheme="https")
+    pod = start_pod("embedded-tls", *further, WITH_JOB, scheme="https")
     done = apply(pod.sandbox.chart, pod, tmp_path / "job", secrets)
     assert (done.returncode, done.stderr) == (0, "")
     names = pod.sandbox.chart.one("Certificate")["spec"]["dnsNames"]
@@ -141,9 +146,12 @@ def test_the_admin_api_is_not_exposed_outside_the_cluster(major: int) -> None:
     assert [each["name"] for each in chart.one("Service", "demo-bleepstore")["spec"]["ports"]] == ["s3"]
 
 
-def test_changing_a_users_secret_does_not_restart_the_server() -> None:
+@pytest.mark.parametrize("has_job", [False, True])
+def test_changing_a_users_secret_restarts_the_server_unless_the_job_applies_it(has_job: bool) -> None:
     def checksums(secret: str) -> Any:
         values = {"users": [{"accessKey": "ann", "secretKey": secret, "policy": "readwrite"}]}
-        return with_values(4, values).workload["spec"]["template"]["metadata"]["annotations"]
+        return with_values(4, values | {"identitiesJob.enabled": has_job}).workload["spec"]["template"]["metadata"][
+            "annotations"
+        ]
 
-    assert checksums("anns-secret-text") == checksums("another-secret-text")
+    assert (checksums("anns-secret-text") == checksums("another-secret-text")) == has_job

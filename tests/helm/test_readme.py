@@ -45,7 +45,7 @@ EXAMPLES = {
     "Objects in a storage service": set(),
     "A cluster": {"NetworkPolicy", "PodDisruptionBudget"},
     "Metadata in PostgreSQL": {"NetworkPolicy", "PodDisruptionBudget"},
-    "Users": {"Job"},
+    "Users": set(),
     "Pods without secret keys": set(),
     "Monitoring": {"ServiceMonitor", "PrometheusRule"},
 }

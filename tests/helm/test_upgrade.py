@@ -123,6 +123,9 @@ def test_upgrade_can_reuse_old_values_that_lack_newer_sections(major: int) -> No
     """`helm upgrade --reuse-values` uses the old chart's defaults, which lack the newer values."""
     secret = "--set=auth.secretKey=a-long-random-text"
     without = rendered(
-        major, None, secret, "--set=cluster=null,grpc=null,website=null,encryption=null,admin=null,identitiesJob=null"
+        major,
+        None,
+        secret,
+        "--set=cluster=null,grpc=null,website=null,encryption=null,admin=null,identitiesJob=null,state=null",
     )
     assert without.text == rendered(major, None, secret).text

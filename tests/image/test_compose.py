@@ -32,16 +32,22 @@ SECRET_KEY = "compose-secret-key-0123"
 
 
 @pytest.fixture
-def composed(image: str, tmp_path: Path) -> Iterator[Container]:
-    document = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())
+def composed(image: str, tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Container]:
+    folder = ROOT / getattr(request, "param", "")
+    document = yaml.safe_load((folder / "docker-compose.yaml").read_text())
     service, port = document["services"]["s3"], free_port()
     del service["ports"], service["build"]
+    service["volumes"] = [each.replace(".:", f"{folder}:") for each in service["volumes"]]
     service["network_mode"] = "host"
     service["environment"]["BLEEPSTORE_SERVER_PORT"] = str(port)
     file = tmp_path / "compose.yaml"
     file.write_text(yaml.safe_dump(document))
     command = [require("docker-compose"), "-p", f"bleepstore-test-{port}", "-f", str(file)]
-    environ = os.environ | {"BLEEPSTORE_IMAGE": image, "BLEEPSTORE_SECRET_KEY": SECRET_KEY}
+    environ = os.environ | {
+        "BLEEPSTORE_IMAGE": image,
+        "BLEEPSTORE_SECRET_KEY": SECRET_KEY,
+        "APP_SECRET_KEY": SECRET_KEY,
+    }
     subprocess.run([*command, "up", "-d"], env=environ, check=True, capture_output=True, timeout=120)
     try:
         ids = subprocess.run([*command, "ps", "-q"], env=environ, check=True, capture_output=True, text=True).stdout
@@ -57,6 +63,14 @@ def test_example_stores_objects_with_a_read_only_root_file_system(composed: Cont
     s3.put_object(Bucket="composed", Key="k", Body=b"kept")
     assert s3.get_object(Bucket="composed", Key="k")["Body"].read() == b"kept"
     assert composed.inspect("{{.HostConfig.ReadonlyRootfs}}") == "true"
+
+
+@pytest.mark.parametrize("composed", ["examples/compose"], indirect=True)
+def test_example_with_a_state_file_needs_no_second_container(composed: Container) -> None:
+    wait_until_answered(composed)
+    app = boto_client(composed.endpoint, "app", SECRET_KEY)
+    assert app.put_object(Bucket="uploads", Key="k")["VersionId"]
+    assert b"seed object" in app.get_object(Bucket="site", Key="index.html")["Body"].read()
 
 
 def test_example_requires_a_secret_key(tmp_path: Path) -> None:

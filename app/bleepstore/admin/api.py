@@ -32,6 +32,7 @@ from bleepstore.admin import (
 )
 from bleepstore.admin.call import Call, call
 from bleepstore.admin.callers import AdminAuthenticator
+from bleepstore.admin.declared import views as declared
 from bleepstore.admin.errors import NotFound
 from bleepstore.admin.server import Server
 from bleepstore.domain.errors import InternalError, MethodNotAllowed, S3Error
@@ -43,7 +44,7 @@ from bleepstore.s3.routing.service_paths import ADMIN_METHODS, path_of
 
 BLUEPRINTS: Final = (
     state.bp, cluster.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp, replication.bp, events.bp, reports.bp,
-    access.bp, audit.bp,
+    access.bp, audit.bp, declared.bp,
 )  # fmt: skip
 _FALLBACK: Final = "nothing_here"
 

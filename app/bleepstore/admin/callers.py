@@ -13,6 +13,7 @@ from bleepstore.admin.server import Server
 from bleepstore.auth import payload_mode
 from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
+from bleepstore.config.state.schema import SEED_MAX_BYTES
 from bleepstore.domain.errors import InvalidRequest, MaxMessageLengthExceeded
 from bleepstore.domain.principals import Principal
 from bleepstore.s3.parsing.body import RequestPayload, Wire, read_all
@@ -22,6 +23,7 @@ from bleepstore.s3.routing.service_paths import is_bearer
 
 SERVICES: Final = ("s3", "bleepstore")  # the service names that a signature's scope may use
 BODY_MAX_BYTES: Final = 256 << 10
+STATE_MAX_BYTES: Final = 8 << 20  # for a declared state from anyone but root
 TOKEN_NAME: Final = "admin token"  # the caller's name in logs; user names cannot contain a space
 
 
@@ -39,7 +41,8 @@ class AdminAuthenticator:
         """
         authorization = headers.get("authorization")
         if authorization is not None and is_bearer(authorization):
-            return self._bearer(authorization), _body(wire, Authenticated(_NOBODY, payload_mode.UNSIGNED), headers)
+            caller = self._bearer(authorization)
+            return caller, _body(target, wire, Authenticated(caller, payload_mode.UNSIGNED), headers)
         try:
             return self._signed(method, target, headers, wire)
         except PayloadHashMissing:
@@ -66,17 +69,20 @@ class AdminAuthenticator:
         is_checked = self._server.config.auth.enabled
         if is_checked and not authenticated.payload.sha256 and (wire.length or wire.is_chunked):
             raise InvalidRequest(f"Sign the body too: {payload_mode.HEADER} has to be its SHA-256.")
-        return authenticated.principal, _body(wire, authenticated, headers)
+        return authenticated.principal, _body(target, wire, authenticated, headers)
 
 
 _NOBODY: Final = Principal("")
 
 
-def _body(wire: Wire, authenticated: Authenticated, headers: Headers) -> bytes:
+def _body(target: str, wire: Wire, authenticated: Authenticated, headers: Headers) -> bytes:
+    max_bytes, caller = BODY_MAX_BYTES, authenticated.principal
+    if target.startswith("/admin/state"):
+        max_bytes = SEED_MAX_BYTES if caller.is_root and caller.member is None else STATE_MAX_BYTES
     try:
-        return read_all(RequestPayload(wire, authenticated, headers), BODY_MAX_BYTES)
+        return read_all(RequestPayload(wire, authenticated, headers), max_bytes)
     except MaxMessageLengthExceeded:
-        raise PayloadTooLarge(f"The request body must not exceed {BODY_MAX_BYTES} bytes.") from None
+        raise PayloadTooLarge(f"The request body must not exceed {max_bytes} bytes.") from None
 
 
 __all__ = ["AdminAuthenticator"]

@@ -69,6 +69,10 @@ class Fields:
             raise ValidationError(f"{name} has to be a list of strings.")
         return tuple(dict.fromkeys(values))
 
+    def mapping(self, name: str) -> dict[str, Any] | None:
+        value: dict[str, Any] | None = self._of(name, dict, "an object")
+        return value
+
     def document(self, name: str) -> str | None:
         """Return a policy as a string, whether it was sent as a JSON object or as a string. Raises: ValidationError."""
         value = self._values.get(name)

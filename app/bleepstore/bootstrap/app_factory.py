@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from bleepstore.core.store import Store
     from bleepstore.domain.config.lifecycle import Configuration
     from bleepstore.observe.health import HealthChecks
-    from bleepstore.observe.metrics.registry import Metrics
+    from bleepstore.observe.metrics.registry import Metrics, NoMetrics
     from bleepstore.observe.traces import Traces
     from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
     from bleepstore.s3.flask_adapter import S3Flask
@@ -37,19 +37,27 @@ if TYPE_CHECKING:
 
 def create_app(config: Config) -> WsgiApp:
     """Return the server's WSGI application. No engine or backend is opened until `Lifecycle.open` is called."""
+    from bleepstore.observe.metrics.registry import for_config
+    from bleepstore.s3.pipeline import Pipeline
+
+    _require_oidc(config)
+    counters = for_config(config)
+    return assemble_app(config, build_store(config, counters), counters, Pipeline)
+
+
+def assemble_app(
+    config: Config, store: Store, counters: Metrics | NoMetrics, make_pipeline: Callable[..., Pipeline]
+) -> WsgiApp:
+    """Return the application for a store. `bleepstore.testing` brings its own clock and pipeline."""
     from bleepstore.bootstrap.request_logging import request_recorder
     from bleepstore.config.addresses import domains_in
-    from bleepstore.observe.metrics.registry import for_config
     from bleepstore.s3.access.rate_limits import LoginLimit
     from bleepstore.s3.fast_path import FastPath
     from bleepstore.s3.routing.service_paths import METRICS_PATHS
     from bleepstore.s3.settings import Settings
     from bleepstore.s3.wsgi_app import WsgiApp
 
-    _require_oidc(config)
-    counters = for_config(config)
     metrics = if_enabled(counters)
-    store = build_store(config, counters)
     domains = domains_in(config.server.domain)
     traces = _traces(config)
     record, proxies = request_recorder(config, traces), _proxies(config)
@@ -61,7 +69,7 @@ def create_app(config: Config) -> WsgiApp:
         website_domains=domains_in(config.server.website_domain),
         cors_origins=config.server.cors_origins,
     )
-    pipeline = _pipeline(config, store, metrics, settings, record)
+    pipeline = _pipeline(config, store, metrics, settings, record, make_pipeline)
     websites = None
     if config.server.website_domain or config.server.website_bind:
         from bleepstore.s3.web.website import Websites
@@ -78,6 +86,10 @@ def create_app(config: Config) -> WsgiApp:
     fast_path = FastPath(pipeline) if config.server.short_way else None
     tasks = _tasks(config, store, metrics, record)
     lifecycle = Lifecycle(store, fast_path, prepare, metrics, traces, start_healing, tasks)
+    if config.server.state_file:
+        from bleepstore.bootstrap.state_file import Provisioner
+
+        lifecycle.provisioner = Provisioner(config.server.state_file, store, record)
 
     if metrics is not None:
         _register_scraped(config, store, metrics)
@@ -242,11 +254,11 @@ def _pipeline(
     metrics: Metrics | None,
     settings: Settings,
     record: Recorder,
+    make_pipeline: Callable[..., Pipeline],
 ) -> Pipeline:
     from bleepstore.auth.disabled import DisabledAuthenticator
     from bleepstore.auth.sigv4 import Authenticator
     from bleepstore.bootstrap.api_dispatch import APIS
-    from bleepstore.s3.pipeline import Pipeline
     from bleepstore.s3.routing.router import Router
     from bleepstore.s3.views import BLUEPRINTS
 
@@ -279,7 +291,7 @@ def _pipeline(
             return list(holding_responses(rules, config, store, metrics))
         return rules
 
-    return Pipeline(
+    return make_pipeline(
         Router(rules_of(*BLUEPRINTS), lambda: rules_of(LazyModule("bleepstore.s3.views.replicas").bp)),
         authenticator if config.auth.enabled else DisabledAuthenticator(root(config)),
         store,

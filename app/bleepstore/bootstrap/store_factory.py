@@ -128,6 +128,14 @@ def ensure_default_buckets(config: Config, store: Store) -> None:
         default_buckets.ensure(store, buckets, root(config).id)
 
 
+def check_state_file(config: Config, store: Store) -> None:
+    """Check that the store would accept `server.state_file`. Its metadata must be open. Raises: ConfigError, S3Error."""
+    if config.server.state_file:
+        from bleepstore.bootstrap import state_file
+
+        state_file.check(config, store)
+
+
 def root(config: Config) -> Principal:
     """Return the root user, who owns `auth.access_key`. The user's id stays the same when the key changes."""
     from bleepstore.domain.names import canonical_id

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Protocol, runtime_checkable
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from bleepstore.bootstrap.state_file import Provisioner
     from bleepstore.core.access_logs.spool import Spool
     from bleepstore.core.gc.sweep_steps import StepObserver
     from bleepstore.core.store import Store
@@ -55,6 +56,8 @@ class Lifecycle:
         self._start_healing = start_healing
         self._tasks = tasks or {}
         self.short_way = short_way  # the fast path, which serves data requests without WSGI
+        self.provisioner: Provisioner | None = None  # applies `server.state_file`
+        self.is_reload = False  # if so, clients are waiting, and the worker serves while that file is applied
 
     def open(self) -> None:
         """Open the metadata store and the storage backends, and start background tasks such as garbage collection.
@@ -105,6 +108,8 @@ class Lifecycle:
         if self.store.access_logs is not None:
             watch = None if counters is None else counters.background("access_logs")
             runtime.spawn(_deliver_access_logs, self.store, self.store.access_logs, holder, watch)
+        if self.provisioner is not None:
+            self.provisioner.start(waits=not self.is_reload)
 
     def leave(self) -> None:
         """Hand over the feed's consumers and flush buffered traces before the worker exits.

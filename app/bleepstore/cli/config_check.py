@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap.app_factory import create_app
-from bleepstore.bootstrap.store_factory import build_store, check_master_keys, check_tiered
+from bleepstore.bootstrap.store_factory import build_store, check_master_keys, check_state_file, check_tiered
 from bleepstore.cli import config_show
 from bleepstore.cli.failures import reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
@@ -173,6 +173,7 @@ def _check_store(config: Config, store: Store) -> None:
     metadata = store.metadata
     _check_server(metadata)
     require_finished(metadata)
+    check_state_file(config, store)
     check_tiered(config, store)
     unavailable = store.delete_gate.dry_run_start() if isinstance(store.delete_gate, OwnershipMonitor) else {}
     for text in backend_warnings(unavailable):

@@ -140,6 +140,9 @@ class Server:
         DefaultBuckets(),
         "buckets to create at startup if missing, comma-separated; each is NAME or NAME:OPTION, such as logs:versioned",
     )
+    state_file: str = setting(
+        "", FilePath(), "file with buckets, identities and targets, which is applied at startup and on SIGHUP"
+    )
     console_bind: str = setting(
         "",
         Text(bind_or_auto),

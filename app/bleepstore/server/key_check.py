@@ -1,7 +1,7 @@
 """Checks a new configuration's encryption keys against the store, before a reload applies that configuration.
 
 Two kinds of key are checked: the master keys, which encrypt objects, and the identity key, which encrypts the secrets
-of stored users.
+of stored users. `server.state_file` is rehearsed in the same process.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import traceback
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.bootstrap.store_factory import build_store, check_master_keys
+from bleepstore.bootstrap.store_factory import build_store, check_master_keys, check_state_file
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.identities.sealing_key import IdentityKeyUnknown
 from bleepstore.domain.errors import S3Error
@@ -61,10 +61,11 @@ def _check(config: Config, has_new_keys: bool) -> str:
             if has_new_keys:
                 # Keep the check short: the master cannot replace workers while it waits for the result.
                 check_master_keys(config, store, may_read_all=False)
+            check_state_file(config, store)
         finally:
             store.metadata.close()
-    except IdentityKeyUnknown as error:
-        return error.message
+    except (IdentityKeyUnknown, ConfigError) as error:
+        return str(error)
     except MetadataUnavailable as error:
         return f"encryption.keys cannot be checked: {error.advice}" if has_new_keys else _ACCEPTED
     except S3Error as error:

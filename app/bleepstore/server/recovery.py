@@ -14,7 +14,13 @@ import traceback
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from bleepstore.bootstrap.store_factory import build_store, check_master_keys, check_tiered, ensure_default_buckets
+from bleepstore.bootstrap.store_factory import (
+    build_store,
+    check_master_keys,
+    check_state_file,
+    check_tiered,
+    ensure_default_buckets,
+)
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.export.import_state import require_finished
 from bleepstore.core.ownership.check import PlaceForeign
@@ -82,6 +88,7 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
             store.identities().key.check()
         if store.metadata.identities("policy", "", 1):
             _warn_of_replaced_policies(store)
+        check_state_file(config, store)
         main = store.storage.members()[MAIN]
         if main.cleans_at_start and MAIN not in unavailable:
             main.open()
@@ -155,9 +162,13 @@ def _warn_of_unread_sqlite(config: Config, metadata: MetadataStore) -> None:
 
 
 def needs_recovery(config: Config) -> bool:
-    """Return whether the configured store keeps any data across restarts, and therefore needs recovery at startup."""
+    """Return whether the store keeps any data across restarts, or has a state file that must be checked."""
     engines = {config.metadata.engine, config.storage.backend}
-    return config.data_dir is not None or engines != {"memory"} or bool(config.storage.backends)
+    return (
+        config.data_dir is not None
+        or engines != {"memory"}
+        or bool(config.storage.backends or config.server.state_file)
+    )
 
 
 def recover_in_child(config: Config, server_id: str) -> bool:

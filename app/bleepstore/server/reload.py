@@ -13,6 +13,7 @@ from functools import partial
 from logging import getLogger
 from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
+from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.config.kinds import ConfigError, walk
 from bleepstore.config.minio import check_env_file_remains
 from bleepstore.server.certificate import check_certificate
@@ -72,6 +73,8 @@ def reload(
     except (ConfigError, OSError) as error:
         _log_rejected(str(error))
         return
+    if isinstance(application.lifecycle, Lifecycle):
+        application.lifecycle.is_reload = True
     kept = [each.path for each, used in zip(walk(wanted), walk(config), strict=True) if each.default != used.default]
     if kept:
         _log.warning("reload.needs_restart", extra={"settings": ",".join(kept)})

@@ -10,7 +10,7 @@ import stat
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
-from typing import Any, Final
+from typing import IO, Any, Final
 
 TEXT_MAX_BYTES: Final = 64 << 20
 SECRET_MAX_BYTES: Final = 64 << 10
@@ -116,12 +116,17 @@ def plain_path(path: str) -> Iterator[str]:
     if os.path.isfile(path) and _encoding(data) == "utf-8":
         yield path
         return
-    from tempfile import TemporaryFile
-
-    with open(os.memfd_create("text"), "w+b") if hasattr(os, "memfd_create") else TemporaryFile() as copy:
+    with anonymous_file() as copy:
         copy.write(data.decode(_encoding(data), "replace").encode())
         copy.seek(0)
         yield f"/dev/fd/{copy.fileno()}"
+
+
+def anonymous_file() -> IO[bytes]:
+    """Return an empty file without a name, in memory if possible. The caller closes it."""
+    from tempfile import TemporaryFile
+
+    return open(os.memfd_create("text"), "w+b") if hasattr(os, "memfd_create") else TemporaryFile()
 
 
 def position(text: str, index: int) -> str:

@@ -8,6 +8,12 @@
 {{- if .Values.tls.enabled -}}
 {{- $_ := set $server "tls" (dict "cert_file" "/etc/bleepstore/tls/tls.crt" "key_file" "/etc/bleepstore/tls/tls.key") -}}
 {{- end -}}
+{{- if include "bleepstore.mountsState" . -}}
+{{- if (.Values.config.server).state_file -}}
+{{- fail "config.server.state_file: the chart writes its own state file. Move the entries to `state`, or set identitiesJob.enabled" -}}
+{{- end -}}
+{{- $_ := set $server "state_file" "/etc/bleepstore/identities/identities.json" -}}
+{{- end -}}
 {{- if .Values.console.enabled -}}
 {{- $_ := set $server "console_bind" (printf "%s:%d" (include "bleepstore.bindHost" .) (int .Values.console.port)) -}}
 {{- end -}}

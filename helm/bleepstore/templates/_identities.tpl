@@ -1,4 +1,4 @@
-{{/* Helpers for the administration API, and for the input that the Job in identities.yaml passes to `bleepstore admin apply`. */}}
+{{/* Helpers for the administration API, and for the state file in identities.yaml. */}}
 
 {{/* "true" if there are policies, users with a policy or service accounts. The server keeps these in its metadata. */}}
 {{- define "bleepstore.hasIdentities" -}}
@@ -7,9 +7,41 @@
 {{- if $found -}}true{{- end -}}
 {{- end -}}
 
-{{/* "true" if other pods can reach the administration API. The Job needs that. */}}
+{{- define "bleepstore.hasState" -}}
+{{- if or .Values.state (include "bleepstore.hasIdentities" .) -}}true{{- end -}}
+{{- end -}}
+
+{{/* "true" if the server applies the state file itself. */}}
+{{- define "bleepstore.mountsState" -}}
+{{- if not (.Values.identitiesJob).enabled -}}{{ include "bleepstore.hasState" . }}{{- end -}}
+{{- end -}}
+
+{{/* The sources of a projected volume with the state file and its secret keys. */}}
+{{- define "bleepstore.stateSources" -}}
+{{- $name := printf "%s-identities" (include "bleepstore.fullname" .) -}}
+- configMap: {name: {{ $name }}}
+{{- range include "bleepstore.identityKeys" . | fromJsonArray }}
+- secret:
+    name: {{ default $name .given.existingSecret | quote }}
+    items: [{key: {{ ternary .given.existingSecretKey .file (not (empty .given.existingSecret)) | quote }}, path: keys/{{ .file }}}]
+{{- end }}
+{{- end -}}
+
+{{/* Changes with the state file and its secret keys, including those in existing Secrets. */}}
+{{- define "bleepstore.stateChecksum" -}}
+{{- $all := list (include "bleepstore.identities" .) -}}
+{{- range include "bleepstore.identityKeys" . | fromJsonArray -}}
+{{- $all = append $all .given -}}
+{{- if .given.existingSecret -}}
+{{- $all = append $all (dig "data" .given.existingSecretKey "" (lookup "v1" "Secret" $.Release.Namespace .given.existingSecret)) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $all | sha256sum | trunc 8 -}}
+{{- end -}}
+
+{{/* "true" if other pods can reach the administration API. The Job needs that, and so may the users' own programs. */}}
 {{- define "bleepstore.hasAdmin" -}}
-{{- if or (.Values.admin).enabled (include "bleepstore.hasIdentities" .) -}}true{{- end -}}
+{{- if or (.Values.admin).enabled (.Values.identitiesJob).enabled (include "bleepstore.hasIdentities" .) -}}true{{- end -}}
 {{- end -}}
 
 {{- define "bleepstore.adminPort" -}}{{ int (default 9002 (.Values.admin).port) }}{{- end -}}
@@ -33,7 +65,7 @@
 {{- toJson $all -}}
 {{- end -}}
 
-{{/* JSON: all access keys that the Job creates. `file` names the secret key's file, which is also its key in the chart's Secret. */}}
+{{/* JSON: all access keys of `users` and `svcaccts` for the state file. `file` names the secret key's file, which is also its key in the chart's Secret. */}}
 {{- define "bleepstore.identityKeys" -}}
 {{- $all := list -}}
 {{- range $at, $user := .Values.users -}}
@@ -55,7 +87,7 @@
 {{- $owner -}}
 {{- end -}}
 
-{{/* The input of `bleepstore admin apply`. It contains no secrets. */}}
+{{/* The state file: `state`, with the entries of `policies`, `users` and `svcaccts`. */}}
 {{- define "bleepstore.identities" -}}
 {{- $policies := list -}}
 {{- range $at, $policy := .Values.policies -}}
@@ -73,7 +105,11 @@
 {{- if .policy -}}{{- $_ := set $key "policy" (include "bleepstore.policy" (list (printf "svcaccts: %s: policy" .given.accessKey) .policy) | fromJson) -}}{{- end -}}
 {{- $keys = append $keys $key -}}
 {{- end -}}
-{{- dict "policies" $policies "users" $users "keys" $keys | toPrettyJson -}}
+{{- $state := deepCopy (default (dict) .Values.state) -}}
+{{- range $section, $entries := dict "policies" $policies "users" $users "keys" $keys -}}
+{{- $_ := set $state $section (concat $entries (default (list) (get $state $section))) -}}
+{{- end -}}
+{{- toPrettyJson $state -}}
 {{- end -}}
 
 {{/* Takes (list place policy). Returns the policy as JSON in AWS's format. A condition may be an object or, as in MinIO's values, a string. */}}

@@ -9,6 +9,9 @@ metadata:
     checksum/config: {{ include "bleepstore.restartingConfig" . | sha256sum }}
     {{- /* The checksum is truncated so that it cannot be used to find a secret by brute force. */}}
     checksum/secrets: {{ list .Values.auth (include "bleepstore.ownUsers" .) | toJson | sha256sum | trunc 8 | quote }}
+    {{- if include "bleepstore.mountsState" . }}
+    checksum/state: {{ include "bleepstore.stateChecksum" . | quote }}
+    {{- end }}
     {{- with merge (deepCopy .Values.podAnnotations) (deepCopy .Values.commonAnnotations) }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -139,6 +142,9 @@ runtimeClassName: {{ . | quote }}
     - {name: auth, mountPath: /etc/bleepstore/auth, readOnly: true}
     - {name: data, mountPath: /data}
     - {name: tmp, mountPath: /tmp}
+    {{- if include "bleepstore.mountsState" . }}
+    - {name: identities, mountPath: /etc/bleepstore/identities, readOnly: true}
+    {{- end }}
     {{- if .Values.tls.enabled }}
     - {name: tls, mountPath: /etc/bleepstore/tls, readOnly: true}
     {{- end }}
@@ -207,6 +213,12 @@ runtimeClassName: {{ . | quote }}
           items:
             - {key: {{ ternary .user.existingSecretKey (toString .at) (not (empty .user.existingSecret)) | quote }}, path: users/{{ .at }}}
       {{- end }}
+{{- if include "bleepstore.mountsState" . }}
+- name: identities
+  projected:
+    sources:
+      {{- include "bleepstore.stateSources" . | nindent 6 }}
+{{- end }}
 - name: tmp
   emptyDir: {{ ternary (dict) (dict "sizeLimit" .Values.tmpSize) (empty .Values.tmpSize) | toJson }}
 {{- if not (include "bleepstore.hasClaim" .) }}

@@ -1,4 +1,4 @@
-{{- if include "bleepstore.hasIdentities" . }}
+{{- if include "bleepstore.hasState" . }}
 {{- $name := printf "%s-identities" (include "bleepstore.fullname" .) }}
 {{- $job := default (dict) .Values.identitiesJob }}
 {{- $keys := include "bleepstore.identityKeys" . | fromJsonArray }}
@@ -35,6 +35,7 @@ type: Opaque
 data:
   {{- toYaml . | nindent 2 }}
 {{- end }}
+{{- if $job.enabled }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -81,15 +82,11 @@ spec:
         - name: identities
           projected:
             sources:
-              - configMap: {name: {{ $name }}}
-              {{- range $keys }}
-              - secret:
-                  name: {{ default $name .given.existingSecret | quote }}
-                  items: [{key: {{ ternary .given.existingSecretKey .file (not (empty .given.existingSecret)) | quote }}, path: keys/{{ .file }}}]
-              {{- end }}
+              {{- include "bleepstore.stateSources" . | nindent 14 }}
               {{- if .Values.tls.enabled }}
               - secret:
                   name: {{ include "bleepstore.tlsSecret" . | quote }}
                   items: [{key: {{ ternary .Values.tls.certKey "tls.crt" (ne .Values.tls.existingSecret "") | quote }}, path: tls.crt}]
               {{- end }}
+{{- end }}
 {{- end }}

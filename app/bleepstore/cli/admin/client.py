@@ -68,6 +68,11 @@ class AdminClient:
     def close(self) -> None:
         self._connection.close()
 
+    def wait_up_to(self, timeout_s: float) -> None:
+        """Give the server this long for each later request."""
+        self._connection.close()
+        self._connection.timeout = timeout_s
+
     def request(self, method: str, *path: str, body: object = None, query: Query | None = None) -> Any:
         """Send a request and return the parsed JSON response, or None if it is empty. Raises: AdminError.
 
@@ -162,6 +167,11 @@ def _connection(url: str, cert_file: str) -> http.client.HTTPConnection:
     host = parts.hostname or ""
     if parts.scheme == "http":
         return http.client.HTTPConnection(host, parts.port, timeout=TIMEOUT_S)
+    return http.client.HTTPSConnection(host, parts.port, timeout=TIMEOUT_S, context=trusting(cert_file))
+
+
+def trusting(cert_file: str) -> ssl.SSLContext:
+    """Return a context that trusts the server with this certificate, or else the system's CAs. Raises: ConfigError."""
     context = ssl.create_default_context()
     if cert_file:
         # Skip the host name check, because the certificate may cover only public names. This is safe because only the
@@ -173,7 +183,7 @@ def _connection(url: str, cert_file: str) -> http.client.HTTPConnection:
             raise ConfigError(f"cannot use the certificate in {cert_file}: {error.strerror or error}") from None
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         context.check_hostname = False
-    return http.client.HTTPSConnection(host, parts.port, timeout=TIMEOUT_S, context=context)
+    return context
 
 
 __all__ = ["ENDPOINT_VARIABLE", "AdminClient", "AdminError"]

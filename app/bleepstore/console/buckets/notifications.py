@@ -10,6 +10,7 @@ from bleepstore.console.context import config
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.pages import done, render
 from bleepstore.core.notifications.config import send_test
+from bleepstore.core.notifications.targets import available
 
 bp = flask.Blueprint("notifications", __name__)
 
@@ -19,7 +20,7 @@ _CONFIGURE = "s3:PutBucketNotification"
 @bp.get("/settings/notifications")
 def page(bucket: str) -> str:
     targets = attempt(
-        gateway.run, "ConsoleListTargets", _CONFIGURE, gateway.target(bucket), lambda request: request.store.targets
+        gateway.run, "ConsoleListTargets", _CONFIGURE, gateway.target(bucket), lambda request: available(request.store)
     )
     choices = (
         targets if isinstance(targets, Failure) else {each.arn(config().server.region): each.id for each in targets}

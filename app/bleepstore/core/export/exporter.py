@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import Any, Final
 
 from bleepstore.core.encryption.key_checks import NOTE as KEY_CHECKS
-from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE, NOTE as IDENTITY_KEY
+from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE, NOTE as IDENTITY_KEY, TARGETS_NOTE
 from bleepstore.core.iterate import bucket_names
 from bleepstore.domain.config.names import REMOTE_TARGETS
 from bleepstore.domain.identities import Kind
@@ -64,8 +64,8 @@ class Exporter:
 
     def _texts(self) -> Iterator[str]:
         yield _text({"kind": "metadata", "format": FORMAT, "has_secrets": self._has_secrets})
-        notes = (IDENTITY_KEY, LOGOUTS_NOTE, KEY_CHECKS, STORE_NOTE) if self._has_secrets else (KEY_CHECKS, STORE_NOTE)
-        for name in notes:
+        secret = (IDENTITY_KEY, LOGOUTS_NOTE, TARGETS_NOTE) if self._has_secrets else ()
+        for name in (*secret, KEY_CHECKS, STORE_NOTE):
             text = self._metadata.note(name)
             if text is not None:
                 yield _text({"kind": "note", "name": name, "text": text})

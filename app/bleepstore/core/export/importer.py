@@ -43,7 +43,7 @@ from bleepstore.core.export.file_reader import (
 )
 from bleepstore.core.export.import_state import NOTE, ImportProgress
 from bleepstore.core.feed import subscriptions
-from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE, NOTE as IDENTITY_KEY
+from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE, NOTE as IDENTITY_KEY, TARGETS_NOTE
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.config import replication, reports
 from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, NoSuchBucket, NoSuchUpload, S3Error
@@ -195,7 +195,9 @@ class Importer:
 
     def _initial_state(self) -> ImportProgress:
         metadata = self._metadata
-        has_identities = not self._replaces and any(metadata.identities(kind, "", 1) for kind in Kind)
+        # Declared targets count too, because the file's users would bring another identity key.
+        has_secrets = bool(metadata.note(TARGETS_NOTE)) or any(metadata.identities(kind, "", 1) for kind in Kind)
+        has_identities = not self._replaces and has_secrets
         has_buckets = metadata.usage(0).buckets > 0
         # Lift quotas during the import. A quota may have been lowered after the objects were written, and would reject
         # them.
@@ -268,12 +270,12 @@ class Importer:
 
         * The id of the exported store is imported only if the destination store is new and empty.
         * The key that encrypts the users' secrets is imported only if the file's users are imported too. The
-          console's logouts go with it.
+          console's logouts and the declared notification targets go with it.
         """
         if name == key_checks.NOTE:
             key_checks.import_check_values(self._metadata, text)
         elif (name == STORE_NOTE and self._state.is_new) or (
-            name in (IDENTITY_KEY, LOGOUTS_NOTE) and not self._state.keeps_identities
+            name in (IDENTITY_KEY, LOGOUTS_NOTE, TARGETS_NOTE) and not self._state.keeps_identities
         ):
             self._metadata.put_note(name, text, self._metadata.note(name))
 

@@ -91,6 +91,10 @@ class Identities:
         self._known: dict[tuple[str, str], tuple[Credential, float]] = {}
         self._refused: set[str] = set()
 
+    def over(self, copy: MetadataStore, log: IdentityLog) -> Identities:
+        """Return the identities of a copy of the metadata."""
+        return Identities(copy, self.key.over(copy), self.root, self.fixed, self._configured, self.openid, log)
+
     @cached_property
     def issuers(self) -> Issuers:
         """The cache of identity providers' public keys."""

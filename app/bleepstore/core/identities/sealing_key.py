@@ -29,6 +29,7 @@ from bleepstore.metadata.base import MetadataStore, attempts_at
 
 NOTE: Final = "identity_key"
 LOGOUTS_NOTE: Final = "console_logouts"  # cookies that this key has sealed and that are revoked; copy it with the key
+TARGETS_NOTE: Final = "notification_targets"  # sealed with this key too
 KEY_BYTES: Final = 32
 ROUNDS: Final = 200_000  # PBKDF2 iterations; they take about 0.1 s per process and key
 RETIRED_MAX: Final = 3
@@ -88,6 +89,12 @@ class IdentityKey:
         self._key: bytes | None = None  # the current key, if this process can decrypt it
         self._known: dict[str, bytes] = {}  # every key that this process has decrypted, by id
         self._opening = Lock()
+
+    def over(self, copy: MetadataStore) -> IdentityKey:
+        """Return the key for a copy of the metadata. It knows the keys that this one has already decrypted."""
+        key = IdentityKey(copy, self._configured, self._former, self._literal)
+        key._known = self._known
+        return key
 
     def seal(self, text: str, purpose: str) -> str:
         """Encrypt a secret with the current identity key. Raises: IdentityKeyUnknown.
@@ -162,7 +169,9 @@ class IdentityKey:
         return key
 
     def _has_secrets(self) -> bool:
-        return bool(self._metadata.identities(Kind.KEY, "", 1) or self._metadata.configured(REMOTE_TARGETS, "", 1))
+        metadata = self._metadata
+        has_targets = metadata.configured(REMOTE_TARGETS, "", 1) or metadata.note(TARGETS_NOTE)
+        return bool(metadata.identities(Kind.KEY, "", 1) or has_targets)
 
     def _unseal(self, sealed: str, purpose: str) -> bytes:
         for key in self._known.values():

@@ -11,6 +11,7 @@ from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.transaction import IdentityTransaction, change
 from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, Kind, User, UserSessions, new_id, new_secret
 from bleepstore.domain.identity_errors import DeleteConflict, LimitExceeded, NoSuchEntity, ValidationError
+from bleepstore.domain.principals import PolicyLimits
 from bleepstore.domain.types import Tags
 
 KEYS_MAX: Final = 40  # per user; AWS allows 2, and MinIO has no limit
@@ -152,6 +153,8 @@ def create_key(
     description: str = "",
     policy: str = "",
     expires_ms: int | None = None,
+    is_enabled: bool = True,
+    inherited: PolicyLimits = (),
 ) -> tuple[AccessKey, str]:
     """Create an access key for a user or for the root user (ROOT), and return it with its secret.
 
@@ -171,7 +174,7 @@ def create_key(
             raise LimitExceeded(f"A user has at most {KEYS_MAX} access keys.")
         key = AccessKey(
             name=new_key, user=user_name, sealed=sealed, created_ms=now_ms, expires_ms=expires_ms, label=label,
-            description=description, policy=narrowed,
+            description=description, policy=narrowed, is_enabled=is_enabled, inherited=_checked_limits(inherited),
         )  # fmt: skip
         key = inheritance.limited(key, by)
         txn.add(key)
@@ -195,6 +198,7 @@ def update_key(
     policy: str | None = None,
     expires_ms: int | None = None,
     never_expires: bool = False,
+    inherited: PolicyLimits | None = None,
 ) -> None:
     """Update the given fields of an access key. `policy` replaces the key's own policy and its inherited policies.
 
@@ -224,9 +228,17 @@ def update_key(
             inherited=key.inherited if narrowed is None else (),
             expires_ms=None if never_expires else key.expires_ms if expires_ms is None else expires_ms,
         )
+        if inherited is not None:
+            changed = replace(changed, inherited=_checked_limits(inherited))
         txn.put(inheritance.changed(key, changed, by))
 
     change(identities, by, "UpdateAccessKey", key_id, edit)
+
+
+def _checked_limits(limits: PolicyLimits) -> PolicyLimits:
+    return tuple(
+        tuple(attachments.checked(each) if each.startswith("{") else each for each in limit) for limit in limits
+    )
 
 
 def delete_key(identities: Identities, by: Actor, key_id: str) -> None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
 from bleepstore.core.feed import subscriptions
-from bleepstore.core.notifications import records
+from bleepstore.core.notifications import records, targets
 from bleepstore.core.store import Store
 from bleepstore.core.targets.base import Message, TargetError
 from bleepstore.domain.config import notifications
@@ -80,7 +80,11 @@ def _meaning(rule: Rule) -> tuple[object, ...]:
 def _target_of(store: Store, rule: Rule) -> TargetSettings:
     """Return the operator's target that a rule's ARN names. No other address can ever be called (S-20)."""
     name, kind = (part.lower() for part in destination_of(rule.element, rule.arn))
-    found = [each for each in store.targets if each.name.lower() == name and (not kind or each.id == f"{name}:{kind}")]
+    found = [
+        each
+        for each in targets.available(store)
+        if each.name.lower() == name and (not kind or each.id == f"{name}:{kind}")
+    ]
     if not found:
         raise _invalid_destination(rule, "the server's configuration has no such target")
     if len(found) > 1:

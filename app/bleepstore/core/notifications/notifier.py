@@ -11,7 +11,7 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.core.feed.consumer import Consumer, DeliveryFailed, FeedObserver, NotConfigured
 from bleepstore.core.iterate import bucket_names
-from bleepstore.core.notifications import records
+from bleepstore.core.notifications import records, targets
 from bleepstore.core.notifications.config import configuration, consumer_name
 from bleepstore.core.store import Store
 from bleepstore.core.targets.base import Message, Refused, Target, TargetError
@@ -38,6 +38,9 @@ class Notifier(Consumer):
         self._observer = observer
         self._thread = runtime.Threads(1)
         self._target: Target | None = None
+        self._settings = next((each for each in store.targets if each.id == target_id), None)
+        self._is_configured = self._settings is not None
+        self._revision: str | None = None  # of the declared targets
         self._built: dict[str, list[Message]] = {}  # by event id; a slow target is offered the same events many times
         self._accepted: Message | None = None  # the last message that the target confirmed
         self._refused_id, self._refusals, self._accepts_others = "", 0, False
@@ -48,6 +51,7 @@ class Notifier(Consumer):
         waiting = [(at, message) for at, event in enumerate(events) for message in self._built[event.id]]
         if not waiting:
             return len(events)
+        self._follow_declaration()
         sent = 0
         # Progress is counted in whole events, and the first event may have two messages.
         while sent < len(waiting) and waiting[sent][0] == waiting[0][0]:
@@ -70,6 +74,16 @@ class Notifier(Consumer):
         if self._target is not None:
             self._thread.offload(self._target.close)
 
+    def _follow_declaration(self) -> None:
+        """Adopt the latest settings of a target that comes from a state file."""
+        if self._is_configured:
+            return
+        revision = targets.revision(self._store)
+        if revision != self._revision or self._settings is None:
+            self._settings = next((each for each in targets.available(self._store) if each.id == self._target_id), None)
+            self.close()
+            self._target, self._revision = None, revision
+
     def _messages(self, event: Event) -> Iterator[Message]:
         """Yield the event once in each format that a rule asks for, even if several rules match."""
         formats = set()
@@ -82,10 +96,9 @@ class Notifier(Consumer):
 
     def _send(self, messages: Sequence[Message]) -> int:
         if self._target is None:
-            settings = next((each for each in self._store.targets if each.id == self._target_id), None)
-            if settings is None:
+            if self._settings is None:
                 raise NotConfigured(f"The target {self._target_id} is not in notifications.targets.")
-            self._target = build_target(settings)
+            self._target = build_target(self._settings)
         count = self._target.send(messages)
         self._accepted = messages[count - 1]
         return count

@@ -90,14 +90,17 @@ def succeeding(bucket: Bucket, name: str, new: Target) -> Target:
     return new._replace(id=old.id)
 
 
-def register(store: Store, name: str, target: Target, secret_key: str) -> Target:
+def register(store: Store, name: str, target: Target, secret_key: str, *, probes: bool = True) -> Target:
     """Check that a remote bucket can receive replicas of the bucket `name`, and store it as a target.
 
     The target with the same id, or else with the same endpoint and bucket, is replaced and passes on its id. Without a
-    region, the service is asked for it. Raises: NoSuchBucket, InvalidRequest.
+    region, the service is asked for it. A rehearsal, which must not call the service, unsets `probes`.
+
+    Raises: NoSuchBucket, InvalidRequest.
     """
     bucket = store.metadata.bucket(name)
-    target = _probed(store, bucket, _valid(target, secret_key), secret_key)
+    target = _valid(target, secret_key)
+    target = _probed(store, bucket, target, secret_key) if probes else target._replace(keeps_ids=True)
     target = target._replace(sealed=store.identities().key.seal(secret_key, _purpose(target)))
     address = target.endpoint, target.bucket
     known = [each.id for each in of_bucket(bucket).values() if (each.endpoint, each.bucket) == address]

@@ -69,9 +69,10 @@ class ReceivedBody:
 
     awaits_continue = False
 
-    def __init__(self, wire: Wire, body: bytes) -> None:
-        self.length = wire.length
-        self.is_chunked = wire.is_chunked
+    def __init__(self, wire: Wire | None, body: bytes) -> None:
+        """`wire` is None if the server makes the request itself."""
+        self.length = len(body) if wire is None else wire.length
+        self.is_chunked = wire is not None and wire.is_chunked
         self._wire = wire
         self._rest = memoryview(body)
 
@@ -95,7 +96,7 @@ class ReceivedBody:
 
     @property
     def is_abandoned(self) -> bool:
-        return self._wire.is_abandoned
+        return self._wire is not None and self._wire.is_abandoned
 
 
 def _sha256(body: bytes) -> str:

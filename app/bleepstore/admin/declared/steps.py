@@ -1,0 +1,76 @@
+"""Breaks a declared state into steps. Each creates or removes an entry, or sets one of its fields."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from bleepstore.admin.declared.catalogue import SECTIONS
+from bleepstore.admin.declared.sections import WHOLE, Omitted, Section
+from bleepstore.admin.declared.workspace import Workspace
+from bleepstore.config.state.schema import Entry, Invalid, Location, State, name_of
+
+CREATE, REMOVE = "create", "remove"
+
+_LAST_ENTRY_WINS: Final = ("policies", "users", "keys")
+_PHASES: Final = {"remote_targets": 1, "replication": 2}  # these come last, because they depend on other servers
+
+
+class Step(NamedTuple):
+    """`action` is CREATE, REMOVE, or the name of a field."""
+
+    at: Location
+    name: str
+    action: str
+    entry: Entry
+
+    @property
+    def section(self) -> Section:
+        return SECTIONS[str(self.at[0])]
+
+    @property
+    def value(self) -> object:
+        value = self.entry if self.action == WHOLE else self.entry.get(self.action)
+        return None if value in ([], {}) and self.action not in ("policy", "document", "trust") else value
+
+    def run(self, space: Workspace) -> None:
+        """Raises: S3Error, ValueError."""
+        if self.action == CREATE:
+            self.section.create(space, self.name, self.entry)
+        elif self.action == REMOVE:
+            self.section.delete(space, self.name)
+        elif write := self.section.fields[self.action].write:
+            write(space, self.name, self.value)
+
+
+def steps_of(state: State, *, prunes: bool) -> list[Step]:
+    """Return the steps for all entries, whether or not they change anything. Raises: Invalid."""
+    steps = []
+    for key, section in SECTIONS.items():
+        for name, (at, entry) in _entries(state, key).items():
+            steps.append(Step(at, name, CREATE, entry))
+            for action, field in section.fields.items():
+                is_removed = field.omitted is Omitted.REMOVED or (prunes and field.omitted is Omitted.PRUNED)
+                if action in entry or action == WHOLE or is_removed:
+                    steps.append(Step(at if action == WHOLE else (*at, action), name, action, entry))
+    again = [step for step in steps if step.action == "remote_targets"]  # a target goes only once no rule names it
+    return sorted(steps, key=lambda step: _PHASES.get(step.action, 0)) + again
+
+
+def removals(space: Workspace, state: State) -> Iterator[Step]:
+    """Yield the steps that prune the sections that the state has."""
+    for key in filter(state.__contains__, reversed(SECTIONS)):
+        named = set(_entries(state, key))
+        if key == "users":
+            named |= {each["user"] for each in state.get("keys", ())}
+        yield from (Step((key,), name, REMOVE, {}) for name in SECTIONS[key].names(space) if name not in named)
+
+
+def _entries(state: State, key: str) -> dict[str, tuple[Location, Entry]]:
+    entries: dict[str, tuple[Location, Entry]] = {}
+    for index, entry in enumerate(state.get(key, ())):
+        name = name_of(key, entry)
+        if name in entries and key not in _LAST_ENTRY_WINS:
+            raise Invalid((key, index), f"{name} is given twice")
+        entries[name] = (key, index), {"versioning": True, **entry} if entry.get("object_lock") else entry
+    return entries

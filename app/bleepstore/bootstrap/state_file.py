@@ -1,0 +1,161 @@
+"""Applies `server.state_file`. The master reads it, a child of the master rehearses it, and one worker applies it.
+
+The work is left to a worker because some engines live in that process, and because it may need many attempts: the
+other nodes of a cluster, or the server of a remote target, may start later.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import logging
+import os
+import time
+import weakref
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from hashlib import sha256
+from pathlib import Path
+from typing import Final
+
+from bleepstore import runtime
+from bleepstore.admin.declared import plan, seeds
+from bleepstore.admin.declared.workspace import Workspace, unrecorded
+from bleepstore.config import Config, ConfigError
+from bleepstore.config.state.file import StateFile
+from bleepstore.config.state.schema import State
+from bleepstore.core.buckets import defaults
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import S3Error
+from bleepstore.domain.identities import Actor
+from bleepstore.s3.outcome import Recorder
+from bleepstore.util.text_files import anonymous_file
+
+NOTE: Final = "state_file"  # the digest of the last file that was applied
+START_WAIT_MAX_S: Final = 30.0  # half of the time after which the master kills a silent worker
+POLL_S: Final = 0.02
+RETRY_MAX_S: Final = 60.0
+
+_ACTOR: Final = Actor("state file")
+_TRIED, _APPLIED = 1, 2
+
+_log = logging.getLogger("bleepstore.state")
+
+
+def check(config: Config, store: Store) -> None:
+    """Check that the store would accept the file. Its metadata must be open. Raises: ConfigError, S3Error."""
+    file = StateFile(config.server.state_file)
+    if store.metadata.note(NOTE) == _digest(file):
+        return  # the file was right, and what clients have changed since must not keep the server from starting
+    with Workspace(store, _ACTOR, unrecorded).rehearsal(()) as copy:
+        defaults.ensure(
+            copy.store, config.server.default_buckets, copy.identities.root.id
+        )  # the file may refer to them
+        _raise_problems(file, plan.apply(copy, file.state, is_dry=True))
+
+
+def stages(file: StateFile, store: Store, record: Recorder = unrecorded) -> list[Callable[[], None]]:
+    """Return functions that apply the file.
+
+    The first must succeed before the others, which depend on other servers or on the storage.
+    They raise ConfigError, S3Error and OSError.
+    """
+    space, local, remote = Workspace(store, _ACTOR, record), [], []
+    for entry in file.state.get("buckets", ()):
+        later = entry.keys() & {"remote_targets", "replication"} if entry.get("remote_targets") else set()
+        local.append({key: value for key, value in entry.items() if key not in later})
+        remote.append({key: entry[key] for key in ("name", *later)})
+
+    def apply_local() -> None:
+        _apply(file, space, file.state | {"buckets": local})
+        if (accepted := store.metadata.note(NOTE)) != _digest(file):
+            store.metadata.put_note(NOTE, _digest(file), accepted)
+
+    def apply_remote() -> None:
+        if any(len(each) > 1 for each in remote):
+            _apply(file, space, {"buckets": remote})
+
+    return [apply_local, apply_remote, *(partial(_seed, space, *each) for each in file.seeds.items())]
+
+
+def _apply(file: StateFile, space: Workspace, state: State) -> None:
+    result = plan.apply(space, state)
+    for each in result.changes:
+        _log.info("state.changed", extra={"kind": each.kind, "entry": each.name, "change": each.change})
+    _raise_problems(file, result)
+
+
+def _seed(space: Workspace, bucket: str, paths: dict[str, Path]) -> None:
+    for key in seeds.missing(space, bucket, paths):
+        try:
+            seeds.put(space, bucket, key, runtime.offload(paths[key].read_bytes))
+        except S3Error as error:
+            raise ConfigError(f"cannot store {paths[key]}: {error}") from None
+
+
+def _digest(file: StateFile) -> str:
+    """It is too short to confirm a guess at the secrets."""
+    return sha256(json.dumps(file.state).encode()).hexdigest()[:6]
+
+
+def _raise_problems(file: StateFile, result: plan.Result) -> None:
+    if result.problems:
+        raise ConfigError(file.explain(result.problems[0].at, result.problems[0].message))
+
+
+class Provisioner:
+    """Applies a file once for all workers of a start or a reload. Create it before the fork. Raises: ConfigError.
+
+    The workers share an anonymous file. Its lock chooses the worker, and its size says how far the work has come.
+    """
+
+    def __init__(self, path: str, store: Store, record: Recorder) -> None:
+        self._file, self._store, self._record = StateFile(path), store, record
+        self._shared = anonymous_file()
+        weakref.finalize(self, self._shared.close)
+
+    def start(self, *, waits: bool) -> None:
+        """Begin in the background. If `waits` is set, return after the first attempt of any worker."""
+        if self._store.metadata.is_volatile:  # what an earlier worker applied has gone with it
+            self._shared.truncate(0)
+        runtime.spawn(self._run)
+        until_s = time.monotonic() + START_WAIT_MAX_S
+        while waits and self._progress < _TRIED and time.monotonic() < until_s:
+            runtime.sleep(POLL_S)
+
+    @property
+    def _progress(self) -> int:
+        return os.fstat(self._shared.fileno()).st_size
+
+    def _run(self) -> None:
+        pause_s, others = 1.0, stages(self._file, self._store, self._record)
+        first = [others.pop(0)]
+        while self._progress < _APPLIED and not self._store.feed.is_stopping:
+            if self._take_lock() and self._progress < _APPLIED:
+                first = _unless_done(first, pause_s)
+                others = others if first else _unless_done(others, pause_s)
+                self._shared.truncate(_TRIED if first or others else _APPLIED)
+                if self._progress == _APPLIED:
+                    _log.info("state.applied", extra={"file": self._file.path})
+            runtime.sleep(pause_s)
+            pause_s = min(2 * pause_s, RETRY_MAX_S)
+
+    def _take_lock(self) -> bool:
+        with suppress(BlockingIOError, PermissionError):
+            fcntl.lockf(self._shared, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return True
+        return False
+
+
+def _unless_done(waiting: list[Callable[[], None]], retry_s: float) -> list[Callable[[], None]]:
+    """Run stages, and return those that have failed."""
+    failed = []
+    for stage in waiting:
+        try:
+            stage()
+        except Exception as error:  # the loop must go on, because this worker holds the lock
+            is_bug = not isinstance(error, ConfigError | S3Error | OSError)
+            _log.error("state.not_applied", extra={"reason": str(error), "retry_s": retry_s}, exc_info=is_bug)
+            failed.append(stage)
+    return failed

@@ -1,0 +1,139 @@
+"""Checks a declared state against schemas/state.schema.json, and converts its values to the types of that schema.
+
+A validator alone would not do, because YAML reads the prefix 2024 as a number, and the version 2012-10-17 as a date.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable
+from datetime import UTC, date, datetime
+from functools import cache
+from pathlib import Path
+from typing import Any, Final
+
+from bleepstore.config.kinds import Flag, Integer, Text, nearest, without_value
+
+Schema = dict[str, Any]
+Entry = dict[str, Any]
+State = dict[str, list[Entry]]  # the entries of each section, such as "users"
+Location = tuple[str | int, ...]  # such as ("buckets", 2, "cors")
+
+SECRET_MASK: Final = "********"
+SEED_MAX_BYTES: Final = 64 << 20
+
+_TYPES: Final = {"object": dict, "array": list, "boolean": bool, "integer": int, "string": str, "null": type(None)}
+
+
+class Invalid(Exception):
+    """A value is wrong. The message quotes no secret."""
+
+    def __init__(self, location: Location, message: str) -> None:
+        super().__init__(message)
+        self.location = location
+
+
+@cache
+def root() -> Schema:
+    installed = Path(__file__).with_name("state.schema.json")
+    path = installed if installed.exists() else Path(__file__).parents[4] / "schemas" / installed.name
+    schema: Schema = json.loads(path.read_bytes())
+    return schema
+
+
+def resolved(schema: Schema) -> Schema:
+    return root()["definitions"][schema["$ref"].rpartition("/")[2]] if "$ref" in schema else schema
+
+
+def name_of(section: str, entry: Entry) -> str:
+    """Return what identifies an entry within its section."""
+    if section == "targets":
+        return f"{entry['name']}:{entry['type']}".lower()
+    return str(entry["access_key" if section == "keys" else "name"])
+
+
+def conformed(document: object, edit_text: Callable[[str], str] = str) -> State:
+    """Return the sections that a document has. `edit_text` maps each text outside policies. Raises: Invalid."""
+    sections = _conformed(document or {}, root(), (), edit_text)
+    return {name: entries for name, entries in sections.items() if isinstance(entries, list)}
+
+
+def _conformed(value: Any, schema: Schema, at: Location, edit_text: Callable[[str], str]) -> Any:
+    schema = _alternative(value, schema)
+    try:
+        match schema["type"]:
+            case "object":
+                return _mapping(value, schema, at, edit_text)
+            case "array":
+                if not isinstance(value, list):
+                    raise ValueError(f"{at[-1]} has to be a list")
+                if len(value) > schema.get("maxItems", len(value)):
+                    raise ValueError(f"expected at most {schema['maxItems']} entries")
+                return [_conformed(each, schema["items"], (*at, n), edit_text) for n, each in enumerate(value)]
+            case "null":
+                return None
+            case _:
+                is_expanded = isinstance(value, str) and not (at[-1] == "policy" and value.startswith("{"))
+                return _scalar(edit_text(value) if is_expanded else value, schema, at)
+    except ValueError as error:
+        raise Invalid(at, str(error)) from None
+
+
+def _alternative(value: object, schema: Schema) -> Schema:
+    """Return the alternative that has the type of `value`, or else the first. A number such as 0123 counts as text."""
+    options = [resolved(each) for each in schema.get("anyOf", [schema])]
+    if isinstance(value, int) and not isinstance(value, bool) and str(value) != str(int(value)):
+        value = str(value)
+    return next((each for each in options if isinstance(value, _TYPES[each["type"]])), options[0])
+
+
+def _mapping(value: Any, schema: Schema, at: Location, edit_text: Callable[[str], str]) -> Any:
+    known, others = schema.get("properties", {}), schema.get("additionalProperties")
+    if not isinstance(value, dict):
+        raise ValueError(f"expected a mapping with {', '.join(known)}" if known else "expected a mapping")
+    if others is None:  # a policy, which the server checks
+        try:
+            return json.loads(json.dumps(value, default=str))
+        except (TypeError, RecursionError):
+            raise ValueError("expected a policy") from None
+    result = {}
+    for key, each in value.items():
+        name = _scalar(key, {"type": "string"}, at)
+        if name not in known and not others:
+            near = nearest(name, sorted(known))
+            hint = f"did you mean {near}?" if near else f"there are {', '.join(known) or 'no keys'}"
+            raise Invalid((*at, name), f"{without_value(name)} is unknown; {hint}")
+        result[name] = _conformed(each, known.get(name, others), (*at, name), edit_text)
+    for name in schema.get("required", ()):
+        if name not in result:
+            raise ValueError(f"{name} is missing in {result.get('name') or result.get('access_key') or 'an entry'}")
+    return result
+
+
+def _scalar(value: object, schema: Schema, at: Location) -> Any:
+    if schema["type"] == "boolean":
+        return Flag().parse(value)
+    if schema["type"] == "integer":
+        return int(Integer(0, (1 << 63) - 1).parse(value))
+    if schema.get("format") == "date-time" or (at[-1:] == ("Date",) and isinstance(value, date)):
+        return _moment(value)
+    # YAML has lost the spelling of 1.10 and of yes. That matters in prefixes and tags, so they need quotes.
+    is_exact = isinstance(value, str) or type(value) is date
+    is_tolerated = isinstance(value, bool | float) and "buckets" not in at and "tags" not in at
+    text = str(value) if is_exact or is_tolerated else Text(is_secret=True).parse(value)
+    if "enum" in schema and text not in schema["enum"]:
+        raise ValueError(f"expected one of {', '.join(schema['enum'])}")
+    if len(text) < schema.get("minLength", 0):
+        raise ValueError("must not be empty")
+    if not re.match(schema.get("pattern", ""), text):
+        raise ValueError(f"expected the form {schema['pattern']}")
+    return text
+
+
+def _moment(value: object) -> str:
+    try:
+        moment = datetime.fromisoformat(str(value))
+        return f"{moment.astimezone(UTC) if moment.tzinfo else moment:%Y-%m-%dT%H:%M:%S}.000Z"
+    except (ValueError, OverflowError):
+        raise ValueError("expected a time such as 2030-12-31T23:59:59Z") from None

@@ -1,0 +1,68 @@
+"""The notification targets that a state file has declared. Only the root user can declare one (S-20).
+
+They are one system property: a JSON object of entries by name, which the identity key encrypts. It is empty if there
+are none.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from bleepstore.core.identities.sealing_key import TARGETS_NOTE as NOTE
+from bleepstore.core.store import Store
+from bleepstore.domain.identity_errors import LimitExceeded
+from bleepstore.keys.sealing import WrongKey
+from bleepstore.metadata.base import attempts_at
+
+if TYPE_CHECKING:
+    from bleepstore.config.targets import TargetSettings
+
+TEXT_MAX_CHARS: Final = 100_000
+
+_log = logging.getLogger("bleepstore.notifications")
+
+
+def available(store: Store) -> list[TargetSettings]:
+    """Return the targets of the configuration, and those declared ones that this machine can use."""
+    from bleepstore.config.targets import parse_target
+
+    found = {each.id: each for each in store.targets}
+    for name, entry in declared(store).items():
+        try:
+            target = parse_target(entry)
+            found.setdefault(target.id, target)
+        except ValueError as error:  # a certificate or a package is missing here
+            _log.warning("notification.target_invalid", extra={"target": name, "reason": str(error)})
+    return list(found.values())
+
+
+def revision(store: Store) -> str | None:
+    """Return a value that changes whenever a declared target does."""
+    return store.metadata.note(NOTE)
+
+
+def declared(store: Store) -> dict[str, dict[str, Any]]:
+    return _opened(store, revision(store))
+
+
+def declare(store: Store, name: str, entry: Mapping[str, Any] | None) -> None:
+    """Add or replace a target, or remove it if `entry` is None. Raises: LimitExceeded."""
+    for _ in attempts_at("the notification targets"):
+        old = revision(store)
+        entries = {key: each for key, each in {**_opened(store, old), name: entry}.items() if each}
+        if len(text := json.dumps(entries)) > TEXT_MAX_CHARS:
+            raise LimitExceeded(f"The declared targets have at most {TEXT_MAX_CHARS} characters together.")
+        if store.metadata.put_note(NOTE, store.identities().key.seal(text, NOTE) if entries else "", old):
+            return
+
+
+def _opened(store: Store, note: str | None) -> dict[str, dict[str, Any]]:
+    try:
+        return json.loads(store.identities().key.unseal(note, NOTE)) if note else {}
+    except WrongKey:  # an import has replaced the identity key
+        reason = "the declared targets cannot be decrypted; apply the state file again"
+        _log.warning("notification.target_invalid", extra={"target": "", "reason": reason})
+        return {}

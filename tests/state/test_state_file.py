@@ -1,0 +1,103 @@
+"""`server.state_file`, at the start and on SIGHUP."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+
+import pytest
+
+from tests import ROOT
+from tests.support.cluster import Cluster
+from tests.support.commands import command
+from tests.support.ports import free_port
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
+from tests.support.waiting import wait_until
+
+EXAMPLE = ROOT / "examples/compose/state.yaml"
+WRONG = (
+    "buckets:\n  - name: early\n  - name: late\n    logging: {LoggingEnabled: {TargetBucket: absent, TargetPrefix: a}}"
+)
+
+
+def buckets(server):
+    return [each["Name"] for each in server.client().list_buckets()["Buckets"]]
+
+
+def logged(server, event, count=1):
+    wait_until(lambda: server.log().count(event) >= count, event)
+
+
+@pytest.mark.parametrize(("engine", "workers"), [("sqlite", 2), pytest.param("memory", 1, marks=pytest.mark.full)])
+def test_the_example_is_applied_once(start_server, engine, workers):
+    flags = "--server.state_file", str(EXAMPLE), "--metadata.engine", engine, "--storage.backend", engine
+    server = start_server(*flags, workers=workers, environ={"APP_SECRET_KEY": "secret-of-the-app"})
+    logged(server, "state.applied")
+    app = boto_client(server.endpoint, "app", "secret-of-the-app")
+    app.put_object(Bucket="uploads", Key="k")
+    assert app.head_object(Bucket="site", Key="index.html")["ContentType"] == "text/html"
+    assert server.log().count("state.applied") == 1
+
+
+@pytest.mark.full
+def test_sighup_applies_a_new_file_without_pruning_and_refuses_a_wrong_one(start_server, tmp_path):
+    (file := tmp_path / "state.yaml").write_text("buckets: [{name: first}]")
+    server = start_server("--server.state_file", str(file), workers=2)
+    file.write_text(WRONG)
+    os.kill(server.pid, signal.SIGHUP)
+    logged(server, "line 4: buckets[1].logging")
+    file.write_text("buckets: [{name: second}]")
+    os.kill(server.pid, signal.SIGHUP)
+    logged(server, "state.applied", 2)
+    assert buckets(server) == ["first", "second"]
+
+
+@pytest.mark.full
+def test_a_wrong_file_stops_the_start_and_changes_nothing(start_server, tmp_path):
+    (file := tmp_path / "state.yaml").write_text(WRONG)
+    stopped = RunningServer(tmp_path / "data")
+    for words, status in ((["serve"], 1), (["config", "check"], 2)):
+        assert "line 4: buckets[1].logging" in command(stopped, *words, "--server.state_file", file, status=status)[1]
+    assert buckets(start_server(data_dir=stopped.data_dir)) == []
+
+
+@pytest.mark.full
+def test_the_server_starts_before_its_remote_target_and_tries_again(start_server, tmp_path):
+    port = free_port()
+    target = {
+        "endpoint": f"http://127.0.0.1:{port}",
+        "bucket": "copy",
+        "access_key": ACCESS_KEY,
+        "secret_key": SECRET_KEY,
+    }
+    (file := tmp_path / "state.json").write_text(json.dumps({"buckets": [{"name": "abc", "remote_targets": [target]}]}))
+    server = start_server("--server.state_file", str(file))
+    logged(server, "state.not_applied")
+    assert buckets(server) == ["abc"]
+    start_server("--server.default_buckets", "copy:versioned", port=port)
+    logged(server, "state.applied")
+
+
+@pytest.mark.full
+def test_all_nodes_of_a_new_cluster_apply_the_same_file(tmp_path):
+    (tmp_path / "seed").mkdir()
+    (tmp_path / "seed/large").write_bytes(bytes(300_000))
+    (file := tmp_path / "state.yaml").write_text(
+        "{users: [{name: app}], buckets: [{name: abc, versioning: true, seed: seed}]}"
+    )
+    with Cluster(tmp_path, args=("--server.state_file", str(file))).running() as cluster:
+        for node in cluster.nodes:
+            logged(node, "state.applied")
+        assert [each["Size"] for each in node.client().list_object_versions(Bucket="abc")["Versions"]] == [300_000]
+
+
+@pytest.mark.full
+def test_what_a_client_has_changed_cannot_stop_the_next_start(start_server, tmp_path):
+    (file := tmp_path / "state.yaml").write_text("buckets: [{name: abc, versioning: true, object_lock: false}]")
+    server = start_server("--server.state_file", str(file))
+    logged(server, "state.applied")
+    server.client().put_object_lock_configuration(
+        Bucket="abc", ObjectLockConfiguration={"ObjectLockEnabled": "Enabled"}
+    )
+    logged(server.restart(), "state.not_applied")
