@@ -235,7 +235,7 @@ def test_read_only_volume_is_named_in_the_error(run: Run, data: Path) -> None:
 def test_minio_data_directory_is_rejected_and_left_unchanged(run: Run, data: Path, options: tuple[str, ...]) -> None:
     (data / ".minio.sys").mkdir()
     before = owners(data)
-    assert "mc mirror" in refusal(run("-v", f"{data}:/data", *options, command=("server", "/data")))
+    assert "bleepstore migrate" in refusal(run("-v", f"{data}:/data", *options, command=("server", "/data")))
     assert owners(data) == before
 
 

@@ -160,6 +160,12 @@ def move_prefix(invocation: Invocation) -> int:
     return store.move_prefix(invocation.config, options.source, options.destination, overwrites=options.overwrite)
 
 
+def migrate(invocation: Invocation) -> int:
+    from bleepstore.cli.migrate import command
+
+    return command.migrate(invocation)
+
+
 def lifecycle_preview(invocation: Invocation) -> int:
     from bleepstore.cli import lifecycle
 
@@ -253,6 +259,7 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -
         return parser
     from bleepstore.cli import export_import
     from bleepstore.cli.backup import command as backup
+    from bleepstore.cli.migrate.options import add_options
 
     check = add(
         "fsck",
@@ -334,6 +341,7 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -
     )
     backup.add_commands(add)
     export_import.add_commands(add)
+    add_options(add("migrate", migrate, "Copy a running MinIO or another S3 service into a running BleepStore."))
     health = add(
         "healthcheck", healthcheck, "Check whether the configured server is ready. The exit code is 0 if it is."
     )

@@ -36,7 +36,7 @@ def check_minio_data(directory: str | None) -> None:
     if directory is not None and has_only_minio_data(directory):
         raise ConfigError(
             f"{_minio_data(directory)} Nothing there was changed. Give BleepStore an empty directory or a new volume. "
-            "To migrate the objects, run both servers and copy each bucket: mc mirror old/BUCKET new/BUCKET"
+            "To copy the objects and users, start both servers and run: bleepstore migrate http://MINIO:9000"
         )
 
 
@@ -46,7 +46,7 @@ def minio_data_warning(directory: str | None) -> str | None:
         return None
     return (
         f"{_minio_data(directory)} To migrate the objects, start MinIO on a copy of that directory and copy each "
-        f"bucket: mc mirror old/BUCKET new/BUCKET. To silence this warning, move {MINIO_DIRECTORY} elsewhere"
+        f"bucket: bleepstore migrate http://MINIO:9000. To silence this warning, move {MINIO_DIRECTORY} elsewhere"
     )
 
 

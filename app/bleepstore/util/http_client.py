@@ -142,7 +142,7 @@ class Connection:
 
     def _response_head(self) -> tuple[int, dict[str, str]]:
         first, *lines = self._until(b"\r\n\r\n").decode("latin-1").split("\r\n")
-        headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
+        headers = {name.lower(): value.strip(" \t") for name, _, value in (line.partition(":") for line in lines)}
         self.is_reusable = first.startswith("HTTP/1.1") and headers.get("connection", "").lower() != "close"
         return _number(first.partition(" ")[2][:3]), headers
 

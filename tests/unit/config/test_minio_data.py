@@ -63,7 +63,7 @@ def test_config_check_finds_minios_data(
 ) -> None:
     make(tmp_path, ".minio.sys/format.json", *store)
     assert main(["config", "check", "--data-dir", str(tmp_path)]) == status
-    assert "mc mirror" in capsys.readouterr().err
+    assert "bleepstore migrate" in capsys.readouterr().err
 
 
 @pytest.mark.full
@@ -76,7 +76,7 @@ def test_no_store_is_created_in_a_directory_with_minio_data(tmp_path: Path) -> N
             assert server.start(wait=False).process.wait(PATIENCE_S) == 2
         finally:
             server.kill9()
-        assert "mc mirror" in server.log()
+        assert "bleepstore migrate" in server.log()
     assert sorted(data.rglob("*")) == before
 
 

@@ -10,7 +10,8 @@ import ssl
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
-from functools import cached_property, lru_cache
+from copy import copy
+from functools import lru_cache
 from html import unescape
 from typing import Final, NamedTuple, Protocol, TypeVar
 from urllib.parse import urlsplit
@@ -26,6 +27,7 @@ SILENCE_MAX_S: Final = 120.0  # a service may need this long to complete a multi
 IDLE_MAX_S: Final = 15.0  # a firewall may silently forget an older connection
 CONNECTING_MAX: Final = 4  # threads that resolve the name and shake hands
 RESPONSE_MAX_BYTES: Final = 1 << 20
+PIECE_MAX_BYTES: Final = 1 << 19
 REASON_MAX_CHARS: Final = 300
 # These statuses say nothing about the object. Status 500 may, so the sender limits the attempts after it.
 _PASSING: Final = frozenset({408, 429, 502, 503, 504, 507})
@@ -36,6 +38,7 @@ R = TypeVar("R")
 Pairs = Sequence[tuple[str, str]]
 
 _signing_key = lru_cache(maxsize=256)(canonical.signing_key)
+_timestamp = lru_cache(maxsize=1)(write_timestamp)
 
 
 class Chunks(Protocol):
@@ -64,17 +67,74 @@ class Response(NamedTuple):
         return next(iter(self.texts(name)), "")
 
 
+class Download:
+    """A response whose body has yet to be read. Reading raises Unavailable. The caller closes it."""
+
+    def __init__(
+        self, connection: _Connection, status: int, headers: dict[str, str], release: Callable[[_Connection], None]
+    ) -> None:
+        self.status, self.headers = status, headers
+        self._connection, self._release = connection, release
+        self._is_read = False
+
+    def __iter__(self) -> Iterator[bytes]:
+        try:
+            yield from self._connection.body(self.status, self.headers)
+        except OSError as error:
+            raise Unavailable(f"no complete response: {error.strerror or error}") from error
+        self._is_read = True
+
+    def whole(self) -> Response:
+        """Read a short body, and close the download."""
+        received = b""
+        with closing(self):
+            for piece in self:
+                received += piece
+                if len(received) > RESPONSE_MAX_BYTES:
+                    raise Unavailable("the response is too long")
+        return Response(self.status, self.headers, received)
+
+    def close(self) -> None:
+        if self._is_read:
+            self._release(self._connection)
+        else:
+            self._connection.abort()
+
+
 class Client:
     """Sends signed, path-style requests, and never follows a redirect. Several greenlets may use it at once."""
 
-    def __init__(self, endpoint: str, bucket: str, region: str, access_key: str, secret_key: str) -> None:
+    def __init__(
+        self,
+        endpoint: str,
+        bucket: str,
+        region: str,
+        access_key: str,
+        secret_key: str,
+        *,
+        token: str = "",
+        tls: ssl.SSLContext | None = None,
+        is_read_only: bool = False,
+    ) -> None:
+        self.endpoint, self.bucket, self.region, self.access_key = endpoint, bucket, region, access_key
         self._url = urlsplit(endpoint)
-        self.bucket = bucket
-        self._region = region
-        self._access_key = access_key
-        self._secret_key = secret_key
+        self._secret_key, self._token, self._tls = secret_key, token, tls
+        self._is_read_only = is_read_only
         self._threads = runtime.Threads(CONNECTING_MAX)
         self._idle: list[tuple[_Connection, float]] = []
+
+    def for_bucket(self, bucket: str) -> Client:
+        """Return a client for another bucket, which shares this one's connections."""
+        client = copy(self)
+        client.bucket = bucket
+        return client
+
+    def in_region(self, region: str, endpoint: str) -> Client:
+        client = copy(self)
+        client.region = region
+        if endpoint != self.endpoint:
+            client.endpoint, client._url, client._idle = endpoint, urlsplit(endpoint), []
+        return client
 
     def request(
         self, method: str, key: str = "", query: Pairs = (), headers: Pairs = (), body: bytes | Stream = b""
@@ -83,20 +143,20 @@ class Client:
 
         Raises: Unavailable, Rejected, and the errors of reading a stream.
         """
-        head = self._head(method, key, query, headers, body)
-        try:
-            response = self._exchange(head, body)
-        except OSError as error:
-            raise Unavailable(f"no response: {error.strerror or error}") from error
+        if self._is_read_only and method not in ("GET", "HEAD"):
+            raise Rejected("this client only reads")
+        response = self._exchange(self._head(method, key, query, headers, body), body).whole()
         # CompleteMultipartUpload can report an error after it has sent the status 200.
-        if response.status < 300 and b"<Error>" not in response.body:
-            return response
-        status, code = response.status if response.status >= 300 else 500, response.text("Code")
-        reason = f"{status} {code} {response.text('Message')}".strip()[:REASON_MAX_CHARS]
-        if status in _PASSING or code in _PASSING_CODES:
-            raise Unavailable(reason)
-        region = response.headers.get("x-amz-bucket-region") or response.text("Region")
-        raise Rejected(reason, status, code, region, is_marker=response.headers.get("x-amz-delete-marker") == "true")
+        if response.status >= 300 or b"<Error>" in response.body:
+            raise _error_in(response)
+        return response
+
+    def download(self, key: str, query: Pairs = (), headers: Pairs = ()) -> Download:
+        """Send a GET whose response may have any size. Raises: Unavailable, Rejected."""
+        download = self._exchange(self._head("GET", key, query, headers, b""), b"")
+        if download.status >= 300:
+            raise _error_in(download.whole())
+        return download
 
     def close(self) -> None:
         while self._idle:
@@ -106,19 +166,21 @@ class Client:
     def _head(self, method: str, key: str, query: Pairs, headers: Pairs, body: bytes | Stream) -> bytes:
         path = f"/{self.bucket}/{canonical.encode_path(key)}" if key else f"/{self.bucket}"
         parameters = canonical.canonical_query((name, canonical.encode_part(value)) for name, value in query)
-        timestamp = write_timestamp(time.time())
+        timestamp = _timestamp(int(time.time()))
         values = canonical.joined_headers(headers)
         values |= {
             "host": self._url.netloc,
             "x-amz-date": timestamp,
             payload_mode.HEADER: payload_mode.UNSIGNED_PAYLOAD,
         }
-        names, scope = sorted(values), f"{timestamp[:8]}/{self._region}/s3/aws4_request"
+        if self._token:
+            values["x-amz-security-token"] = self._token
+        names, scope = sorted(values), f"{timestamp[:8]}/{self.region}/s3/aws4_request"
         request = canonical.canonical_request(method, path, parameters, values, names, payload_mode.UNSIGNED_PAYLOAD)
-        signing_key = _signing_key(self._secret_key, timestamp[:8], self._region)
+        signing_key = _signing_key(self._secret_key, timestamp[:8], self.region)
         signature = canonical.sign(signing_key, canonical.string_to_sign(timestamp, scope, request))
         values["authorization"] = (
-            f"{canonical.ALGORITHM} Credential={self._access_key}/{scope}, "
+            f"{canonical.ALGORITHM} Credential={self.access_key}/{scope}, "
             f"SignedHeaders={';'.join(names)}, Signature={signature}"
         )
         if isinstance(body, Stream):
@@ -128,39 +190,51 @@ class Client:
         lines = "".join([f"{name}: {value}\r\n" for name, value in values.items()])
         return f"{method} {path}{'?' if query else ''}{parameters} HTTP/1.1\r\n{lines}\r\n".encode("latin-1")
 
-    def _exchange(self, head: bytes, body: bytes | Stream) -> Response:
-        while self._idle:
-            connection, since_s = self._idle.pop()
-            if time.monotonic() - since_s > IDLE_MAX_S:
-                connection.close()
-                continue
-            try:
-                return self._use(connection, head, body)
-            except (ConnectionError, ssl.SSLError):
-                break  # the service may have closed the connection while it was idle
-        return self._use(self._threads.offload(self._connect), head, body)
-
-    def _use(self, connection: _Connection, head: bytes, body: bytes | Stream) -> Response:
+    def _exchange(self, head: bytes, body: bytes | Stream) -> Download:
         try:
-            response = connection.request(head, body)
+            while self._idle:
+                connection, since_s = self._idle.pop()
+                if time.monotonic() - since_s > IDLE_MAX_S:
+                    connection.close()
+                    continue
+                try:
+                    return self._use(connection, head, body)
+                except (ConnectionError, ssl.SSLError):
+                    break  # the service may have closed the connection while it was idle
+            return self._use(self._threads.offload(self._connect), head, body)
+        except OSError as error:
+            raise Unavailable(f"no response: {error.strerror or error}") from error
+
+    def _use(self, connection: _Connection, head: bytes, body: bytes | Stream) -> Download:
+        try:
+            return Download(connection, *connection.request(head, body), self._release)
         except BaseException:
             connection.abort()
             raise
+
+    def _release(self, connection: _Connection) -> None:
         if connection.is_reusable:
             self._idle.append((connection, time.monotonic()))
         else:
             connection.close()
-        return response
 
     def _connect(self) -> _Connection:
         host, is_secure = self._url.hostname or "", self._url.scheme == "https"
         opened = socket.create_connection((host, self._url.port or (443 if is_secure else 80)), CONNECT_MAX_S)
         opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        return _Connection(self._tls.wrap_socket(opened, server_hostname=host) if is_secure else opened)
+        if not is_secure:
+            return _Connection(opened)
+        self._tls = self._tls or ssl.create_default_context()
+        return _Connection(self._tls.wrap_socket(opened, server_hostname=host))
 
-    @cached_property
-    def _tls(self) -> ssl.SSLContext:
-        return ssl.create_default_context()
+
+def _error_in(response: Response) -> Unavailable | Rejected:
+    status, code = response.status if response.status >= 300 else 500, response.text("Code")
+    reason = f"{status} {code} {response.text('Message')}".strip()[:REASON_MAX_CHARS]
+    if status in _PASSING or code in _PASSING_CODES:
+        return Unavailable(reason)
+    region = response.headers.get("x-amz-bucket-region") or response.text("Region")
+    return Rejected(reason, status, code, region, is_marker=response.headers.get("x-amz-delete-marker") == "true")
 
 
 class _Connection(Connection):
@@ -169,8 +243,9 @@ class _Connection(Connection):
     def __init__(self, opened: socket.socket) -> None:
         super().__init__(opened, "")
         opened.setblocking(False)
+        self._has_body = True
 
-    def request(self, head: bytes, body: bytes | Stream) -> Response:
+    def request(self, head: bytes, body: bytes | Stream) -> tuple[int, dict[str, str]]:
         self._send(head if isinstance(body, Stream) else head + body)
         runtime.wait_for_socket(self._socket.fileno(), SILENCE_MAX_S, is_write=False)  # a read would find nothing yet
         status, headers = self._response_head()
@@ -183,12 +258,21 @@ class _Connection(Connection):
                 self.is_reusable = False  # the service has answered without the body, and may still expect it
         while status == 100:
             status, headers = self._response_head()
-        received = b""
-        for piece in () if head.startswith(b"HEAD") else self._body(status, headers):
-            received += piece
-            if len(received) > RESPONSE_MAX_BYTES:
-                raise ConnectionError("the response is too long")
-        return Response(status, headers, received)
+        self._has_body = not head.startswith(b"HEAD")
+        return status, headers
+
+    def body(self, status: int, headers: dict[str, str]) -> Iterator[bytes]:
+        return self._body(status, headers) if self._has_body else iter(())
+
+    def _pieces(self, size_bytes: int) -> Iterator[bytes]:
+        """Pass on what arrives, without a copy in the buffer."""
+        while size_bytes > 0:
+            piece = self._take(min(size_bytes, len(self._buffer)))
+            piece = piece or self._patiently(self._socket.recv, min(size_bytes, PIECE_MAX_BYTES))
+            if not piece:
+                raise ConnectionError("the server closed the connection")
+            size_bytes -= len(piece)
+            yield piece
 
     def _patiently(self, call: Callable[[A], R], argument: A) -> R:
         while True:

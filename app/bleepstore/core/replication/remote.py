@@ -30,8 +30,8 @@ from bleepstore.domain.types import Version
 
 PARTS_AT_ONCE: Final = 4
 PROBE_KEY: Final = "bleepstore-replication-probe"
-_REPLICATING: Final = [("x-minio-source-replication-request", "true")]
-_REPLICA: Final = [*_REPLICATING, ("x-amz-replication-status", "REPLICA")]
+REPLICATING: Final = [("x-minio-source-replication-request", "true")]
+REPLICA: Final = [*REPLICATING, ("x-amz-replication-status", "REPLICA")]
 _NO_ACLS: Final = ("AccessControlListNotSupported", "NotImplemented")
 
 
@@ -48,9 +48,9 @@ def probe(client: Client, *, needs_locks: bool = False, is_own: Callable[[str], 
         client.request("GET", query=[("object-lock", "")])
     keeps_ids = "x-bleepstore-replicas" in versioning.headers
     query = [("uploads", ""), ("versionId", "null")] if keeps_ids else [("uploads", "")]
-    upload_id = client.request("POST", PROBE_KEY, query, _REPLICA if keeps_ids else ()).text("UploadId")
+    upload_id = client.request("POST", PROBE_KEY, query, REPLICA if keeps_ids else ()).text("UploadId")
     is_source = keeps_ids and is_own(upload_id)
-    client.request("DELETE", PROBE_KEY, [("uploadId", upload_id)], _REPLICATING if keeps_ids else ())
+    client.request("DELETE", PROBE_KEY, [("uploadId", upload_id)], REPLICATING if keeps_ids else ())
     if is_source:
         raise Rejected("it is the source bucket itself")
     return keeps_ids
@@ -124,19 +124,14 @@ class RemoteBucket(Destination):
         if not parts[0].number:
             return self._put_piece(key, parts[0], query, first + [each for each in last if each not in first])
         upload = [("uploadId", self._client.request("POST", key, [("uploads", ""), *query], first).text("UploadId"))]
-        algorithm = dict(first).get("x-amz-checksum-algorithm")
-        listed: dict[int, str] = {}
 
-        def send(part: Piece) -> None:
-            stored = self._put_piece(key, part, [*upload, ("partNumber", str(part.number))], self._upload_headers)
-            fields = {"PartNumber": str(part.number), "ETag": stored.headers.get("etag", "")}
-            if algorithm and (checksum := stored.headers.get(digests.header_name(algorithm))):
-                fields[digests.element_name(algorithm)] = checksum
-            listed[part.number] = _element("Part", *(_element(name, escape(text)) for name, text in fields.items()))
+        def send(part: Piece) -> tuple[int, Response]:
+            numbered = [*upload, ("partNumber", str(part.number))]
+            return part.number, self._put_piece(key, part, numbered, self._upload_headers)
 
         try:
-            runtime.gather([partial(send, part) for part in parts], PARTS_AT_ONCE)
-            body = _element("CompleteMultipartUpload", *(listed[part.number] for part in parts)).encode()
+            stored = runtime.gather([partial(send, part) for part in parts], PARTS_AT_ONCE)
+            body = completion(dict(stored), dict(first).get("x-amz-checksum-algorithm"))
             return self._client.request("POST", key, upload, last, body)
         except S3Error:
             with suppress(S3Error):
@@ -151,11 +146,11 @@ class RemoteBucket(Destination):
 
 class BleepStoreBucket(RemoteBucket):
     keeps_ids = True
-    _upload_headers = _REPLICATING
+    _upload_headers = REPLICATING
 
     def update(self, version: Version, copy_id: str, rule: Rule, subjects: Collection[str]) -> None:
         source = f"{self._client.bucket}/{encode_path(version.key)}?versionId={version.version_id}"
-        sent = [*_REPLICA, ("x-amz-copy-source", source)]
+        sent = [*REPLICA, ("x-amz-copy-source", source)]
         if "tags" in subjects:
             sent += [("x-amz-tagging-directive", "REPLACE"), *headers.of_tags(version)]
         if "acl" in subjects:
@@ -165,7 +160,7 @@ class BleepStoreBucket(RemoteBucket):
         self._client.request("PUT", version.key, [("versionId", version.version_id)], sent)
 
     def delete(self, key: str, version_id: str) -> None:
-        self._client.request("DELETE", key, [("versionId", version_id)], _REPLICA)
+        self._client.request("DELETE", key, [("versionId", version_id)], REPLICA)
 
     def _put(self, version: Version, rule: Rule) -> str:
         query, time = (
@@ -174,14 +169,14 @@ class BleepStoreBucket(RemoteBucket):
         )
         if version.is_delete_marker:
             self._client.request(
-                "DELETE", version.key, query, [*_REPLICA, time, ("x-minio-source-deletemarker", "true")]
+                "DELETE", version.key, query, [*REPLICA, time, ("x-minio-source-deletemarker", "true")]
             )
             return ""
-        first = _REPLICA + headers.of_object(version, rule, version.lock)
+        first = REPLICA + headers.of_object(version, rule, version.lock)
         if version.content.manifest is not None and version.checksum is not None:
             first.append(("x-amz-checksum-algorithm", version.checksum.algorithm))
             first.append(("x-amz-checksum-type", version.checksum.type))
-        last = [*_REPLICATING, time, ("x-minio-source-etag", version.etag)]
+        last = [*REPLICATING, time, ("x-minio-source-etag", version.etag)]
         self._upload(version.key, pieces.exact(self._store, version), query, first, last)
         return ""
 
@@ -246,6 +241,17 @@ class OrdinaryBucket(RemoteBucket):
         digest = base64.b64encode(md5(body, usedforsecurity=False).digest()).decode()
         query = [(subresource, ""), ("versionId", copy_id)]
         self._client.request("PUT", key, query, [*more, ("content-md5", digest)], body)
+
+
+def completion(parts: dict[int, Response], algorithm: str | None) -> bytes:
+    """Return the body of CompleteMultipartUpload, given the response to each part by its number."""
+    listed = []
+    for number, stored in parts.items():
+        fields = {"PartNumber": str(number), "ETag": stored.headers.get("etag", "")}
+        if algorithm and (checksum := stored.headers.get(digests.header_name(algorithm))):
+            fields[digests.element_name(algorithm)] = checksum
+        listed.append(_element("Part", *(_element(name, escape(text)) for name, text in fields.items())))
+    return _element("CompleteMultipartUpload", *listed).encode()
 
 
 def _has_lock(found: dict[str, str], lock: Lock | None) -> bool:

@@ -1,0 +1,4 @@
+"""`bleepstore migrate`: copies a running S3 service into a running BleepStore (docs/migration.md).
+
+Versions travel as replicas (specs/replicas.md), and everything else as a declared state. See specs/decisions/0065.
+"""

@@ -1,0 +1,92 @@
+"""Records what the runs have copied, so that a later run can tell on which side something has changed.
+
+Whether a version must be copied never depends on the journal, but on the listings of both sides. Without the journal,
+a run only refuses to delete anything, and to choose between two different values.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from typing import Any, Final, NamedTuple
+
+import apsw
+
+from bleepstore.cli.migrate.versions import Properties
+from bleepstore.config import ConfigError
+
+APPLICATION_ID: Final = 0x426C4D67
+_SCHEMA: Final = f"""
+    PRAGMA application_id = {APPLICATION_ID};
+    PRAGMA journal_mode = WAL;
+    PRAGMA synchronous = NORMAL;
+    CREATE TABLE IF NOT EXISTS pairs (id INTEGER PRIMARY KEY, name TEXT UNIQUE);
+    CREATE TABLE IF NOT EXISTS records (
+        pair INTEGER, area TEXT, name TEXT, part TEXT, value TEXT, PRIMARY KEY (pair, area, name, part)
+    ) WITHOUT ROWID;
+"""
+
+
+class Copied(NamedTuple):
+    """The record of a version. It is written before the copy, so that no copy is without one."""
+
+    content: str
+    etag_here: str
+    properties: Properties
+
+    @property
+    def modified_s(self) -> int:
+        return int(self.content.rpartition(" ")[2]) // 1_000
+
+
+class Journal:
+    """JSON values by area, name and part, for one `pair` of source and destination. Raises: ConfigError, apsw.Error.
+
+    | Area | Name | Part | Value |
+    |---|---|---|---|
+    | a bucket | key | version id | `Copied` |
+    | uploads/BUCKET | key | upload id | true, while the upload is open |
+    | state/SECTION | entry | field | hashes of the value at the source and here |
+    """
+
+    def __init__(self, path: str, pair: str, *, is_dry: bool) -> None:
+        self._is_dry = is_dry
+        try:
+            if not is_dry:
+                os.close(os.open(path, os.O_CREAT | os.O_RDWR, 0o600))
+            self._db = apsw.Connection(path if os.path.exists(path) else ":memory:")
+            self._db.pragma("locking_mode", "EXCLUSIVE")
+            if self._db.pragma("page_count") and self._db.pragma("application_id") != APPLICATION_ID:
+                raise ConfigError(f"--journal: {path} is not the journal of a migration")
+            list(self._db.execute(_SCHEMA))
+            self._db.execute("INSERT OR IGNORE INTO pairs (name) VALUES (?)", (pair,))
+        except apsw.BusyError:
+            raise ConfigError(f"--journal: another process is using {path}") from None
+        except (OSError, apsw.Error) as error:
+            raise ConfigError(f"--journal: cannot use {path}: {error}") from None
+        self.is_new = bool(self._db.changes())
+        self._pair = self._db.execute("SELECT id FROM pairs WHERE name = ?", (pair,)).get
+
+    def close(self) -> None:
+        self._db.close()
+
+    def parts(self, area: str, name: str) -> dict[str, Any]:
+        sql = "SELECT part, value FROM records WHERE pair = ? AND area = ? AND name = ?"
+        return {str(part): json.loads(str(value)) for part, value in self._db.execute(sql, (self._pair, area, name))}
+
+    def copies(self, bucket: str, key: str) -> dict[str, Copied]:
+        return {id_: Copied(row[0], row[1], Properties(*row[2])) for id_, row in self.parts(bucket, key).items()}
+
+    def names(self, area: str) -> list[str]:
+        sql = "SELECT DISTINCT name FROM records WHERE pair = ? AND area = ?"
+        return [str(name) for (name,) in self._db.execute(sql, (self._pair, area))]
+
+    def put(self, area: str, name: str, part: str, value: object) -> None:
+        if not self._is_dry:
+            row = self._pair, area, name, part, json.dumps(value)
+            self._db.execute("INSERT OR REPLACE INTO records VALUES (?, ?, ?, ?, ?)", row)
+
+    def forget(self, area: str, name: str, part: str | None = None) -> None:
+        if not self._is_dry:
+            sql = "DELETE FROM records WHERE pair = ? AND area = ? AND name = ? AND part = coalesce(?, part)"
+            self._db.execute(sql, (self._pair, area, name, part))

@@ -1,0 +1,44 @@
+"""The command line of `bleepstore migrate`."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Final
+
+JOBS: Final = 64
+JOBS_MAX: Final = 256
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    parser.usage = "bleepstore migrate [OPTION …] SOURCE"
+    parser.set_defaults(needs_no_data=True)
+    add = parser.add_argument
+    add(
+        "source",
+        metavar="SOURCE",
+        help="URL of the service, such as http://minio:9000; its keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+    )
+    add("--dry-run", action="store_true", help="say what would be copied and what cannot be, and change nothing")
+    add("--bucket", action="append", default=[], metavar="NAME", help="copy only this bucket; can be repeated")
+    add(
+        "--skip",
+        action="append",
+        default=[],
+        metavar="WHAT",
+        help="leave out identities, objects, encryption, the check of etags, or bucket settings such as lifecycle",
+    )
+    add("--delete", action="store_true", help="delete what earlier runs have copied if the source no longer has it")
+    add("--recheck", action="store_true", help="ask for each version's tags and lock again; not needed with MinIO")
+    add("--iam-export", metavar="FILE", help="take the identities from the ZIP file of `mc admin cluster iam export`")
+    add(
+        "--journal",
+        default="bleepstore-migrate.db",
+        metavar="FILE",
+        help="where the runs record what they have copied; default: %(default)s",
+    )
+    add("--jobs", type=int, default=JOBS, metavar="N", help="objects to copy at a time; default: %(default)s")
+    add("--to", default="", metavar="URL", help="S3 address of BleepStore; default: server.host and server.port")
+    add("--to-admin", default="", metavar="URL", help="its administration API; default: server.admin_bind")
+    add("--cert-file", default="", metavar="FILE", help="BleepStore's certificate, if no trusted CA has signed it")
+    add("--source-cert-file", default="", metavar="FILE", help="the same for the source")
+    add("--json", action="store_true", dest="as_json", help="print the report as JSON")

@@ -1,0 +1,131 @@
+"""The two ends of a migration. The source gets a client that cannot write."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable
+from contextlib import closing, suppress
+from functools import cached_property, partial
+from typing import Final, TypeVar
+from urllib.parse import unquote
+
+from bleepstore import runtime
+from bleepstore.cli.admin.client import trusting
+from bleepstore.config import ConfigError
+from bleepstore.core.replication.client import Client, Pairs, Response
+from bleepstore.core.replication.destination import Rejected, Unavailable
+
+DOCUMENT_MAX_BYTES: Final = 64 << 20
+PAUSES_S: Final = (0.5, 2.0, 5.0, 10.0)  # between the attempts at a request
+
+_URL: Final = re.compile(r"https?://([\w.-]+|\[[0-9a-f:.]+\])(:(?P<port>[0-9]{1,5}))?", re.ASCII)
+_WITH_KEYS: Final = re.compile(r"(\w+://)([^:]*):(.*)@(.*)")
+_AWS: Final = re.compile(r"https://s3([.-][a-z0-9-]+)?\.amazonaws\.com")
+
+T = TypeVar("T")
+
+
+def patiently(call: Callable[[], T]) -> T:
+    """Repeat a call while its failure may pass. Raises: Unavailable, Rejected."""
+    for pause_s in PAUSES_S:
+        try:
+            return call()
+        except (Unavailable, Rejected) as error:
+            if isinstance(error, Rejected) and error.answer != 500:
+                raise
+        runtime.sleep(pause_s)
+    return call()
+
+
+class Service:
+    """A service, or one of its buckets. `title` names it in messages."""
+
+    def __init__(self, title: str, client: Client, parent: Service | None = None) -> None:
+        self.title, self.client, self.name, self.url = title, client, client.bucket, client.endpoint
+        self._parent = parent
+        self._buckets: dict[str, Service] = {}
+
+    def bucket(self, name: str) -> Service:
+        return self._buckets.setdefault(name, Service(self.title, self.client.for_bucket(name), self))
+
+    def buckets(self) -> list[str]:
+        """Return the names of all buckets. A wrong address fails at once. Raises: Unavailable."""
+        try:
+            listing = self._read()
+        except (Rejected, Unavailable) as error:
+            raise Unavailable(f"cannot list the buckets of {self.title} at {self.url}: {error}") from None
+        if b"<ListAllMyBucketsResult" not in listing.body:
+            raise Unavailable(f"{self.url} is not an S3 service; is this the address of its console?")
+        return listing.texts("Name")
+
+    def get(self, key: str = "", query: Pairs = (), headers: Pairs = ()) -> Response:
+        """Return a whole response. Raises: Unavailable, Rejected."""
+        return patiently(partial(self._read, key, query, headers))
+
+    def get_if_any(self, query: Pairs, key: str = "") -> Response | None:
+        """Return a sub-resource, or None if it is not set or the service does not have that feature."""
+        try:
+            return self.get(key, query)
+        except Rejected as error:
+            if error.answer not in (404, 405, 501) or error.remote_code in (
+                "NoSuchBucket",
+                "NoSuchKey",
+                "NoSuchVersion",
+            ):
+                raise
+            return None
+
+    def minio_admin(self, operation: str, query: Pairs = ()) -> bytes:
+        return self.bucket("minio").get(f"admin/v3/{operation}", query).body
+
+    @cached_property
+    def is_minio(self) -> bool:
+        """A proxy may replace the header Server, or hide the health check."""
+        if self._parent is not None:
+            return self._parent.is_minio
+        with suppress(Rejected):
+            if self.get().headers.get("server", "").startswith("MinIO"):
+                return True
+        with suppress(Rejected):
+            return not _AWS.match(self.url) and not self.bucket("minio").get("health/live").body
+        return False
+
+    def _read(self, key: str = "", query: Pairs = (), headers: Pairs = ()) -> Response:
+        try:
+            download = self.client.download(key, query, headers)
+        except Rejected as error:
+            if error.region == self.client.region or not re.fullmatch(r"[\w-]+", error.region):
+                raise
+            url = f"https://s3.{error.region}.amazonaws.com" if _AWS.fullmatch(self.url) else self.url
+            self.client = self.client.in_region(error.region, url)
+            download = self.client.download(key, query, headers)
+        body = bytearray()
+        with closing(download):
+            for chunk in download:
+                body += chunk
+                if len(body) > DOCUMENT_MAX_BYTES:
+                    raise Rejected(f"a response of {self.title} is larger than {DOCUMENT_MAX_BYTES >> 20} MiB")
+        return Response(200, download.headers, bytes(body))
+
+
+def open_source(given: str, cert_file: str) -> Service:
+    """Return the service at a URL, with the keys from that URL or from the environment. Raises: ConfigError."""
+    names = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"
+    access_key, secret_key, token = (os.environ.get(name, "").strip() for name in names)
+    if found := _WITH_KEYS.fullmatch(given):
+        given, access_key, secret_key, token = found[1] + found[4], unquote(found[2]), unquote(found[3]), ""
+    url = checked_url("SOURCE", given)
+    if not (access_key and access_key.isascii() and secret_key):
+        raise ConfigError("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to the keys of the source")
+    region = os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION") or "us-east-1"
+    tls = trusting(cert_file) if cert_file else None
+    client = Client(url, "", region, access_key, secret_key, token=token, tls=tls, is_read_only=True)
+    return Service("the source", client)
+
+
+def checked_url(option: str, given: str) -> str:
+    found = _URL.fullmatch(given.rstrip("/").lower())
+    if found is None or int(found["port"] or 0) > 65_535:
+        raise ConfigError(f"{option}: expected http://HOST:PORT or https://HOST:PORT; choose buckets with --bucket")
+    return found[0]

@@ -1,0 +1,243 @@
+"""Merges the source's identities and bucket settings into BleepStore, field by field.
+
+A field is copied if it has changed at the source since the last run, and has not changed here.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection
+from hashlib import sha256
+from typing import Any, Final
+
+from bleepstore.cli.admin.client import AdminClient, AdminError
+from bleepstore.cli.migrate.journal import Journal
+from bleepstore.cli.migrate.minio_iam import tidied
+from bleepstore.cli.migrate.report import ONLY_HERE, Report
+from bleepstore.cli.migrate.service import Service
+from bleepstore.config.state import bucket_settings
+from bleepstore.config.state.schema import Entry, Invalid, Location, State, conformed, name_of
+from bleepstore.core.replication.client import Pairs
+from bleepstore.core.replication.destination import Rejected
+
+_NOUNS: Final = {"keys": "key", "users": "user", "groups": "group", "policies": "policy", "buckets": "bucket"}
+_CREATED: Final = "(created)"  # journalled before an identity is created
+_NOT_LISTED: Final = "Here with its objects, but the source does not list it"
+_UNSET: Final = ("", "")
+
+Entries = dict[tuple[str, str], Entry]  # by section and name
+
+
+def read_bucket(source: Service, name: str, skipped: Collection[str], report: Report) -> Entry | None:
+    """Return a bucket's entry without the settings that cannot be read, or None if the bucket cannot be copied."""
+
+    def get(query: Pairs) -> tuple[dict[str, str], bytes] | None:
+        found = source.bucket(name).get_if_any(query)
+        return None if found is None else (found.headers, found.body)
+
+    entry: Entry = {"name": name}
+    # MinIO would answer a request for `abac` with a listing of the bucket.
+    settings = [
+        each for each in (*bucket_settings.SETTINGS, "quota") if each != ("abac" if source.is_minio else "quota")
+    ]
+    for setting in (each for each in settings if each not in skipped):
+        try:
+            value = _quota(source, name) if setting == "quota" else bucket_settings.read(setting, get)
+            entry[setting] = tidied(value) if setting == "policy" else value
+        except (Rejected, ValueError) as error:
+            if setting == "versioning":  # the first request
+                report.fail(f"bucket {name}", f"cannot be read: {error}")
+                return None
+            report.fail(f"bucket {name}: {setting}", f"cannot be read: {error}")
+    return entry
+
+
+def _quota(source: Service, name: str) -> Entry | None:
+    try:
+        found = json.loads(source.minio_admin("get-bucket-quota", [("bucket", name)]))
+    except Rejected as error:
+        if error.answer != 404:
+            raise
+        return None
+    return {"max_bytes": size} if (size := found.get("size") or found.get("quota")) else None
+
+
+class SettingsMerge:
+    """The methods raise AdminError."""
+
+    def __init__(self, admin: AdminClient, journal: Journal, report: Report) -> None:
+        self._admin, self._journal, self._report = admin, journal, report
+
+    def can_encrypt(self) -> bool:
+        rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
+        trial = {"buckets": [{"name": "migration", "encryption": {"Rules": [rule]}}]}
+        return not self._post(trial, is_dry=True)["problems"]
+
+    def create_buckets(self, buckets: list[Entry]) -> list[Entry]:
+        """Give the buckets what their versions need, and return those that exist."""
+        here, wanted = self._here(), {}
+        for entry in buckets:
+            key = "buckets", entry["name"]
+            if key not in here:
+                self._journal.forget("state/buckets", entry["name"])
+            needed = {"versioning": entry["versioning"], "object_lock": bool(entry.get("object_lock"))}
+            lacking = {field: value for field, value in needed.items() if value and field not in here.get(key, {})}
+            wanted[key] = {"name": entry["name"], **lacking}
+        self._drop_refused(wanted)
+        if not self._report.is_dry:
+            self._apply(wanted)
+            here = self._here()
+            self._record({key: {field: here[key][field] for field in entry} for key, entry in wanted.items()}, here)
+            self._update_limits(buckets, here)
+        return [each for each in buckets if ("buckets", each["name"]) in wanted]
+
+    def retaining(self) -> set[str]:
+        return {name for (_, name), entry in self._here().items() if "Rule" in entry.get("object_lock", ())}
+
+    def merge(self, state: State) -> None:
+        here, source = self._here(), _by_name(state)
+        merged = {key: self._merged(key, entry, here.get(key)) for key, entry in source.items()}
+        wanted = {key: entry for key, entry in merged.items() if entry is not None}
+        self._drop_refused(wanted)
+        for key, entry in list(wanted.items()):
+            needed = _references(entry) - _references(here.get(key, {}))
+            if lacking := sorted(each for each in needed if each in source and each not in wanted):
+                self._report.fail(_subject(key), f"it needs the {_subject(lacking[0])}, which was not copied")
+                del wanted[key]
+        for section, name in wanted.keys() - here.keys():
+            self._journal.put(f"state/{section}", name, _CREATED, True)
+        self._apply(wanted)
+        agreed = {
+            key: dict(each for each in entry.items() if each in source[key].items()) for key, entry in wanted.items()
+        }
+        self._record(agreed, self._here())
+
+    def follow_removals(self, state: State, *, deletes: bool) -> None:
+        """Handle what is here, but not at the source. Each list of `state` must be complete."""
+        source, here = _by_name(state), self._here()
+        for key in (key for section in _NOUNS for key in here if key[0] == section in state and key not in source):
+            if _CREATED not in self._journal.parts(f"state/{key[0]}", key[1]):
+                self._report.note(_NOT_LISTED if key[0] == "buckets" else ONLY_HERE, _subject(key))
+            elif deletes:
+                self._remove(key)
+            else:
+                self._report.note("Deleted at the source, but still here; --delete removes it", _subject(key))
+
+    def _update_limits(self, buckets: list[Entry], here: Entries) -> None:
+        """Merge the quotas and default retentions that already exist, so that outdated ones do not act on new copies."""
+        early = []
+        for entry in buckets:
+            found = here.get(("buckets", entry["name"]), {})
+            exists = {"quota": "quota" in found, "object_lock": "Rule" in found.get("object_lock", ())}
+            if fields := {field: entry.pop(field) for field in exists if exists[field] and field in entry}:
+                early.append({"name": entry["name"], **fields})
+        if early:
+            self.merge({"buckets": early})
+
+    def _merged(self, key: tuple[str, str], entry: Entry, here: Entry | None) -> Entry | None:
+        """Return the entry to apply, or None."""
+        recorded, is_bucket = set(self._journal.parts(f"state/{key[0]}", key[1])), key[0] == "buckets"
+        if here is None:
+            if is_bucket or recorded <= {_CREATED}:
+                return {field: value for field, value in entry.items() if value is not None}
+            self._report.note("Missing here since it was copied, and not copied again", _subject(key))
+        elif is_bucket:
+            return {"name": key[1], **self._changed_fields(key, entry, here)}
+        elif recorded - {_CREATED}:
+            return here | self._changed_fields(key, entry, here)
+        elif recorded or all(_hash(entry.get(each)) == _hash(tidied(here.get(each))) for each in here | entry):
+            return here | entry  # a killed run has created it, or it is the same on both sides
+        else:
+            self._report.fail(_subject(key), "a different one with this name exists here, and is left as it is")
+        return None
+
+    def _remove(self, key: tuple[str, str]) -> None:
+        section, name = key
+        try:
+            if not self._report.is_dry:
+                self._admin.request("DELETE", "credentials" if section == "keys" else section, name)
+        except AdminError as error:
+            self._report.fail(_subject(key), f"cannot be removed: {error}")
+        else:
+            self._journal.forget(f"state/{section}", name)
+            self._report.changes.append({"kind": _NOUNS[section], "name": name, "change": "removed"})
+
+    def _changed_fields(self, key: tuple[str, str], entry: Entry, here: Entry) -> Entry:
+        recorded, changed = self._journal.parts(f"state/{key[0]}", key[1]), {}
+        for field, value in entry.items():
+            source_before, here_before = recorded.get(field, _UNSET)
+            if _hash(value) == source_before:
+                if _hash(here.get(field)) != here_before:
+                    self._report.note("Differs from the source, and is left as it is", f"{_subject(key)}: {field}")
+                continue
+            if _hash(here.get(field)) in (here_before, _hash(value)) or self._is_no_change(key, here | {field: value}):
+                changed[field] = value
+            else:
+                self._report.fail(f"{_subject(key)}: {field}", "it has another value here, which is left as it is")
+        return changed
+
+    def _is_no_change(self, key: tuple[str, str], entry: Entry) -> bool:
+        """Two services may spell the same setting differently."""
+        return not any(self._post({key[0]: [entry]}, is_dry=True).values())
+
+    def _drop_refused(self, wanted: Entries) -> None:
+        """Remove each setting that BleepStore would refuse. An identity goes as a whole, so that it gains no access."""
+        while problems := self._post(state := _as_state(wanted), is_dry=True)["problems"]:
+            for problem in problems:
+                at: Location = problem["at"]
+                if len(at) < 2:
+                    raise AdminError(f"{at[0]}: {problem['message']}")
+                key = str(at[0]), name_of(str(at[0]), state[str(at[0])][int(at[1])])
+                self._report.fail(": ".join([_subject(key), *map(str, at[2:3])]), problem["message"])
+                if key[0] == "buckets" and len(at) > 2 and at[2] in wanted.get(key, ()):
+                    del wanted[key][str(at[2])]
+                else:
+                    wanted.pop(key, None)
+
+    def _apply(self, wanted: Entries) -> None:
+        result = self._post(_as_state(wanted), is_dry=self._report.is_dry)
+        for row in result["changes"]:
+            settings = list(row["after"])[1:] if (row["kind"], row["change"]) == ("bucket", "created") else []
+            change = f"created with {', '.join(settings)}" if settings else row["change"]
+            self._report.changes.append({"kind": row["kind"], "name": row["name"], "change": change})
+        if result["problems"]:
+            raise AdminError(result["problems"][0]["message"])
+
+    def _record(self, agreed: Entries, here: Entries) -> None:
+        for (section, name), entry in agreed.items():
+            for field, value in entry.items():
+                hashes = _hash(value), _hash(here.get((section, name), {}).get(field))
+                self._journal.put(f"state/{section}", name, field, hashes)
+
+    def _post(self, state: State, *, is_dry: bool) -> Any:
+        try:
+            conformed(state)
+        except Invalid as error:
+            return {"changes": [], "problems": [{"at": error.location, "message": str(error).partition(";")[0]}]}
+        return self._admin.request("POST", "state", body={"state": state, "dry_run": is_dry})
+
+    def _here(self) -> Entries:
+        self._admin.close()  # the server may have closed the connection while the objects were copied
+        return _by_name(self._admin.request("GET", "state", query={"secrets": "true"})["state"])
+
+
+def _by_name(state: State) -> Entries:
+    return {(section, name_of(section, entry)): entry for section, entries in state.items() for entry in entries}
+
+
+def _as_state(entries: Entries) -> State:
+    return {section: [entry for key, entry in entries.items() if key[0] == section] for section in _NOUNS}
+
+
+def _references(entry: Entry) -> set[tuple[str, str]]:
+    found = {(section, name) for section in ("policies", "groups") for name in entry.get(section, ())}
+    return {("users", entry["user"])} if "user" in entry else found
+
+
+def _subject(key: tuple[str, str]) -> str:
+    return f"{_NOUNS[key[0]]} {key[1]}"
+
+
+def _hash(value: object) -> str:
+    """Return "" for the values that a dump omits."""
+    return "" if value in (None, True, []) else sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()

@@ -1,0 +1,196 @@
+"""Versions, from a real MinIO and from other services."""
+
+from __future__ import annotations
+
+import base64
+from datetime import UTC, datetime
+from types import SimpleNamespace
+
+import pytest
+
+from tests.migration.sides import described, keys_of, listed, migrate, put_parts
+from tests.support.commands import administered, start_command
+from tests.support.fault_proxy import Fault, FaultProxy, answer, cut_download, hang, spoil_download
+from tests.support.servers import boto_client
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.full
+
+MIB = 1 << 20
+UNTIL = datetime(2099, 1, 1, tzinfo=UTC)
+TAGS = {"TagSet": [{"Key": "new", "Value": "tag"}]}
+
+
+@pytest.fixture
+def proxy(minio):
+    with FaultProxy(minio.endpoint) as started:
+        yield started
+
+
+def assert_alike(old, here, buckets=("plain", "locked")):
+    for bucket in buckets:
+        assert described(here.client(), bucket) == described(old, bucket)
+
+
+def test_every_kind_of_version_arrives_and_the_source_is_only_read(minio, old, here, proxy, tmp_path):
+    for key in ("a b+c%2F&?é/\x01", "folder/", "folder/x", "folder.txt", "error"):
+        old.put_object(Bucket="plain", Key=key, Body=b"" if key.endswith("/") else b"<Error>")
+    more = {"Metadata": {"a": "b  c"}, "Tagging": "x=1%202&y=", "CacheControl": "no-cache", "ContentEncoding": "gzip"}
+    for name, options in {
+        "more": more,
+        "s3": {"ServerSideEncryption": "AES256"},
+        "kms": {"ServerSideEncryption": "aws:kms"},
+    }.items():
+        for size in (3, 2 * MIB):
+            old.put_object(Bucket="plain", Key=f"{name}-{size}", Body=b"x" * size, **options)
+        put_parts(old, "plain", f"{name}-parts", 5 * MIB, 6 * MIB, 7, ChecksumAlgorithm="CRC32", **options)
+    for status in ("Enabled", "Suspended"):
+        old.put_bucket_versioning(Bucket="plain", VersioningConfiguration={"Status": status})
+        old.put_object(Bucket="plain", Key="error", Body=status.encode())
+        old.delete_object(Bucket="plain", Key="folder.txt")
+    for lock in (
+        {},
+        {"ObjectLockLegalHoldStatus": "ON"},
+        {"ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": UNTIL},
+    ):
+        old.put_object(Bucket="locked", Key="k", Body=str(lock).encode(), **lock)
+        old.delete_object(Bucket="locked", Key="k")
+    default = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 9}}}
+    old.put_object_lock_configuration(Bucket="locked", ObjectLockConfiguration=default)
+    planned, new = migrate(here, minio, "--dry-run"), here.client()
+    assert (new.list_buckets()["Buckets"], list(tmp_path.glob("*.db"))) == ([], [])
+    assert migrate(here, minio, url=proxy.url)["buckets"] == planned["buckets"]
+    assert_alike(old, here)
+    assert new.get_object_lock_configuration(Bucket="locked")["ObjectLockConfiguration"] == default
+    assert (
+        len(
+            {
+                each.head_object(Bucket="plain", Key="more-parts", ChecksumMode="ENABLED")["ChecksumCRC32"]
+                for each in (old, new)
+            }
+        )
+        == 1
+    )
+    assert proxy.count() == proxy.count("GET") + proxy.count("HEAD")
+    for flags in ((), ("--journal", "lost.db")):
+        again = migrate(here, minio, *flags, url=proxy.url)
+        assert (again["counts"], again["changes"], again["notes"]) == ({}, [], [])
+
+
+def test_a_later_run_copies_only_the_changes_and_deletes_only_if_asked(minio, old, here):
+    for key in ("same", "changed", "described", "tagged", "gone"):
+        old.put_object(Bucket="plain", Key=key, Body=b"one")
+    old.put_object(Bucket="locked", Key="k", ObjectLockLegalHoldStatus="ON")
+    old.create_bucket(Bucket="odd")
+    old.put_object(Bucket="odd", Key="k", Metadata={"no+xml": "name"})
+    migrate(here, minio)
+    old.put_object(Bucket="plain", Key="changed", Body=b"two")
+    old.put_object(Bucket="plain", Key="described", Body=b"one", ContentType="text/plain")
+    old.put_object_tagging(Bucket="plain", Key="tagged", Tagging=TAGS)
+    old.delete_object(Bucket="plain", Key="gone")
+    old.put_object_legal_hold(Bucket="locked", Key="k", LegalHold={"Status": "OFF"})
+    old.put_object_retention(Bucket="locked", Key="k", Retention={"Mode": "GOVERNANCE", "RetainUntilDate": UNTIL})
+    report = migrate(here, minio)
+    assert (report["counts"], report["notes"][0]["examples"]) == ({"copied": 2, "updated": 2}, ["plain/gone"])
+    assert migrate(here, minio, "--delete", "--journal", "lost.db", status=1)["counts"] == {}
+    assert migrate(here, minio, "--delete")["counts"] == {"deleted": 1}
+    assert_alike(old, here)
+
+
+def test_what_clients_have_written_here_stays(minio, old, here):
+    keys, new = [("plain", "changed"), ("plain", "gone"), ("locked", "changed"), ("plain", "tagged")], here.client()
+    for bucket, key in keys:
+        old.put_object(Bucket=bucket, Key=key, Body=b"one")
+    migrate(here, minio)
+    for bucket, key in keys[:3]:
+        old.put_object(Bucket=bucket, Key=key, Body=b"two")
+        new.put_object(Bucket=bucket, Key=key, Body=b"own")
+    old.delete_object(Bucket="plain", Key="gone")
+    new.put_object_tagging(Bucket="plain", Key="tagged", Tagging=TAGS)
+    assert migrate(here, minio, "--delete")["counts"] == {"copied": 1}
+    assert {new.get_object(Bucket=bucket, Key=key)["Body"].read() for bucket, key in keys[:3]} == {b"own"}
+    assert new.get_object_tagging(Bucket="plain", Key="tagged")["TagSet"] == TAGS["TagSet"]
+
+
+def test_three_kills_with_writes_between_them_lose_nothing(minio, old, here, proxy):
+    for number in range(1_100):  # a key's versions span two pages
+        old.put_object(Bucket="locked", Key=f"k{number // 7:03}", Body=b"%d" % number)
+    put_parts(old, "plain", "parts", 5 * MIB, 1, ChecksumAlgorithm="CRC32")
+    for target in ("/locked/k030", "/locked/k090", "/plain/parts"):
+        fault = proxy.add(Fault(hang, "GET", (target,), skip=1))
+        with start_command(here, "migrate", proxy.url, "--jobs=4", **keys_of(minio)) as process:
+            try:
+                wait_until(lambda fault=fault: fault.met, target)
+                old.delete_object(Bucket="locked", Key="k001")
+                old.put_object(Bucket="plain", Key="busy", Body=target.encode())
+            finally:
+                process.kill()
+    assert migrate(here, minio, url=proxy.url)["counts"]["copied"] < 100
+    assert listed(here.client(), "locked") == listed(old, "locked")
+    assert_alike(old, here, ["plain"])
+    assert "Uploads" not in here.client().list_multipart_uploads(Bucket="plain")
+
+
+def test_damaged_bytes_are_never_published_and_passing_faults_are_retried(minio, old, here, proxy, mc):
+    for key, size in {"bad-small": 9, "bad-large": 2 * MIB, "cut": 2 * MIB, "busy": 9}.items():
+        old.put_object(Bucket="plain", Key=key, Body=b"x" * size)
+    put_parts(old, "plain", "bad-parts", 5 * MIB, 9, ChecksumAlgorithm="CRC32")
+    mc("ilm rule add --expire-days 9 old/plain")
+    for fault in (
+        Fault(spoil_download, "GET", ("/bad-",), times=99),
+        Fault(cut_download(MIB), "GET", ("/cut",)),
+        Fault(answer(503), "GET", ("/busy",)),
+    ):
+        proxy.add(fault)
+    report = migrate(here, minio, url=proxy.url, status=1)
+    assert report["counts"] == {"copied": 2, "missing": 3}
+    assert "lifecycle: waits until all objects are copied" in report["errors"]
+    assert [row[0] for row in listed(here.client(), "plain")] == ["busy", "cut"]
+    proxy.clear()
+    migrate(here, minio, url=proxy.url)
+    assert_alike(old, here)
+    old.put_object(Bucket="plain", Key="busy", Body=b"its successor")
+    proxy.add(Fault(spoil_download, "GET", ("/busy",), times=99))
+    migrate(here, minio, url=proxy.url, status=1)
+    assert here.client().get_object(Bucket="plain", Key="busy")["Body"].read() == b"x" * 9
+
+
+def test_encrypted_objects_are_stored_in_the_clear_only_if_asked(minio, old, start_server):
+    here = start_server(environ=administered(BLEEPSTORE_ENCRYPTION_KEYS=""))
+    old.put_object(Bucket="plain", Key="k", Body=b"text", ServerSideEncryption="aws:kms")
+    for flags in (["--dry-run"], []):
+        assert "encryption.keys" in migrate(here, minio, *flags, status=1)["errors"]
+    assert [migrate(here, minio, "--skip=encryption")["counts"] for _ in range(2)] == [{"copied": 1}, {}]
+    assert here.client().get_object(Bucket="plain", Key="k")["Body"].read() == b"text"
+
+
+def test_another_bleepstore_in_another_region_with_appends_and_a_clients_key(start_server):
+    source = start_server("--server.region", "eu-west-1")
+    here = start_server("--metadata.engine", "rocksdb", environ=administered())
+    old = source.client(region="eu-west-1")
+    old.create_bucket(Bucket="plain")
+    for offset in (0, 3):
+        old.put_object(Bucket="plain", Key="log", Body=b"abc", WriteOffsetBytes=offset)
+    old.put_bucket_versioning(Bucket="plain", VersioningConfiguration={"Status": "Enabled"})
+    for body in (b"1", b"2", b"3"):
+        old.delete_object(Bucket="plain", Key="k")
+        old.put_object(Bucket="plain", Key="k", Body=body, Tagging="a=b")
+    migrate(here, source)
+    old.put_object_tagging(Bucket="plain", Key="k", Tagging=TAGS)
+    assert migrate(here, source, "--recheck")["counts"] == {"updated": 1}
+    assert_alike(old, here, ["plain"])
+    old.put_object(
+        Bucket="plain", Key="private", SSECustomerAlgorithm="AES256", SSECustomerKey=base64.b16encode(bytes(16))
+    )
+    assert "plain/private" in migrate(here, source, status=1)["errors"]
+
+
+def test_moto(moto, here):
+    source, old = (
+        SimpleNamespace(endpoint=moto, access_key="any", secret_key="any-secret"),
+        boto_client(moto, "any", "any"),
+    )
+    old.create_bucket(Bucket="migrated")
+    old.put_object(Bucket="migrated", Key="a b", Body=b"text", Tagging="a=b")
+    migrate(here, source, "--bucket=migrated")
+    assert_alike(old, here, ["migrated"])
