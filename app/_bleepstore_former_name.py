@@ -2,6 +2,8 @@
 
 bleepstore-former-name.pth imports this at the start of every Python in the environment. So it lies outside the package,
 and imports nothing until `app` is asked for.
+
+pytest warns about each module of a plugin's distribution that is already imported, unless it says PYTEST_DONT_REWRITE.
 """
 
 import sys

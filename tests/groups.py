@@ -62,7 +62,7 @@ def in_cluster(condition: str) -> Group:
     return Group("s3", f"{USUAL} and not needs_sqlite", {on_cluster.VARIABLE: condition}, is_serial=True)
 
 
-QUICK = "admin conformance console contract iam released s3 security server tiering unit"
+QUICK = "admin conformance console contract iam released s3 security server state testing tiering unit"
 SMOKE = "clients/test_boto3.py"
 CI_MARKS = f"ci and not full and {USUAL}"
 QUICK_MARKS = f"not full and not ci and {USUAL}"
@@ -91,6 +91,7 @@ FULL = {
     "reliability": Group("reliability"),
     "cluster": Group("cluster"),
     "tiering": Group("tiering"),
+    "moving-in": Group("migration state testing"),
     "mutants": Group("mutants"),
     "clients": Group("clients"),
     "helm": Group("helm"),

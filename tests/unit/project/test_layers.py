@@ -36,7 +36,7 @@ LAYERS = (
     ("console",),
     ("bootstrap",),
     ("server", "bleepstore"),
-    ("__main__",),
+    ("__main__", "testing"),
 )
 LEVELS = {name: level for level, names in enumerate(LAYERS) for name in names}
 
@@ -56,6 +56,7 @@ VENDOR_ADAPTERS_IN = (
     "config/gcp_accounts.py",
     "core/targets/aws.py",
     "grpc_api/",
+    "testing/server.py",
     "observe/traces.py",
     "storage/",
     "metadata/",
