@@ -52,11 +52,10 @@ def test_a_policy_allows_its_actions_and_no_others(admin: Admin, name: str) -> N
 
 
 @pytest.mark.parametrize("policy", ["consoleAdmin", "AdministratorAccess"])
-def test_an_administrator_may_call_every_operation_but_not_manage_root_keys(
-    admin: Admin, name: str, policy: str
-) -> None:
+def test_an_administrator_may_do_everything_but_what_is_reserved_for_root(admin: Admin, name: str, policy: str) -> None:
     keys = user_with(admin, name, policy)
-    assert 403 not in ask_all(admin, keys).values()
+    denied = {operation for operation, status in ask_all(admin, keys).items() if status == 403}
+    assert denied == {"GetState", "FindMissingSeeds", "PutSeed"}  # they would give away secrets, or bypass policies
     assert admin.ask("POST", "/admin/credentials", {"user": "root"}, keys=keys).code == "AccessDenied"
     made = admin.ask("POST", "/admin/credentials", {"user": "root"}, keys=ROOT).body["access_key"]
     for method in ("PATCH", "DELETE"):

@@ -44,7 +44,7 @@ def test_apply_replaces_variables_everywhere_but_in_policies(
     policies, users = [{"name": "${WHO}", "document": POLICY}], [{"name": "${WHO}", "policies": ["${WHO}"]}]
     (tmp_path / "wanted.json").write_text(json.dumps({"policies": policies, "users": users, "keys": [key]}))
     monkeypatch.setenv("WHO", name)
-    assert "keys: secret_key: the variable ITS_SECRET is not set" in run("apply", "wanted.json").err
+    assert "keys[0].secret_key: the variable ITS_SECRET is not set" in run("apply", "wanted.json").err
     assert admin.ask("GET", f"/admin/users/{name}").status == 404
     monkeypatch.setenv("ITS_SECRET", SECRET)
     assert run("apply", "wanted.json").status == 0

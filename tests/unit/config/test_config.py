@@ -198,9 +198,9 @@ def pages() -> str:
     return "\n".join(page.read_text() for page in (ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))))
 
 
-# The first lines of YAML examples that are not server configuration. They are for Prometheus and for
+# The first lines of YAML examples that are not server configuration. They are for Prometheus, Compose and
 # `bleepstore admin apply`.
-OTHERS = ("scrape_configs:", "policies:")
+OTHERS = ("scrape_configs:", "services:", "buckets:")
 
 
 def test_yaml_in_the_documentation_is_a_valid_configuration(tmp_path: Path) -> None:
