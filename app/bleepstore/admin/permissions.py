@@ -108,7 +108,7 @@ class Permissions:
         caller = self.request.principal
         if self.is_root or not isinstance(caller.member, IamIdentity):
             return False
-        found = self._find(of, name) if name else None
+        found = find_identity(self._identities, of, name) if name else None
         arn = f"{ARN_PREFIX}{of.kind}{path}{name}" if found is None else found.arn
         keys = keys_of(self._identities, found)
         if policy:
@@ -207,11 +207,6 @@ class Permissions:
     def _identities(self) -> Identities:
         return self.request.store.identities()
 
-    def _find(self, of: type[IdentityRecord], name: str) -> IdentityRecord | None:
-        if of is User:
-            return self._identities.root_user() if name == ROOT else self._identities.user(name)
-        return self._identities.policy(name) if of is ManagedPolicy else self._identities.find(of, name)
-
     def _value(self, keys: Mapping[str, tuple[str, ...]], name: str) -> tuple[str, ...] | None:
         return keys.get(name.lower()) or policy_context.value(self.request, name, None)
 
@@ -220,4 +215,11 @@ class Permissions:
         raise error
 
 
-__all__ = ["Permissions"]
+def find_identity(identities: Identities, of: type[IdentityRecord], name: str) -> IdentityRecord | None:
+    """Return an identity, whether it is stored, configured or built in."""
+    if of is User:
+        return identities.root_user() if name == ROOT else identities.user(name)
+    return identities.policy(name) if of is ManagedPolicy else identities.find(of, name)
+
+
+__all__ = ["Permissions", "find_identity"]

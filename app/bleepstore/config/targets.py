@@ -22,7 +22,7 @@ TARGETS_MAX: Final = 100
 SIGNING_KEY_MIN_BYTES: Final = 24  # Source: the Standard Webhooks specification.
 
 _NAME = re.compile(r"[A-Za-z0-9_.-]{1,80}")
-_MASK: Final = "********"
+SECRET_MASK: Final = "********"
 
 
 class TargetSettings(NamedTuple):
@@ -44,7 +44,7 @@ class TargetSettings(NamedTuple):
     def described(self) -> dict[str, object]:
         """Return the target as `config show` prints it. URLs are masked too, because they often hold credentials."""
         kinds = TYPES[self.type].options
-        options = {name: _MASK if _is_secret(kinds[name]) else value for name, value in self.options}
+        options = {name: SECRET_MASK if _is_secret(kinds[name]) else value for name, value in self.options}
         return {"name": self.name, "type": self.type, **options}
 
     def __repr__(self) -> str:
@@ -301,8 +301,8 @@ def _options(name: str, target_type: TargetType, entry: Mapping[str, object]) ->
 
 
 def _value(kind: Kind[object], value: object) -> object:
-    if value == _MASK:
-        raise ValueError(f"{_MASK} is the mask that `config show` prints; replace it with the secret")
+    if value == SECRET_MASK:
+        raise ValueError(f"{SECRET_MASK} is the mask that `config show` prints; replace it with the secret")
     parsed = kind.parse(value)
     if parsed in ("", ()) and kind is not _ROUTING_KEY:  # Compose passes an unset variable as an empty one
         raise ValueError("must not be empty")

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from bleepstore.admin.declared.sections import Field, Omitted, Section, quota_field
 from bleepstore.admin.declared.workspace import Workspace
+from bleepstore.admin.permissions import find_identity
 from bleepstore.config.state.schema import Entry
 from bleepstore.core.buckets import quotas
 from bleepstore.core.identities import attachments, groups, minio_users, policies, roles, users
@@ -26,9 +27,7 @@ def names_of(of: type[IdentityRecord], space: Workspace) -> list[str]:
 
 
 def find(of: type[IdentityRecord], space: Workspace, name: str) -> Any:
-    if of is User:
-        return space.identities.root_user() if name == ROOT else space.identities.user(name)
-    return space.identities.policy(name) if of is ManagedPolicy else space.identities.find(of, name)
+    return find_identity(space.identities, of, name)
 
 
 def _reader(

@@ -6,8 +6,9 @@ from typing import Final
 
 from bleepstore.admin.declared.sections import WHOLE, Field, InvalidState, Section
 from bleepstore.admin.declared.workspace import Workspace
-from bleepstore.config.state.schema import SECRET_MASK, Entry
-from bleepstore.config.targets import TargetSettings, parse_target
+from bleepstore.config.state.file import CERTIFICATES
+from bleepstore.config.state.schema import Entry
+from bleepstore.config.targets import SECRET_MASK, TargetSettings, parse_target
 from bleepstore.core.iterate import bucket_names
 from bleepstore.core.notifications import config as notifications, targets
 from bleepstore.core.replication import targets as remote
@@ -27,7 +28,7 @@ def _write(space: Workspace, name: str, given: Entry) -> None:
     for key, value in entry.items():
         if value == SECRET_MASK:
             raise InvalidState(f"{key} is masked, and this server does not have it; use `admin dump --with-secrets`")
-        if key.endswith("_file") and key not in ("ca_file", "cert_file", "key_file"):
+        if key.endswith("_file") and key not in CERTIFICATES:
             raise InvalidState(f"{key}: the server reads no secrets from files; send the secret itself")
     if parse_target(entry).id in {each.id for each in space.store.targets}:
         raise InvalidState(f"the server's configuration already has the target {name}")

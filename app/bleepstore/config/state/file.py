@@ -20,7 +20,7 @@ from bleepstore.util.text_files import read_secret, read_text
 
 SEEDS_MAX: Final = 10_000  # files for one bucket
 
-_CERTIFICATES: Final = ("ca_file", "cert_file", "key_file")  # a target's driver opens these on the server
+CERTIFICATES: Final = ("ca_file", "cert_file", "key_file")  # a target's driver opens these on the server
 _NOT_SEEDS: Final = frozenset({".env", ".git", ".gitkeep", ".DS_Store", "Thumbs.db"})
 
 
@@ -66,7 +66,7 @@ class StateFile:
             try:
                 if key == "seed":
                     self.seeds[entry["name"]] = dict(sorted(_seeds_in(path)))
-                elif key in _CERTIFICATES:
+                elif key in CERTIFICATES:
                     entry[key] = str(path)
                 elif entry.get(plain) is not None:
                     raise ValueError(f"give either {plain} or {key}")

@@ -20,7 +20,6 @@ Entry = dict[str, Any]
 State = dict[str, list[Entry]]  # the entries of each section, such as "users"
 Location = tuple[str | int, ...]  # such as ("buckets", 2, "cors")
 
-SECRET_MASK: Final = "********"
 SEED_MAX_BYTES: Final = 64 << 20
 
 _TYPES: Final = {"object": dict, "array": list, "boolean": bool, "integer": int, "string": str, "null": type(None)}
