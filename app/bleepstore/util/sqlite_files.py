@@ -40,7 +40,11 @@ def has_log(database: str) -> bool:
 
 
 def has_bytes(path: str) -> bool:
-    return os.path.exists(path) and os.path.getsize(path) > 0
+    """Return whether a file exists and is not empty. Look only once: another process may remove a log at any time."""
+    try:
+        return os.stat(path).st_size > 0
+    except OSError:
+        return False
 
 
 def file_size(path: str) -> int:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.util.sqlite_files import TICK_MAX_S, FileWatch, foreign_log_message, identity
+from bleepstore.util.sqlite_files import TICK_MAX_S, FileWatch, foreign_log_message, has_log, identity
 
 SUFFIXES = ("", "-wal", "-shm")
 
@@ -87,3 +87,17 @@ def test_a_different_database_file_is_an_error_only_while_there_is_a_log(databas
     assert "was replaced: it is older." in str(foreign_log_message(database, "db.state", lambda: "it is older"))
     os.truncate(f"{database}-wal", 0)
     assert foreign_log_message(database, "db.state", lambda: "it is older") is None
+
+
+def test_a_log_may_be_removed_while_it_is_inspected(database, monkeypatch):
+    """SQLite removes the log when the last connection closes, which another worker may do at any time."""
+    stat = os.stat
+
+    def stat_and_remove(path, **options):
+        found = stat(path, **options)
+        if path == f"{database}-wal":
+            os.unlink(path)
+        return found
+
+    monkeypatch.setattr(os, "stat", stat_and_remove)
+    assert [has_log(database), has_log(database)] == [True, False]
