@@ -7,14 +7,21 @@ import subprocess
 import pytest
 
 from loadtests import peers
+from tests.clients.conftest import certificate  # noqa: F401 - a fixture
 from tests.support.commands import MASTER_KEY, administered
 from tests.support.components import require
 from tests.support.servers import boto_client
 
 
 @pytest.fixture
-def minio(tmp_path_factory):
-    environ = {"MINIO_KMS_SECRET_KEY": MASTER_KEY}
+def variables():
+    """Further variables of both servers."""
+    return {}
+
+
+@pytest.fixture
+def minio(tmp_path_factory, variables):
+    environ = {"MINIO_KMS_SECRET_KEY": MASTER_KEY, **variables}
     with peers.minio(tmp_path_factory.mktemp("minio"), require("minio"), environ=environ) as server:
         yield server.signer
 
@@ -41,5 +48,5 @@ def mc(minio, tmp_path):
 
 
 @pytest.fixture
-def here(start_server):
-    return start_server(environ=administered())
+def here(start_server, variables):
+    return start_server(environ=administered(**variables))

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.clients.conftest import tls_flags
 from tests.migration.sides import described, keys_of, listed, migrate, put_parts
 from tests.support.commands import administered, start_command
 from tests.support.fault_proxy import Fault, FaultProxy, answer, cut_download, hang, spoil_download
@@ -183,6 +184,16 @@ def test_another_bleepstore_in_another_region_with_appends_and_a_clients_key(sta
         Bucket="plain", Key="private", SSECustomerAlgorithm="AES256", SSECustomerKey=base64.b16encode(bytes(16))
     )
     assert "plain/private" in migrate(here, source, status=1)["errors"]
+
+
+def test_a_source_with_tls_must_have_a_trusted_certificate(start_server, here, certificate):
+    source = start_server(*tls_flags(certificate), scheme="https")
+    old = boto_client(source.endpoint, source.access_key, source.secret_key, verify=str(certificate))
+    old.create_bucket(Bucket="plain")
+    put_parts(old, "plain", "k", 5 * MIB, 1)
+    assert "certificate" in migrate(here, source, status=1)["errors"]
+    migrate(here, source, f"--source-cert-file={certificate}")
+    assert_alike(old, here, ["plain"])
 
 
 def test_moto(moto, here):
