@@ -84,6 +84,8 @@ def test_mistakes_are_named(server):
         server.fail("PutObject", "Slowdown")
     with pytest.raises(ValueError, match="only forward"):
         server.advance(days=-1)
+    with pytest.raises(TypeError, match="a timedelta or a unit"):
+        server.advance(31)
 
 
 def test_advancing_applies_one_rule_after_another_and_ends_locks(server):

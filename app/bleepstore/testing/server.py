@@ -139,6 +139,8 @@ class Server:
 
     def advance(self, by: timedelta = timedelta(), /, **units: float) -> None:
         """Move the clock forward, as in `advance(days=31)`, and return once the lifecycle rules have been applied."""
+        if not isinstance(by, timedelta):
+            raise TypeError(f"advance needs a timedelta or a unit, as in advance(days=31), not {by!r}")
         self._call("advance", (by + timedelta(**units)) // timedelta(milliseconds=1))
 
     @property
