@@ -24,6 +24,7 @@ from bleepstore.cluster.rqlite_api import RaftMember, RqliteApi
 from bleepstore.cluster.state import Refusal, Waiting
 from bleepstore.managed_rqlite import USER, certificates, http_address, raft_address
 from bleepstore.storage.peers import credentials
+from bleepstore.util.sqlite_files import has_bytes
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -225,8 +226,7 @@ def join_flags(addresses: Sequence[str], *, is_voter: bool = True) -> list[str]:
 
 def has_log(directory: str) -> bool:
     """Return whether a directory of rqlite holds a Raft log."""
-    path = os.path.join(directory, "raft.db")
-    return os.path.exists(path) and os.path.getsize(path) > 0
+    return has_bytes(os.path.join(directory, "raft.db"))
 
 
 def force_members(directory: str, voters: dict[str, str]) -> None:
