@@ -12,20 +12,23 @@ _TOML_START = re.compile(r"\s*+(?:#.*+\s*+)*+(?:\[\[?[\w. ]+\]|[\w.]+ *=)")  # a
 
 
 def read_document(path: str) -> object:
-    """Parse a configuration file or pipe as YAML or TOML. Raises: ConfigError.
-
-    If the file name's extension does not identify the format, the first line that is not a comment decides. This is
-    unambiguous, because a YAML mapping never starts like a TOML document.
-    """
+    """Parse a configuration file or pipe as YAML or TOML. Raises: ConfigError."""
     try:
         text = with_newlines(decoded(read_bytes(path)))
     except OSError as error:
         raise ConfigError(f"{path}: cannot be read: {error.strerror}") from None
     except ValueError as error:
         raise ConfigError(f"{path}: {error}") from None
+    return _parse_toml(path, text) if is_toml(path, text) else parse_yaml(path, text)
+
+
+def is_toml(path: str, text: str) -> bool:
+    """If the file name's extension does not identify the format, the first line that is not a comment decides.
+
+    This is unambiguous, because a YAML mapping never starts like a TOML document.
+    """
     name = path.lower()
-    is_toml = name.endswith(".toml") or (not name.endswith((".yaml", ".yml", ".json")) and _TOML_START.match(text))
-    return _parse_toml(path, text) if is_toml else parse_yaml(path, text)
+    return name.endswith(".toml") or (not name.endswith((".yaml", ".yml", ".json")) and bool(_TOML_START.match(text)))
 
 
 def _parse_toml(path: str, text: str) -> object:

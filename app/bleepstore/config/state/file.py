@@ -1,22 +1,20 @@
-"""Reads a state file with the secrets and seed folders that it names, and finds the line of a wrong value."""
+"""Reads a state file with the secrets and seed folders that it names."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final, NoReturn
-
-import yaml
+from typing import Final, NoReturn
 
 from bleepstore.config.file_formats import read_document
 from bleepstore.config.kinds import ConfigError, without_value
+from bleepstore.config.state.lines import line_of
 from bleepstore.config.state.schema import SEED_MAX_BYTES, Entry, Invalid, Location, conformed
 from bleepstore.config.variables import Variables
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import check_key
-from bleepstore.util.text_files import read_secret, read_text
+from bleepstore.util.text_files import read_secret
 
 SEEDS_MAX: Final = 10_000  # files for one bucket
 
@@ -51,7 +49,7 @@ class StateFile:
     def explain(self, at: Location, message: str) -> str:
         """Return a text such as "state.yaml, line 7: buckets[0].cors: MESSAGE"."""
         key = "".join(f"[{each}]" if isinstance(each, int) else f".{without_value(each)}" for each in at)[1:]
-        line = _line_of(self.path, at)
+        line = line_of(self.path, at)
         return ": ".join(filter(None, [f"{self.path}, line {line}" if line else self.path, key, message]))
 
     def _read_files(self, entry: Entry, at: Location) -> None:
@@ -105,17 +103,3 @@ def _seeds_in(folder: Path) -> Iterator[tuple[str, Path]]:
 def _is_seed(name: str) -> bool:
     """Kubernetes keeps a second copy of a mounted ConfigMap in folders whose names begin with two dots."""
     return name not in _NOT_SEEDS and not name.startswith("..")
-
-
-def _line_of(path: str, at: Location) -> int:
-    """Return the line of the innermost part of `at` that a YAML or JSON file has, or 0."""
-    line = 0
-    with suppress(yaml.YAMLError, ValueError, LookupError, AttributeError):
-        node: Any = yaml.compose(read_text(path), yaml.SafeLoader)
-        for part in at:
-            if isinstance(part, int):
-                start = node = node.value[part]
-            else:
-                start, node = {key.value: (key, value) for key, value in node.value}[part]
-            line = start.start_mark.line + 1
-    return line
