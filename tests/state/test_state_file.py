@@ -25,14 +25,17 @@ def buckets(server):
     return [each["Name"] for each in server.client().list_buckets()["Buckets"]]
 
 
+def flags_for(file, engine):
+    return "--server.state_file", str(file), "--metadata.engine", engine, "--storage.backend", engine
+
+
 def logged(server, event, count=1):
     wait_until(lambda: server.log().count(event) >= count, event)
 
 
 @pytest.mark.parametrize(("engine", "workers"), [("sqlite", 2), pytest.param("memory", 1, marks=pytest.mark.full)])
 def test_the_example_is_applied_once(start_server, engine, workers):
-    flags = "--server.state_file", str(EXAMPLE), "--metadata.engine", engine, "--storage.backend", engine
-    server = start_server(*flags, workers=workers, environ={"APP_SECRET_KEY": "secret-of-the-app"})
+    server = start_server(*flags_for(EXAMPLE, engine), workers=workers, environ={"APP_SECRET_KEY": "secret-of-the-app"})
     logged(server, "state.applied")
     app = boto_client(server.endpoint, "app", "secret-of-the-app")
     app.put_object(Bucket="uploads", Key="k")
@@ -41,9 +44,11 @@ def test_the_example_is_applied_once(start_server, engine, workers):
 
 
 @pytest.mark.full
-def test_sighup_applies_a_new_file_without_pruning_and_refuses_a_wrong_one(start_server, tmp_path):
+@pytest.mark.parametrize(("engine", "workers"), [("sqlite", 2), ("memory", 1), ("local", 1)])
+def test_sighup_applies_a_new_file_without_pruning_and_refuses_a_wrong_one(start_server, tmp_path, engine, workers):
     (file := tmp_path / "state.yaml").write_text("buckets: [{name: first}]")
-    server = start_server("--server.state_file", str(file), workers=2)
+    server = start_server(*flags_for(file, engine), workers=workers)
+    logged(server, "state.applied")
     file.write_text(WRONG)
     os.kill(server.pid, signal.SIGHUP)
     logged(server, "line 4: buckets[1].logging")
@@ -51,6 +56,19 @@ def test_sighup_applies_a_new_file_without_pruning_and_refuses_a_wrong_one(start
     os.kill(server.pid, signal.SIGHUP)
     logged(server, "state.applied", 2)
     assert buckets(server) == ["first", "second"]
+
+
+@pytest.mark.full
+def test_a_new_worker_of_a_store_in_memory_gets_the_file_of_the_last_sighup(start_server, tmp_path):
+    (file := tmp_path / "state.yaml").write_text("buckets: [{name: first}]")
+    server = start_server(*flags_for(file, "memory"), workers=1)
+    logged(server, "state.applied")
+    file.write_text("buckets: [{name: second}]")
+    os.kill(server.pid, signal.SIGHUP)
+    logged(server, "state.applied", 2)
+    os.kill(*server.worker_pids(), signal.SIGKILL)
+    logged(server, "state.applied", 3)
+    assert buckets(server) == ["second"]
 
 
 @pytest.mark.full

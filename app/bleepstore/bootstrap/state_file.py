@@ -9,11 +9,12 @@ from __future__ import annotations
 import fcntl
 import json
 import logging
+import mmap
 import os
 import time
 import weakref
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import nullcontext, suppress
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
@@ -35,24 +36,24 @@ from bleepstore.util.text_files import anonymous_file
 NOTE: Final = "state_file"  # the digest of the last file that was applied
 START_WAIT_MAX_S: Final = 30.0  # half of the time after which the master kills a silent worker
 POLL_S: Final = 0.02
-RETRY_MAX_S: Final = 60.0
+RETRY_MAX_S: Final = 60
 
 _ACTOR: Final = Actor("state file")
 _TRIED, _APPLIED = 1, 2
+_PENDING, _HANDLED = 1, 2  # the last SIGHUP, if the worker outlives it
 
 _log = logging.getLogger("bleepstore.state")
 
 
 def check(config: Config, store: Store) -> None:
     """Check that the store would accept the file. Its metadata must be open. Raises: ConfigError, S3Error."""
-    file = StateFile(config.server.state_file)
-    if store.metadata.note(NOTE) == _digest(file):
-        return  # the file was right, and what clients have changed since must not keep the server from starting
-    with Workspace(store, _ACTOR, unrecorded).rehearsal(()) as copy:
-        defaults.ensure(
-            copy.store, config.server.default_buckets, copy.identities.root.id
-        )  # the file may refer to them
-        _raise_problems(file, plan.apply(copy, file.state, is_dry=True))
+    file, names = StateFile(config.server.state_file), config.server.default_buckets
+    if _was_accepted(file, store):
+        return
+    space = Workspace(store, _ACTOR, unrecorded)
+    with space.rehearsal(()) if names else nullcontext(space) as base:
+        defaults.ensure(base.store, names, base.identities.root.id)  # the file may refer to them
+        _raise_problems(file, plan.apply(base, file.state, is_dry=True))
 
 
 def stages(file: StateFile, store: Store, record: Recorder = unrecorded) -> list[Callable[[], None]]:
@@ -94,6 +95,11 @@ def _seed(space: Workspace, bucket: str, paths: dict[str, Path]) -> None:
             raise ConfigError(f"cannot store {paths[key]}: {error}") from None
 
 
+def _was_accepted(file: StateFile, store: Store) -> bool:
+    """Such a file was right, so it is not refused for what clients have changed since."""
+    return store.metadata.note(NOTE) == _digest(file)
+
+
 def _digest(file: StateFile) -> str:
     """It is too short to confirm a guess at the secrets."""
     return sha256(json.dumps(file.state).encode()).hexdigest()[:6]
@@ -114,6 +120,12 @@ class Provisioner:
         self._file, self._store, self._record = StateFile(path), store, record
         self._shared = anonymous_file()
         weakref.finalize(self, self._shared.close)
+        self._sighup = mmap.mmap(-1, 1)
+        self.outlives_sighup = False  # set before the fork if SIGHUP does not replace the worker
+
+    def request_reread(self) -> None:
+        """Make a worker that outlives SIGHUP read and apply the file again. Any process may call this."""
+        self._sighup[0] = _PENDING
 
     def start(self, *, waits: bool) -> None:
         """Begin in the background. If `waits` is set, return after the first attempt of any worker."""
@@ -129,16 +141,44 @@ class Provisioner:
         return os.fstat(self._shared.fileno()).st_size
 
     def _run(self) -> None:
-        pause_s, others = 1.0, stages(self._file, self._store, self._record)
+        work = self._attempts(self._file)
+        if self._sighup[0]:  # this worker replaces one that died, and the master's copy of the file is outdated
+            work = iter(())
+            if self._progress < _APPLIED:
+                self.request_reread()
+        while not self._store.feed.is_stopping:
+            if self._sighup[0] == _PENDING:
+                work = self._reread() or work
+            if next(work, None) is None and not self.outlives_sighup:
+                return
+            runtime.sleep(1)
+
+    def _reread(self) -> Iterator[int] | None:
+        """Return the attempts for the file as it is now, or None if it is refused."""
+        self._sighup[0] = _HANDLED
+        try:
+            file = runtime.offload(StateFile, self._file.path)
+            if not _was_accepted(file, self._store):
+                _raise_problems(file, plan.apply(Workspace(self._store, _ACTOR, unrecorded), file.state, is_dry=True))
+        except (ConfigError, S3Error, OSError) as error:
+            _log.error("reload.refused", extra={"reason": str(error), "in_force": "the previous state"})
+            self._shared.truncate(max(self._progress, _TRIED))
+            return None
+        self._shared.truncate(0)
+        return self._attempts(file)
+
+    def _attempts(self, file: StateFile) -> Iterator[int]:
+        """Try until some worker has applied the file. Yield once for each second of the pauses."""
+        pause_s, others = 1, stages(file, self._store, self._record)
         first = [others.pop(0)]
-        while self._progress < _APPLIED and not self._store.feed.is_stopping:
+        while self._progress < _APPLIED:
             if self._take_lock() and self._progress < _APPLIED:
                 first = _unless_done(first, pause_s)
                 others = others if first else _unless_done(others, pause_s)
                 self._shared.truncate(_TRIED if first or others else _APPLIED)
                 if self._progress == _APPLIED:
-                    _log.info("state.applied", extra={"file": self._file.path})
-            runtime.sleep(pause_s)
+                    _log.info("state.applied", extra={"file": file.path})
+            yield from range(pause_s)
             pause_s = min(2 * pause_s, RETRY_MAX_S)
 
     def _take_lock(self) -> bool:

@@ -118,10 +118,7 @@ class MasterHooks:
         if self.reloading is not None:
             server.handle_hup = partial(reload, server, server.handle_hup, self.reloading, self.config)
         if not self.shared:
-            for name in ("hup", "ttin"):
-                setattr(
-                    server, f"handle_{name}", _ignoring_handler(name, "the chosen engines allow one process at a time")
-                )
+            _keep_the_only_worker(server)
         for name in PRELOADED_MODULES:
             importlib.import_module(name)
         _share_modules(server, self.config)
@@ -234,6 +231,20 @@ def _setup_keeping_listeners(server: Any, setup: Callable[[Any], None], app: Any
     if wanted != bound and set(wanted) & set(bound):
         server.cfg.set("bind", bound)
         _log.warning("reload.listeners_kept", extra={"kept": ",".join(bound), "wanted": ",".join(wanted)})
+
+
+def _keep_the_only_worker(server: Any) -> None:
+    """Refuse the signals that would start a second worker. SIGHUP can still make the first apply the state file."""
+    reason = "the chosen engines allow one process at a time"
+    server.handle_hup, server.handle_ttin = _ignoring_handler("hup", reason), _ignoring_handler("ttin", reason)
+    lifecycle = getattr(server.app.wsgi(), "lifecycle", None)
+    if provisioner := getattr(lifecycle, "provisioner", None):
+
+        def apply_state_file() -> None:
+            _log.warning("reload.state_file_only", extra={"reason": reason})
+            provisioner.request_reread()
+
+        provisioner.outlives_sighup, server.handle_hup = True, apply_state_file
 
 
 def _ignoring_handler(name: str, reason: str) -> Callable[[], None]:
