@@ -16,8 +16,8 @@ from bleepstore.cli.migrate.transfer import KMS_KEY, Transfer, abort_interrupted
 from bleepstore.cli.migrate.versions import CUSTOMER_KEY, Listed, Properties, histories, history, read_properties
 from bleepstore.core.replication.client import Pairs
 from bleepstore.core.replication.destination import Rejected, Unavailable
-from bleepstore.core.replication.headers import ENCRYPTION, exact_date
-from bleepstore.core.replication.remote import REPLICA
+from bleepstore.core.replication.headers import ENCRYPTION
+from bleepstore.core.replication.remote import REPLICA, send_marker
 
 RELISTS_MAX: Final = 5  # of a key that changes while it is copied
 
@@ -157,11 +157,7 @@ class Mirror:
 
         if version.is_marker:
             before_commit("")
-            marker = [
-                ("x-minio-source-mtime", exact_date(version.modified_ms)),
-                ("x-minio-source-deletemarker", "true"),
-            ]
-            self._here.client.request("DELETE", version.key, [("versionId", version.id)], [*REPLICA, *marker])
+            send_marker(self._here.client, version.key, version.id, version.modified_ms)
             return
         with self._report.transferring() as advance:
             transfer = Transfer(self._source, self._here, self._journal, version, advance)

@@ -163,15 +163,11 @@ class BleepStoreBucket(RemoteBucket):
         self._client.request("DELETE", key, [("versionId", version_id)], REPLICA)
 
     def _put(self, version: Version, rule: Rule) -> str:
-        query, time = (
-            [("versionId", version.version_id)],
-            ("x-minio-source-mtime", headers.exact_date(version.modified_ms)),
-        )
         if version.is_delete_marker:
-            self._client.request(
-                "DELETE", version.key, query, [*REPLICA, time, ("x-minio-source-deletemarker", "true")]
-            )
+            send_marker(self._client, version.key, version.version_id, version.modified_ms)
             return ""
+        query = [("versionId", version.version_id)]
+        time = "x-minio-source-mtime", headers.exact_date(version.modified_ms)
         first = REPLICA + headers.of_object(version, rule, version.lock)
         if version.content.manifest is not None and version.checksum is not None:
             first.append(("x-amz-checksum-algorithm", version.checksum.algorithm))
@@ -241,6 +237,12 @@ class OrdinaryBucket(RemoteBucket):
         digest = base64.b64encode(md5(body, usedforsecurity=False).digest()).decode()
         query = [(subresource, ""), ("versionId", copy_id)]
         self._client.request("PUT", key, query, [*more, ("content-md5", digest)], body)
+
+
+def send_marker(client: Client, key: str, version_id: str, modified_ms: int) -> None:
+    """Store the replica of a delete marker."""
+    marker = [("x-minio-source-mtime", headers.exact_date(modified_ms)), ("x-minio-source-deletemarker", "true")]
+    client.request("DELETE", key, [("versionId", version_id)], [*REPLICA, *marker])
 
 
 def completion(parts: dict[int, Response], algorithm: str | None) -> bytes:
