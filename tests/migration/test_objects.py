@@ -156,6 +156,14 @@ def test_damaged_bytes_are_never_published_and_passing_faults_are_retried(minio,
     assert here.client().get_object(Bucket="plain", Key="busy")["Body"].read() == b"x" * 9
 
 
+def test_an_object_that_the_source_cannot_read_costs_five_attempts_and_does_not_stop_the_run(minio, old, here, proxy):
+    for key in ("lost", "whole"):
+        old.put_object(Bucket="plain", Key=key, Body=b"x")
+    fault = proxy.add(Fault(answer(503), "GET", ("/lost",), times=99))
+    assert migrate(here, minio, "--jobs=1", url=proxy.url, status=1)["counts"] == {"copied": 1, "missing": 1}
+    assert fault.met == 5
+
+
 def test_encrypted_objects_are_stored_in_the_clear_only_if_asked(minio, old, start_server):
     here = start_server(environ=administered(BLEEPSTORE_ENCRYPTION_KEYS=""))
     old.put_object(Bucket="plain", Key="k", Body=b"text", ServerSideEncryption="aws:kms")

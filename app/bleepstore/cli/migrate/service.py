@@ -19,6 +19,7 @@ from bleepstore.core.replication.destination import Rejected, Unavailable
 DOCUMENT_MAX_BYTES: Final = 64 << 20
 PAUSES_S: Final = (0.5, 2.0, 5.0, 10.0)  # between the attempts at a request
 
+_REPEATED: Final = "The request has been repeated."
 _URL: Final = re.compile(r"https?://([\w.-]+|\[[0-9a-f:.]+\])(:(?P<port>[0-9]{1,5}))?", re.ASCII)
 _WITH_KEYS: Final = re.compile(r"(\w+://)([^:]*):(.*)@(.*)")
 _AWS: Final = re.compile(r"https://s3([.-][a-z0-9-]+)?\.amazonaws\.com")
@@ -27,15 +28,17 @@ T = TypeVar("T")
 
 
 def patiently(call: Callable[[], T]) -> T:
-    """Repeat a call while its failure may pass. Raises: Unavailable, Rejected."""
-    for pause_s in PAUSES_S:
+    """Repeat a call while its failure may pass, unless an inner call has done so. Raises: Unavailable, Rejected."""
+    pauses_s = list(PAUSES_S)
+    while True:
         try:
             return call()
         except (Unavailable, Rejected) as error:
-            if isinstance(error, Rejected) and error.answer != 500:
+            if not pauses_s:
+                error.add_note(_REPEATED)
+            if _REPEATED in getattr(error, "__notes__", ()) or (isinstance(error, Rejected) and error.answer != 500):
                 raise
-        runtime.sleep(pause_s)
-    return call()
+        runtime.sleep(pauses_s.pop(0))
 
 
 class Service:
