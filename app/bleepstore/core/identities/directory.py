@@ -1,4 +1,4 @@
-"""Resolves access keys and session tokens to principals and their permissions, and reads identity records.
+"""Resolves access keys and session tokens to principals and their permissions.
 
 Each process caches the results until any identity changes (`MetadataStore.identities_generation`). A change therefore
 applies from the next request in every process, and the metadata is not read again while nothing changes.
@@ -10,14 +10,13 @@ import logging
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property
-from heapq import merge
-from operator import attrgetter
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities import sessions
+from bleepstore.core.identities.records import BUILT_IN, Records
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.core.identities.sessions import Session, Ties
 from bleepstore.domain.dates import iso_date
@@ -29,14 +28,12 @@ from bleepstore.domain.identities import (
     AccessKey,
     Group,
     IdentityRecord,
-    ManagedPolicy,
     PolicyTarget,
-    PolicyVersion,
     Role,
     User,
     UserSessions,
 )
-from bleepstore.domain.identity_errors import ExpiredToken, NoSuchEntity, SessionEnded
+from bleepstore.domain.identity_errors import ExpiredToken, SessionEnded
 from bleepstore.domain.names import ACCOUNT_ID
 from bleepstore.domain.openid import OpenId
 from bleepstore.domain.policy import identity as identity_policies
@@ -52,22 +49,19 @@ if TYPE_CHECKING:
 
 CACHED_MAX: Final = 16_384  # access keys and session tokens cached per process
 REFUSED_MAX: Final = 1_024  # unusable access keys cached per process
-PAGE: Final = 1_000
 READS_MAX: Final = 5  # attempts to read an identity whose records keep changing
 _TAG: Final = "aws:principaltag/"
 
-R = TypeVar("R", bound=IdentityRecord)
 T = TypeVar("T")
 
 _log = logging.getLogger("bleepstore.identities")
 
 
-class Identities:
+class Identities(Records):
     """Looks up users, groups, roles and policies, and keeps a per-process cache of credentials.
 
-    Most users are stored in the metadata. The others, including the root user (`root`), are defined in the server's
-    configuration. `configured` holds their credentials by access key. `fixed` holds the same credentials by user name,
-    but leaves out the root user.
+    `configured` holds the credentials from the server's configuration by access key. `fixed` holds the same credentials
+    by user name, but leaves out the root user.
     """
 
     def __init__(
@@ -80,12 +74,9 @@ class Identities:
         openid: OpenId | None = None,
         log: IdentityLog = log_identity,
     ) -> None:
-        self.metadata = metadata
+        super().__init__(metadata, root, fixed, openid)
         self._configured = configured
         self.key = key
-        self.root = root
-        self.fixed = fixed
-        self.openid = openid
         self.log = log  # called for every change, including rejected ones
         self._generation = -1
         self._known: dict[tuple[str, str], tuple[Credential, float]] = {}
@@ -112,8 +103,6 @@ class Identities:
             self.key.open()
         except S3Error as error:
             _log.error("identity_key.not_opened", extra={"reason": str(error)})
-
-    # -- callers -------------------------------------------------------------------------------------------------
 
     def credential(self, access_key: str, now_s: float) -> Credential | None:
         """Return the credential for a stored access key, or None if the key is unknown, disabled or expired.
@@ -397,73 +386,6 @@ class Identities:
         found = (self.policy(name) for name in paced(names))
         return [identity_policies.load(each.document) for each in found if each is not None]
 
-    # -- records -------------------------------------------------------------------------------------------------
-
-    def find(self, of: type[R], name: str) -> R | None:
-        """Return the stored identity record of type `of` (such as `User` or `Role`) with this name, or None."""
-        text = self.metadata.identity(of.kind, name)
-        return None if text is None else of.load(text)
-
-    def need(self, of: type[R], name: str) -> R:
-        """Return the stored identity record of type `of` (such as `User`) with this name. Raises: NoSuchEntity."""
-        found = self.find(of, name)
-        if found is None:
-            raise NoSuchEntity(f"The {of.kind} with name {name} cannot be found.")
-        return found
-
-    def all(self, of: type[R], after: str = "", containing: str = "") -> Iterator[R]:
-        """Yield the stored records of one kind in name order, starting after the name `after`.
-
-        The parameter `containing` is a quick filter: a record whose stored text lacks that substring is skipped without
-        being parsed.
-        """
-        while True:
-            page = self.metadata.identities(of.kind, after, PAGE)
-            for _, text in paced(page):
-                if containing in text:
-                    yield of.load(text)
-            if len(page) < PAGE:
-                return
-            after = page[-1][0]
-
-    def policy(self, name: str) -> ManagedPolicy | None:
-        """Return the stored managed policy with this name, falling back to the built-in policy, or None."""
-        return self.find(ManagedPolicy, name) or BUILT_IN.get(name)
-
-    def built_in_policies(self, after: str = "") -> Iterator[ManagedPolicy]:
-        """Yield the built-in policies in name order, omitting any for which a stored policy has the same name."""
-        return (BUILT_IN[name] for name in sorted(BUILT_IN) if name > after and self.find(ManagedPolicy, name) is None)
-
-    def root_user(self) -> User:
-        """Return the root user, with the access key from the configuration and any further keys in the metadata."""
-        stored = self.find(User, ROOT)
-        keys = (self.root.access_key, *(stored.keys if stored else ()))
-        return User(name=ROOT, id=self.root.id, keys=keys, is_fixed=True)
-
-    def users(self, after: str = "") -> Iterator[User]:
-        """Yield all users except root in name order, both from the server's configuration and from the metadata."""
-        fixed = (self.user(name) for name in sorted(self.fixed) if name > after and name != ROOT)
-        stored = (user for user in paced(self.all(User, after)) if user.name != ROOT and user.name not in self.fixed)
-        return merge((user for user in fixed if user is not None), stored, key=attrgetter("name"))
-
-    def user(self, name: str) -> User | None:
-        """Return the user with this name from the server's configuration or from the metadata, or None."""
-        fixed = self.fixed.get(name)
-        if fixed is not None:
-            return User(name=name, id=fixed.principal.id, keys=(fixed.access_key,), is_fixed=True)
-        return self.find(User, name)
-
-    def is_known(self, name: str) -> bool:
-        """Return whether a user with this name exists.
-
-        If `name` has the form "role/NAME" or "provider/NAME", check for a role or an identity provider instead.
-        """
-        kind, slash, rest = name.partition("/")
-        if slash and kind in ("role", "provider"):
-            is_configured = kind == "provider" and self.openid is not None and rest == self.openid.name
-            return is_configured or self.metadata.identity(kind, rest) is not None
-        return name in self.fixed or name == ROOT or self.metadata.identity("user", name) is not None
-
 
 def tag_values(tags: Tags) -> dict[str, tuple[str, ...]]:
     """Convert an identity's tags to the policy condition keys aws:PrincipalTag/… and their values."""
@@ -491,18 +413,5 @@ def _federated(principal: Principal, name: str) -> Principal:
     arn = f"{SESSION_ARN_PREFIX}federated-user/{name}"
     return replace(principal, name=name, is_root=False, member=replace(identity, arn=arn, user="", values=own))
 
-
-def _built_in() -> Iterator[tuple[str, ManagedPolicy]]:
-    for name, description, text in identity_policies.built_in():
-        version = PolicyVersion(1, 0, text)
-        yield (
-            name,
-            ManagedPolicy(
-                name=name, id=f"ANPA{name.upper():A<17}", description=description, versions=(version,), is_builtin=True
-            ),
-        )
-
-
-BUILT_IN: Final = dict(_built_in())
 
 __all__ = ["BUILT_IN", "Identities", "OpenId", "tag_values"]

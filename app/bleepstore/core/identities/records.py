@@ -1,0 +1,118 @@
+"""Reads the records of users, groups, roles and policies, whether they are stored, configured or built in."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from heapq import merge
+from operator import attrgetter
+from typing import Final, TypeVar
+
+from bleepstore.auth.credentials import Credential
+from bleepstore.domain.identities import (
+    ROOT,
+    IdentityRecord,
+    ManagedPolicy,
+    PolicyVersion,
+    User,
+)
+from bleepstore.domain.identity_errors import NoSuchEntity
+from bleepstore.domain.openid import OpenId
+from bleepstore.domain.policy import identity as identity_policies
+from bleepstore.domain.principals import Principal
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.runtime import paced
+
+PAGE: Final = 1_000
+
+R = TypeVar("R", bound=IdentityRecord)
+
+
+class Records:
+    """Most users are stored in the metadata. The root user and those in `fixed` come from the configuration."""
+
+    def __init__(
+        self, metadata: MetadataStore, root: Principal, fixed: Mapping[str, Credential], openid: OpenId | None
+    ) -> None:
+        self.metadata = metadata
+        self.root = root
+        self.fixed = fixed
+        self.openid = openid
+
+    def find(self, of: type[R], name: str) -> R | None:
+        """Return the stored identity record of type `of` (such as `User` or `Role`) with this name, or None."""
+        text = self.metadata.identity(of.kind, name)
+        return None if text is None else of.load(text)
+
+    def need(self, of: type[R], name: str) -> R:
+        """Return the stored identity record of type `of` (such as `User`) with this name. Raises: NoSuchEntity."""
+        found = self.find(of, name)
+        if found is None:
+            raise NoSuchEntity(f"The {of.kind} with name {name} cannot be found.")
+        return found
+
+    def all(self, of: type[R], after: str = "", containing: str = "") -> Iterator[R]:
+        """Yield the stored records of one kind in name order, starting after the name `after`.
+
+        The parameter `containing` is a quick filter: a record whose stored text lacks that substring is skipped without
+        being parsed.
+        """
+        while True:
+            page = self.metadata.identities(of.kind, after, PAGE)
+            for _, text in paced(page):
+                if containing in text:
+                    yield of.load(text)
+            if len(page) < PAGE:
+                return
+            after = page[-1][0]
+
+    def policy(self, name: str) -> ManagedPolicy | None:
+        """Return the stored managed policy with this name, falling back to the built-in policy, or None."""
+        return self.find(ManagedPolicy, name) or BUILT_IN.get(name)
+
+    def built_in_policies(self, after: str = "") -> Iterator[ManagedPolicy]:
+        """Yield the built-in policies in name order, omitting any for which a stored policy has the same name."""
+        return (BUILT_IN[name] for name in sorted(BUILT_IN) if name > after and self.find(ManagedPolicy, name) is None)
+
+    def root_user(self) -> User:
+        """Return the root user, with the access key from the configuration and any further keys in the metadata."""
+        stored = self.find(User, ROOT)
+        keys = (self.root.access_key, *(stored.keys if stored else ()))
+        return User(name=ROOT, id=self.root.id, keys=keys, is_fixed=True)
+
+    def users(self, after: str = "") -> Iterator[User]:
+        """Yield all users except root in name order, both from the server's configuration and from the metadata."""
+        fixed = (self.user(name) for name in sorted(self.fixed) if name > after and name != ROOT)
+        stored = (user for user in paced(self.all(User, after)) if user.name != ROOT and user.name not in self.fixed)
+        return merge((user for user in fixed if user is not None), stored, key=attrgetter("name"))
+
+    def user(self, name: str) -> User | None:
+        """Return the user with this name from the server's configuration or from the metadata, or None."""
+        fixed = self.fixed.get(name)
+        if fixed is not None:
+            return User(name=name, id=fixed.principal.id, keys=(fixed.access_key,), is_fixed=True)
+        return self.find(User, name)
+
+    def is_known(self, name: str) -> bool:
+        """Return whether a user with this name exists.
+
+        If `name` has the form "role/NAME" or "provider/NAME", check for a role or an identity provider instead.
+        """
+        kind, slash, rest = name.partition("/")
+        if slash and kind in ("role", "provider"):
+            is_configured = kind == "provider" and self.openid is not None and rest == self.openid.name
+            return is_configured or self.metadata.identity(kind, rest) is not None
+        return name in self.fixed or name == ROOT or self.metadata.identity("user", name) is not None
+
+
+def _built_in() -> Iterator[tuple[str, ManagedPolicy]]:
+    for name, description, text in identity_policies.built_in():
+        version = PolicyVersion(1, 0, text)
+        yield (
+            name,
+            ManagedPolicy(
+                name=name, id=f"ANPA{name.upper():A<17}", description=description, versions=(version,), is_builtin=True
+            ),
+        )
+
+
+BUILT_IN: Final = dict(_built_in())
