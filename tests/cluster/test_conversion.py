@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import fcntl
 import json
 import shutil
 import tempfile
 from collections.abc import Iterator
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from bleepstore.cluster import hello
+from bleepstore.server.locks import DataLock
 from tests.cluster.operating import assert_serves, copies_on, fails, fill, healthy, kill_at, status, succeeds
 from tests.released.dump import differences, dump
 from tests.released.identities import dump_identities
@@ -21,6 +24,8 @@ from tests.support.cluster import Cluster, RunningNode
 from tests.support.databases import Postgres
 from tests.support.servers import RunningServer, ServerDied
 from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.timeout(900)
 
 RELEASED = "schema8-v0.4-local"
 SETTINGS = {
@@ -133,7 +138,6 @@ def test_a_conversion_that_cannot_succeed_leaves_the_embedded_store_usable(
     assert_has_the_released_data(embedded.start(), tmp_path)
 
 
-@pytest.mark.timeout(900)
 def test_backups_move_between_embedded_stores_and_clusters(embedded: StoreServer, tmp_path: Path) -> None:
     (tmp_path / "nodes").mkdir()
     with ExitStack() as stack:
@@ -172,7 +176,6 @@ def test_backups_move_between_embedded_stores_and_clusters(embedded: StoreServer
         assert_serves(server, objects)
 
 
-@pytest.mark.timeout(900)
 def test_backups_move_between_embedded_stores_and_clusters_on_postgresql(embedded: StoreServer, tmp_path: Path) -> None:
     with ExitStack() as stack:
         embedded.start().kill9()
@@ -212,3 +215,24 @@ def test_an_import_reaches_every_node(tmp_path: Path) -> None:
         succeeds(first, *command)
         healthy(first)
         assert_serves(third, objects)
+
+
+def test_an_import_waits_for_a_process_that_outlives_the_paused_server(tmp_path: Path) -> None:
+    """The test holds the lock, as the recovery process of a server that was just starting would."""
+    with Cluster(tmp_path).running() as cluster, ThreadPoolExecutor(1) as pool:
+        first, export = cluster.nodes[0], tmp_path / "export.jsonl"
+        lock = DataLock(str(first.data_dir / "cluster"))._path
+
+        def is_waiting() -> bool:
+            for process in Path("/proc").glob("[0-9]*"):
+                with suppress(OSError):
+                    if bytes(export) in (process / "cmdline").read_bytes():
+                        return any(each.samefile(lock) for each in (process / "fd").iterdir())
+            return False
+
+        succeeds(first, "export", str(export))
+        with lock.open() as held:
+            fcntl.flock(held, fcntl.LOCK_SH)
+            command = pool.submit(succeeds, first, "import", "--replace", str(export))
+            wait_until(lambda: command.done() or is_waiting(), "the command to wait for the lock")
+        command.result()

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from bleepstore.server.locks import DataLock
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
+
+RECOVERY_WAIT_MS: Final = 60_000  # if a pause stops a server that is starting, its recovery process keeps the lock
 
 
 @contextmanager
@@ -19,11 +21,13 @@ def exclusive_use(config: Config) -> Iterator[None]:
     The nodes of a cluster must keep running, because they hold the metadata and the disks. They are paused instead,
     and so is a single machine whose disks hold the metadata.
     """
+    wait_ms = 0
     with ExitStack() as stack:
         if config.is_cluster or config.manages_rqlite:
             from bleepstore.cluster.pause import paused
 
             stack.enter_context(paused(config))
+            wait_ms = RECOVERY_WAIT_MS
         if config.data_dir is not None:
-            stack.enter_context(DataLock(config.data_dir).exclusive(wait_ms=0))
+            stack.enter_context(DataLock(config.data_dir).exclusive(wait_ms))
         yield
