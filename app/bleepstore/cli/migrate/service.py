@@ -29,16 +29,18 @@ T = TypeVar("T")
 
 def patiently(call: Callable[[], T]) -> T:
     """Repeat a call while its failure may pass, unless an inner call has done so. Raises: Unavailable, Rejected."""
-    pauses_s = list(PAUSES_S)
-    while True:
+    for pause_s in PAUSES_S:
         try:
             return call()
         except (Unavailable, Rejected) as error:
-            if not pauses_s:
-                error.add_note(_REPEATED)
             if _REPEATED in getattr(error, "__notes__", ()) or (isinstance(error, Rejected) and error.answer != 500):
                 raise
-        runtime.sleep(pauses_s.pop(0))
+        runtime.sleep(pause_s)
+    try:
+        return call()
+    except (Unavailable, Rejected) as error:
+        error.add_note(_REPEATED)
+        raise
 
 
 class Service:
