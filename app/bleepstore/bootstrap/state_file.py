@@ -13,7 +13,7 @@ import mmap
 import os
 import time
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext, suppress
 from functools import partial
 from hashlib import sha256
@@ -47,12 +47,15 @@ _log = logging.getLogger("bleepstore.state")
 
 def check(config: Config, store: Store) -> None:
     """Check that the store would accept the file. Its metadata must be open. Raises: ConfigError, S3Error."""
-    file, names = StateFile(config.server.state_file), config.server.default_buckets
+    _rehearse(StateFile(config.server.state_file), store, config.server.default_buckets)
+
+
+def _rehearse(file: StateFile, store: Store, default_buckets: Sequence[defaults.DefaultBucket] = ()) -> None:
     if _was_accepted(file, store):
         return
     space = Workspace(store, _ACTOR, unrecorded)
-    with space.rehearsal(()) if names else nullcontext(space) as base:
-        defaults.ensure(base.store, names, base.identities.root.id)  # the file may refer to them
+    with space.rehearsal(()) if default_buckets else nullcontext(space) as base:
+        defaults.ensure(base.store, default_buckets, base.identities.root.id)  # the file may refer to them
         _raise_problems(file, plan.apply(base, file.state, is_dry=True))
 
 
@@ -158,8 +161,7 @@ class Provisioner:
         self._sighup[0] = _HANDLED
         try:
             file = runtime.offload(StateFile, self._file.path)
-            if not _was_accepted(file, self._store):
-                _raise_problems(file, plan.apply(Workspace(self._store, _ACTOR, unrecorded), file.state, is_dry=True))
+            _rehearse(file, self._store)
         except (ConfigError, S3Error, OSError) as error:
             _log.error("reload.refused", extra={"reason": str(error), "in_force": "the previous state"})
             self._shared.truncate(max(self._progress, _TRIED))
