@@ -11,7 +11,7 @@ from bleepstore.server.locks import DataLock
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-RECOVERY_WAIT_MS: Final = 60_000  # if a pause stops a server that is starting, its recovery process keeps the lock
+RECOVERY_WAIT_MS: Final = 60_000  # a paused server's recovery process may need a moment to end and release the lock
 
 
 @contextmanager

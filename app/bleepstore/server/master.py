@@ -96,7 +96,8 @@ class MasterHooks:
             sys.stderr.write(f"bleepstore: cannot start: {error}\n")
             sys.exit(1)
         server.master_state = MasterState(secrets.token_hex(8), *os.pipe(), ConnectionBalancer(), self.config)
-        if needs_recovery(self.config) and not recover_in_child(self.config, server.master_state.server_id):
+        server_id, is_supervised = server.master_state.server_id, self.supervision is not None
+        if needs_recovery(self.config) and not recover_in_child(self.config, server_id, is_supervised=is_supervised):
             sys.exit(1)
         if self.supervision is not None:
             self.supervision.take_ports()

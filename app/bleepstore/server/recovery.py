@@ -171,16 +171,21 @@ def needs_recovery(config: Config) -> bool:
     )
 
 
-def recover_in_child(config: Config, server_id: str) -> bool:
+def recover_in_child(config: Config, server_id: str, *, is_supervised: bool = False) -> bool:
     """Run `recover` in a forked process and return whether it succeeded. On failure, the child has printed the reason.
 
-    Call this while the process has only one thread.
+    Call this while the process has only one thread. A supervisor takes the master's end for the end of all writes to
+    the metadata, so the child of a supervised master is killed with it.
     """
     master_pid = os.getpid()
     child = os.fork()
     if child == 0:
         status = EXIT_REFUSED
         try:
+            if is_supervised:
+                from bleepstore.cluster.lifetime import end_with_parent
+
+                end_with_parent(master_pid)
             use_data_dir_for_temp_files(config)
             status = recover(config, server_id, master_pid)
         except Exception:
