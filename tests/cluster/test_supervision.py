@@ -35,8 +35,8 @@ def test_the_children_end_when_only_the_supervisor_is_killed(node: RunningNode) 
     assert node.process is not None
     node.process.kill()
     node.process.wait()
+    assert have_ended(pids)  # until then, an old worker could answer the probes that are meant for the new server
     node.start().assert_intact()
-    assert have_ended(pids)
 
 
 def test_rqlited_and_gunicorn_are_restarted(node: RunningNode) -> None:
