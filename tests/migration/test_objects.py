@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import re
 from datetime import UTC, datetime
 from types import SimpleNamespace
 
@@ -10,7 +11,7 @@ import pytest
 
 from tests.clients.conftest import tls_flags
 from tests.migration.sides import described, keys_of, listed, migrate, put_parts
-from tests.support.commands import administered, start_command
+from tests.support.commands import administered, command, start_command
 from tests.support.fault_proxy import Fault, FaultProxy, answer, cut_download, hang, spoil_download
 from tests.support.servers import boto_client
 from tests.support.waiting import wait_until
@@ -96,6 +97,35 @@ def test_a_later_run_copies_only_the_changes_and_deletes_only_if_asked(minio, ol
     assert migrate(here, minio, "--delete", "--journal", "lost.db", status=1)["counts"] == {}
     assert migrate(here, minio, "--delete")["counts"] == {"deleted": 1}
     assert_alike(old, here)
+
+
+def test_a_seed_that_hides_an_object_of_the_source_is_a_problem(minio, old, start_server, tmp_path):
+    (tmp_path / "seed").mkdir()
+    for key, body in (("same", b"seed"), ("hidden", b"real")):
+        (tmp_path / "seed" / key).write_bytes(b"seed")
+        for bucket in ("plain", "locked"):
+            old.put_object(Bucket=bucket, Key=key, Body=body)
+    (file := tmp_path / "state.yaml").write_text(
+        "buckets: [{name: plain, seed: seed}, {name: locked, object_lock: true, seed: seed}]"
+    )
+    here = start_server(environ=administered(BLEEPSTORE_SERVER_STATE_FILE=str(file)))
+    wait_until(lambda: "state.applied" in here.log(), "the seeds")
+    advice = re.findall(r"(\w+)/(\w+) .* delete the version (\S+) here", migrate(here, minio, status=1)["errors"])
+    assert sorted(each[:2] for each in advice) == [("locked", "hidden"), ("plain", "hidden")]
+    for bucket, key, version in advice:
+        here.client().delete_object(Bucket=bucket, Key=key, VersionId=version)
+    migrate(here, minio)
+    assert {here.client().get_object(Bucket=bucket, Key=key)["Body"].read() for bucket, key, _ in advice} == {b"real"}
+
+
+def test_all_differences_can_be_listed(minio, old, here):
+    new = here.client()
+    new.create_bucket(Bucket="plain")
+    for number in range(12):
+        new.put_object(Bucket="plain", Key=str(number))
+    out, err = command(here, "migrate", minio.endpoint, "--all-differences", **keys_of(minio))
+    assert "and 2 more" in out
+    assert sorted(map(int, re.findall(r"difference: plain/(\d+)", err))) == list(range(12))
 
 
 def test_what_clients_have_written_here_stays(minio, old, here):

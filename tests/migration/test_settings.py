@@ -121,9 +121,11 @@ def test_limits_from_an_earlier_run_neither_lock_nor_refuse_new_copies(minio, ol
     old.put_object(Bucket="locked", Key="k")
     mc("retention set --default compliance 1d old/locked", "quota set old/plain --size 1KB")
     migrate(here, minio, "--skip=objects")
-    assert "would get the bucket's default" in migrate(here, minio, status=1)["errors"]
+    for flags in (["--dry-run"], []):
+        assert "would get the bucket's default" in migrate(here, minio, *flags, status=1)["errors"]
     mc("retention clear --default old/locked", "quota clear old/plain")
     old.put_object(Bucket="plain", Key="k", Body=bytes(2_000))
     here.client().put_bucket_acl(Bucket="plain", ACL="public-read")
+    assert migrate(here, minio, "--dry-run")["counts"] == {"copied": 2}
     assert [each["examples"] for each in migrate(here, minio)["notes"]] == [["bucket plain: acl"]]
     assert "ObjectLockMode" not in here.client().head_object(Bucket="locked", Key="k")

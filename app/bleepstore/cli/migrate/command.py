@@ -9,7 +9,8 @@ import argparse
 import os
 import signal
 import sys
-from contextlib import closing
+from contextlib import closing, suppress
+from pathlib import Path
 from typing import Final, NoReturn
 
 import apsw
@@ -28,6 +29,7 @@ from bleepstore.cli.migrate.service import Service, checked_url, open_source
 from bleepstore.cli.migrate.settings import SettingsMerge, read_bucket
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.state.bucket_settings import SETTINGS
+from bleepstore.config.state.file import StateFile
 from bleepstore.config.state.schema import State
 from bleepstore.core.replication.client import Client
 from bleepstore.domain.errors import S3Error
@@ -39,7 +41,8 @@ _HELD_BACK: Final = ("lifecycle", "object_lock", "quota")  # they would expire, 
 
 
 def migrate(invocation: Invocation) -> int:
-    options, report = invocation.options, Report(is_dry=invocation.options.dry_run)
+    options = invocation.options
+    report = Report(is_dry=options.dry_run, prints_notes=options.all_differences)
     _check(options)
     for name in options.skip:
         report.note("Left out by --skip", name)
@@ -89,7 +92,8 @@ def _run(config: Config, options: argparse.Namespace, report: Report) -> None:
                 keeps_encryption="encryption" not in options.skip,
                 accepts_etags="etags" in options.skip,
                 can_encrypt=merge.can_encrypt(),
-                retaining=merge.retaining(),
+                retaining=merge.retaining(state["buckets"]),
+                seeds=_seeds(config),
             )
             mirrors = [
                 Mirror(source.bucket(name), here.bucket(name), journal, report, wanted)
@@ -113,6 +117,12 @@ def _destination(config: Config, options: argparse.Namespace) -> tuple[Service, 
     admin.wait_up_to(ADMIN_WAIT_MAX_S)
     keys, tls = (config.auth.access_key, config.auth.secret_key), trusting(cert_file) if cert_file else None
     return Service("BleepStore", Client(url, "", config.server.region or "us-east-1", *keys, tls=tls)), admin
+
+
+def _seeds(config: Config) -> dict[str, dict[str, Path]]:
+    with suppress(ConfigError):  # the file may need variables that only the server has
+        return StateFile(config.server.state_file).seeds if config.server.state_file else {}
+    return {}
 
 
 def _hold_back(state: State, report: Report) -> None:

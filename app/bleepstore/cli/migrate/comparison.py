@@ -64,7 +64,7 @@ def tasks_for(
         if _is_copy(each, copies.get(each.id)):
             yield Task(Action.DELETE, each, each)
         elif source and each.is_latest and _second(each) >= _second(source[-1]):
-            yield Task(Action.KEEP, each)
+            yield Task(Action.KEEP, source[-1], each)
         else:
             yield Task(Action.FOREIGN, each)
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import partial
+from hashlib import md5
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from bleepstore import runtime
@@ -21,8 +23,6 @@ from bleepstore.core.replication.remote import REPLICA, send_marker
 
 RELISTS_MAX: Final = 5  # of a key that changes while it is copied
 
-_NEWER_HERE: Final = "Written or deleted here later than at the source, and left as it is"
-
 
 class Options(NamedTuple):
     deletes: bool
@@ -31,6 +31,7 @@ class Options(NamedTuple):
     accepts_etags: bool
     can_encrypt: bool
     retaining: Collection[str]  # the buckets that have a default retention here
+    seeds: Mapping[str, Mapping[str, Path]]  # of `server.state_file`, by bucket and key
 
 
 class Mirror:
@@ -97,7 +98,7 @@ class Mirror:
         if action is Action.NONE:
             self._counts.present += 1
         elif action is Action.KEEP:
-            self._note(_NEWER_HERE, version)
+            self._keep(task)
         elif action is Action.DELETE and not options.deletes:
             self._note("Deleted at the source, but still here; --delete removes it", version)
         elif action is Action.FOREIGN:
@@ -112,6 +113,16 @@ class Mirror:
             return True
         return False
 
+    def _keep(self, task: Task) -> None:
+        """Report a version that is newer here. A seed is so only because the server has started later."""
+        _, version, here, _ = task
+        assert here is not None
+        seed = self._options.seeds.get(self._here.name, {}).get(version.key)
+        if seed and md5(seed.read_bytes(), usedforsecurity=False).hexdigest() == here.etag != version.etag.lower():
+            self._fail(version, f"the seed {seed} hides it; delete the version {here.id} here, and run again")
+        else:
+            self._note("Written or deleted here later than at the source, and left as it is", version)
+
     def _perform(self, task: Task) -> None:
         if task.action is Action.UPDATE:
             self._update(task)
@@ -122,6 +133,8 @@ class Mirror:
                 return
             if not self._report.is_dry:
                 self._copy(task)
+            elif self._here.name in self._options.retaining and not task.version.is_marker:
+                _require_retention(task.version.properties or read_properties(self._source, task.version))
             if task.version.source_id not in ("", task.version.id):
                 self._note("Has a new version id, because BleepStore does not accept the source's", task.version)
             self._counts.copied += 1
@@ -131,7 +144,7 @@ class Mirror:
         if task.here is None or self._is_replica(task.version):
             return True
         if task.version.modified_ms < task.here.modified_ms + 1_000:  # BleepStore lists whole seconds
-            self._note(_NEWER_HERE, task.version)
+            self._keep(task)
             return False
         if not self._options.deletes:
             raise Rejected("a client has written an older object with this key here; --delete replaces it")
@@ -162,10 +175,8 @@ class Mirror:
         with self._report.transferring() as advance:
             transfer = Transfer(self._source, self._here, self._journal, version, advance)
             properties = transfer.properties
-            if not properties.mode and self._here.name in self._options.retaining:
-                raise Rejected(
-                    "it has no retention, and would get the bucket's default here; remove that default first"
-                )
+            if self._here.name in self._options.retaining:
+                _require_retention(properties)
             store = partial(transfer.store, before_commit, verifies_first=bool(in_the_way))
             if (etag := self._store(transfer, version, store)) != version.etag.lower():
                 self._record(version, Copied(version.content, etag, properties))
@@ -236,3 +247,8 @@ class Mirror:
     def _fail(self, version: Listed, reason: str) -> None:
         self._counts.missing += 1
         self._report.fail(f"{self._source.name}/{version.key} (version {version.id})", reason)
+
+
+def _require_retention(properties: Properties) -> None:
+    if not properties.mode:
+        raise Rejected("it has no retention, and would get the bucket's default here; remove that default first")

@@ -41,4 +41,5 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add("--to-admin", default="", metavar="URL", help="its administration API; default: server.admin_bind")
     add("--cert-file", default="", metavar="FILE", help="BleepStore's certificate, if no trusted CA has signed it")
     add("--source-cert-file", default="", metavar="FILE", help="the same for the source")
+    add("--all-differences", action="store_true", help="print each difference on standard error as it is found")
     add("--json", action="store_true", dest="as_json", help="print the report as JSON")

@@ -46,8 +46,8 @@ class Amount:
 
 
 class Report:
-    def __init__(self, *, is_dry: bool) -> None:
-        self.is_dry = is_dry
+    def __init__(self, *, is_dry: bool, prints_notes: bool = False) -> None:
+        self.is_dry, self._prints_notes = is_dry, prints_notes
         self.buckets: defaultdict[str, Counts] = defaultdict(Counts)
         self.changes: list[dict[str, str]] = []  # of identities and settings
         self.problems = 0
@@ -58,14 +58,15 @@ class Report:
 
     def fail(self, subject: str, reason: str) -> None:
         self.problems += 1
-        self._display.end()
-        print(_printable(f"bleepstore: {subject}: {reason}"), file=sys.stderr)
+        self._print_now(f"bleepstore: {subject}: {reason}")
 
     def note(self, text: str, subject: str) -> None:
         """Record a difference that does not make the migration fail."""
         self._notes[text] += 1
         if self._notes[text] <= EXAMPLES_MAX:
             self._examples[text].append(subject)
+        if self._prints_notes:
+            self._print_now(f"difference: {subject}: {text}")
 
     def has_noted(self, text: str) -> bool:
         return text in self._notes
@@ -102,7 +103,8 @@ class Report:
             rows = [each | {"size_bytes": each["copied_bytes"]} for each in buckets]
             print(tables.table(rows, ["bucket", *(each.name.replace("copied_", "size_") for each in fields(Counts))]))
         for text, count in self._notes.items():
-            print(f"{text} ({count}):", *(f"  {_printable(each)}" for each in self._examples[text]), "", sep="\n")
+            more = [f"and {count - EXAMPLES_MAX} more, which --all-differences prints"] if count > EXAMPLES_MAX else []
+            print(f"{text} ({count}):", *map(_printable, self._examples[text]), *more, sep="\n  ", end="\n\n")
         if self.is_dry:
             print(f"This was a dry run, so nothing was changed. Problems: {self.problems}.")
         elif self.problems:
@@ -111,6 +113,10 @@ class Report:
             print("Everything that was asked for is here, and every copy was verified.")
             if self._notes:
                 print("Read the differences above before you switch.")
+
+    def _print_now(self, line: str) -> None:
+        self._display.end()
+        print(_printable(line), file=sys.stderr)
 
     def _progress(self, seconds: float) -> str:
         done, planned = self.done, self.planned

@@ -91,8 +91,17 @@ class SettingsMerge:
             self._update_limits(buckets, here)
         return [each for each in buckets if ("buckets", each["name"]) in wanted]
 
-    def retaining(self) -> set[str]:
-        return {name for (_, name), entry in self._here().items() if "Rule" in entry.get("object_lock", ())}
+    def retaining(self, buckets: list[Entry]) -> set[str]:
+        """Return the buckets that have a default retention after `create_buckets`, or would if the run were not dry."""
+        here, names = self._here(), set()
+        for entry in buckets:
+            lock = here.get(("buckets", entry["name"]), {}).get("object_lock")
+            _, as_copied = self._journal.parts("state/buckets", entry["name"]).get("object_lock", _UNSET)
+            if "Rule" in (lock or ()) and self._report.is_dry and _hash(lock) == as_copied:
+                lock = entry.get("object_lock")
+            if "Rule" in (lock or ()):
+                names.add(entry["name"])
+        return names
 
     def merge(self, state: State) -> None:
         here, source = self._here(), _by_name(state)
