@@ -9,6 +9,7 @@ import signal
 import pytest
 
 from tests import ROOT
+from tests.cluster.operating import fails, succeeds
 from tests.support.cluster import Cluster
 from tests.support.commands import command
 from tests.support.ports import free_port
@@ -69,6 +70,17 @@ def test_a_new_worker_of_a_store_in_memory_gets_the_file_of_the_last_sighup(star
     os.kill(*server.worker_pids(), signal.SIGKILL)
     logged(server, "state.applied", 3)
     assert buckets(server) == ["second"]
+    file.unlink()
+    os.kill(*server.worker_pids(), signal.SIGKILL)
+    logged(server, 'in_force="no declared state"')
+
+
+@pytest.mark.full
+def test_a_value_that_s3_calls_malformed_is_named(tmp_path):
+    rules = [f"\n{{Status: {each}, Filter: {{}}, Expiration: {{Days: 1}}}}" for each in ("Enabled", "enabled")]
+    (file := tmp_path / "state.yaml").write_text(f"buckets: [{{name: abc, lifecycle: {{Rules: [{','.join(rules)}]}}}}]")
+    _, err = command(RunningServer(tmp_path / "data"), "config", "check", "--server.state_file", file, status=2)
+    assert "line 3: buckets[0].lifecycle.Rules[1].Status: expected one of Enabled, Disabled" in err
 
 
 @pytest.mark.full
@@ -107,7 +119,10 @@ def test_all_nodes_of_a_new_cluster_apply_the_same_file(tmp_path):
     with Cluster(tmp_path, args=("--server.state_file", str(file))).running() as cluster:
         for node in cluster.nodes:
             logged(node, "state.applied")
+            assert "already exists" not in node.log()
         assert [each["Size"] for each in node.client().list_object_versions(Bucket="abc")["Versions"]] == [300_000]
+        succeeds(node, "backup", str(tmp_path / "backup"))
+        assert "without server.state_file" in fails(node, "restore", str(tmp_path / "backup"))
 
 
 @pytest.mark.full

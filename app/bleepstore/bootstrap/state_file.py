@@ -72,22 +72,27 @@ def stages(file: StateFile, store: Store, record: Recorder = unrecorded) -> list
         remote.append({key: entry[key] for key in ("name", *later)})
 
     def apply_local() -> None:
-        _apply(file, space, file.state | {"buckets": local})
+        # Another server may create an entry between the rehearsal and the step. Only a real problem occurs twice.
+        seen = set()
+        while (result := _apply(space, file.state | {"buckets": local})).problems:
+            if (problem := (result.problems[0].at, result.problems[0].code)) in seen:
+                _raise_problems(file, result)
+            seen.add(problem)
         if (accepted := store.metadata.note(NOTE)) != _digest(file):
             store.metadata.put_note(NOTE, _digest(file), accepted)
 
     def apply_remote() -> None:
         if any(len(each) > 1 for each in remote):
-            _apply(file, space, {"buckets": remote})
+            _raise_problems(file, _apply(space, {"buckets": remote}))
 
     return [apply_local, apply_remote, *(partial(_seed, space, *each) for each in file.seeds.items())]
 
 
-def _apply(file: StateFile, space: Workspace, state: State) -> None:
+def _apply(space: Workspace, state: State) -> plan.Result:
     result = plan.apply(space, state)
     for each in result.changes:
         _log.info("state.changed", extra={"kind": each.kind, "entry": each.name, "change": each.change})
-    _raise_problems(file, result)
+    return result
 
 
 def _seed(space: Workspace, bucket: str, paths: dict[str, Path]) -> None:
@@ -95,7 +100,7 @@ def _seed(space: Workspace, bucket: str, paths: dict[str, Path]) -> None:
         try:
             seeds.put(space, bucket, key, runtime.offload(paths[key].read_bytes))
         except S3Error as error:
-            raise ConfigError(f"cannot store {paths[key]}: {error}") from None
+            raise ConfigError(f"cannot store {paths[key]} in the bucket {bucket}: {error}") from None
 
 
 def _was_accepted(file: StateFile, store: Store) -> bool:
@@ -163,7 +168,9 @@ class Provisioner:
             file = runtime.offload(StateFile, self._file.path)
             _rehearse(file, self._store)
         except (ConfigError, S3Error, OSError) as error:
-            _log.error("reload.refused", extra={"reason": str(error), "in_force": "the previous state"})
+            is_lost = self._store.metadata.is_volatile and self._store.metadata.note(NOTE) is None
+            in_force = "no declared state" if is_lost else "the previous state"
+            _log.error("reload.refused", extra={"reason": str(error), "in_force": in_force})
             self._shared.truncate(max(self._progress, _TRIED))
             return None
         self._shared.truncate(0)

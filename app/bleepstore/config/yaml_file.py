@@ -29,7 +29,8 @@ def parse_yaml(path: str, text: str) -> object:
     except RecursionError:
         raise ConfigError(f"{path}: is nested too deeply") from None
     except yaml.YAMLError as error:
-        advice = "put strings with special characters in quotes"
+        is_tab = hasattr(error, "problem_mark") and text.startswith("\t", error.problem_mark.index)
+        advice = "use spaces instead of tabs" if is_tab else "put strings with special characters in quotes"
         raise ConfigError(f"{path}: is not valid YAML: {_problem(error, text)}; {advice}") from None
 
 

@@ -50,6 +50,11 @@ def test_strings_that_yaml_converts_are_rejected_with_advice_to_quote_them(tmp_p
             loaded(tmp_path, setting % typed)
 
 
+def test_a_tab_in_yaml_is_named(tmp_path):
+    with pytest.raises(ConfigError, match="line 2.*use spaces instead of tabs"):
+        loaded(tmp_path, "server:\n\tport: 1\n")
+
+
 @pytest.mark.parametrize("typed", ["*abc", "!abc", "@abc", "%abc", "`abc`", "abc: def"])
 def test_strings_that_yaml_cannot_parse_are_rejected_with_advice_to_quote_them(tmp_path: Path, typed: str) -> None:
     with pytest.raises(ConfigError, match="put strings with special characters in quotes"):

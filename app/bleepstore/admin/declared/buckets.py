@@ -14,7 +14,7 @@ from bleepstore.admin.declared.targets import REMOTE_TARGETS
 from bleepstore.admin.declared.workspace import Pairs, Refused, Workspace
 from bleepstore.config.state import bucket_settings
 from bleepstore.config.state.bucket_settings import SETTINGS, SMALL_OBJECTS, SMALL_OBJECTS_HEADER
-from bleepstore.config.state.schema import Entry
+from bleepstore.config.state.schema import Entry, Invalid, Location
 from bleepstore.core import iterate
 from bleepstore.core.buckets import crud, policy, quotas
 from bleepstore.core.encryption.selection import configuration as own_encryption
@@ -83,8 +83,8 @@ def _read(setting: str, space: Workspace, name: str) -> Any:
 def _write(setting: str, space: Workspace, name: str, value: Any) -> None:
     subresource, _, default, is_list = SETTINGS[setting]
     if is_list:
-        for each in value or ():
-            _put(setting, space, name, each, [("id", each.get("Id", ""))])
+        for index, each in enumerate(value or ()):
+            _put(setting, space, name, each, [("id", each.get("Id", ""))], (index,))
         for gone in {each["Id"] for each in _read(setting, space, name) or ()} - {each["Id"] for each in value or ()}:
             space.s3("DELETE", name, [(subresource, ""), ("id", gone)])
     elif value or default is not None:
@@ -93,7 +93,7 @@ def _write(setting: str, space: Workspace, name: str, value: Any) -> None:
         space.s3("DELETE", name, [(subresource, "")])
 
 
-def _put(setting: str, space: Workspace, name: str, value: Any, query: Pairs = ()) -> None:
+def _put(setting: str, space: Workspace, name: str, value: Any, query: Pairs = (), at: Location = ()) -> None:
     # A receiver of notifications often starts after the server. Its events wait for it.
     headers = [("x-amz-skip-destination-validation", "true")]
     if setting == "lifecycle" and SMALL_OBJECTS in value:
@@ -105,7 +105,8 @@ def _put(setting: str, space: Workspace, name: str, value: Any, query: Pairs = (
         space.s3("PUT", name, [(SETTINGS[setting].subresource, ""), *query], body, headers)
     except Refused as error:
         if error.code.startswith("Malformed") and "XML" in error.message:
-            raise InvalidState("a required key is missing, or S3 does not allow one of the values") from None
+            mistake = bucket_settings.likely_mistake(setting, value)
+            raise Invalid((*at, *mistake.location), str(mistake)) from None
         raise
 
 

@@ -35,7 +35,8 @@ class Problem(NamedTuple):
     @classmethod
     def of(cls, step: Step, error: Exception) -> Problem:
         about = f"cannot remove the {step.section.noun} {step.name}: " if step.action == REMOVE else ""
-        return cls(step.at, (error if isinstance(error, S3Error) else InvalidState).code, f"{about}{error}")
+        at = (*step.at, *error.location) if isinstance(error, Invalid) else step.at
+        return cls(at, (error if isinstance(error, S3Error) else InvalidState).code, f"{about}{error}")
 
 
 @dataclass
@@ -72,7 +73,7 @@ def apply(space: Workspace, state: State, *, prunes: bool = False, is_dry: bool 
             try:
                 if not is_dry:
                     step.run(space)
-            except (S3Error, ValueError) as error:
+            except (S3Error, ValueError, Invalid) as error:
                 result.problems.append(Problem.of(step, error))
                 break
             if step.action == CREATE or step.at[:2] not in created:
@@ -107,7 +108,7 @@ def _rehearse(copy: Workspace, steps: list[Step]) -> tuple[list[_Effect], list[P
             try:
                 if effect := _effect(copy, step):
                     effects.append(effect)
-            except (S3Error, ValueError) as error:
+            except (S3Error, ValueError, Invalid) as error:
                 waiting.append(step)
                 problems.append(Problem.of(step, error))
                 if step.action == CREATE:

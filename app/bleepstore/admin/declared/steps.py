@@ -34,7 +34,7 @@ class Step(NamedTuple):
         return None if value in ([], {}) and self.action not in ("policy", "document", "trust") else value
 
     def run(self, space: Workspace) -> None:
-        """Raises: S3Error, ValueError."""
+        """Raises: S3Error, ValueError; Invalid, with a location within the step's value."""
         if self.action == CREATE:
             self.section.create(space, self.name, self.entry)
         elif self.action == REMOVE:

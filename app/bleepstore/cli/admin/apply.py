@@ -93,7 +93,7 @@ def _seed(client: AdminClient, file: StateFile, *, is_dry: bool) -> Iterator[Row
                 if is_dry or client.request("PUT", *route, body=paths[key].read_bytes(), query={"key": key})["created"]:
                     yield {"kind": "object", "name": f"{bucket}/{key}", "change": "created"}
             except (OSError, AdminError) as error:
-                raise AdminError(f"cannot store {paths[key]}: {error}") from None
+                raise AdminError(f"cannot store {paths[key]} in the bucket {bucket}: {error}") from None
 
 
 def _diff(row: Row) -> Iterator[str]:

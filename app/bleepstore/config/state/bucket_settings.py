@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from lxml import etree
 
-from bleepstore.config.state.schema import Entry, Schema, resolved, root
+from bleepstore.config.state.schema import Entry, Invalid, Location, Schema, resolved, root
 
 Element: TypeAlias = etree._Element
 # Sends a GET with this query to a bucket. Returns the headers and the body, or None if there is no such setting.
@@ -116,6 +116,24 @@ def document(name: str, value: Any, owner_id: str) -> bytes:
     else:
         _fill(top, {key: each for key, each in value.items() if key != SMALL_OBJECTS}, _schema_of(name))
     return etree.tostring(top, encoding="utf-8")
+
+
+def likely_mistake(name: str, value: Any) -> Invalid:
+    """Explain why S3 finds the `document` of this value malformed, which S3 does not. The location is within `value`."""
+    found = _unusual(value, _schema_of(name), ()) if isinstance(value, dict) and name != "tags" else iter(())
+    return next(found, Invalid((), "a required key is missing, or S3 does not allow one of the values"))
+
+
+def _unusual(value: Any, schema: Schema, at: Location) -> Iterator[Invalid]:
+    schema = resolved(schema)
+    if "items" in schema:
+        for index, each in enumerate(value):
+            yield from _unusual(each, schema["items"], (*at, index))
+    elif "properties" in schema:
+        for key, each in value.items():
+            yield from _unusual(each, schema["properties"][key], (*at, key))
+    elif value not in schema.get("examples", [value]):
+        yield Invalid(at, f"expected one of {', '.join(schema['examples'])}")
 
 
 def _read_list(name: str, get: Get) -> list[Entry]:
