@@ -148,10 +148,8 @@ class OwnershipCheck:
             # The marker is ours, but there is no record. Either a server was killed between writing the two, or the
             # metadata is older than both.
             is_behind = marker.progress > self._metadata.progress() or self._may_lack_blobs(location, marker)
-            return Claim(
-                marker.place,
-                "the metadata is older than the storage location, perhaps because it was restored" if is_behind else "",
-            )
+            doubt = "the metadata may be older than the storage location, because it was restored or imported"
+            return Claim(marker.place, doubt if is_behind else "")
         if self._has_only_known_blobs(location):
             return Claim(self._new_id(location, None))
         if marker.is_volatile:

@@ -72,7 +72,10 @@ def require_unused(metadata: MetadataStore, config: Config) -> None:
     buckets = {name for (name,) in metadata.query("SELECT name FROM buckets", {})}
     has_rows = metadata.query(_ANY_ROW, {})
     if has_rows or buckets - {each.name for each in config.server.default_buckets}:
-        raise ServiceUnavailable("The metadata in rqlite has buckets or users already. Restore into a new cluster.")
+        raise ServiceUnavailable(
+            "The metadata in rqlite has buckets or users already. Restore into a new cluster, and run it without "
+            "server.state_file until then."
+        )
 
 
 def require_loadable(size_bytes: int) -> None:
