@@ -134,6 +134,7 @@ def test_an_invalid_file_is_rejected_with_the_reason_and_changes_nothing(
     assert [admin.ask("GET", f"/admin/{kind}/{name}").status for kind in ("policies", "users")] == [404, 404]
 
 
+@pytest.mark.full
 def test_apply_waits_for_a_server_that_is_still_starting(
     run: Run, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -16,6 +16,7 @@ from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 
 
+@pytest.mark.full
 def test_a_user_is_added_given_a_key_disabled_and_removed(run: Run, administered: RunningServer, name: str) -> None:
     assert run("users", "add", name, "--policy", "readwrite").status == 0
     assert name in run("users", "list").out

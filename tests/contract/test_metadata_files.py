@@ -12,7 +12,8 @@ from tests.contract.suites import CheapCasesInMakeTest
 from tests.support.components import require_python
 
 
-class TestRocksdb(CheapCasesInMakeTest, KeyedContract):
+@pytest.mark.full
+class TestRocksdb(KeyedContract):
     @pytest.fixture
     def make(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
         require_python("rocksdict", "rocksdict")

@@ -60,6 +60,7 @@ def refusal(server: RunningServer) -> str:
     return server.log()[logged:]
 
 
+@pytest.mark.full
 def test_a_changed_secret_key_needs_the_former_one_for_one_start(start: Start) -> None:
     server = start()
     user = server.account.user("AmazonS3FullAccess")

@@ -369,6 +369,7 @@ def test_log_objects_use_the_target_buckets_default_encryption(s3: Any, source: 
     assert s3.head_object(Bucket=target, Key=entry["Key"])["ServerSideEncryption"] == "aws:kms"
 
 
+@pytest.mark.full
 def test_bucket_that_logs_to_itself_does_not_log_its_own_deliveries(s3: Any, source: str, target: str) -> None:
     switch_on(s3, source, source, "logs/")
     s3.put_object(Bucket=source, Key="k", Body=b"k")
@@ -437,6 +438,7 @@ def test_expired_objects_have_a_record(tmp_path: Any) -> None:
         server.kill9()
 
 
+@pytest.mark.full
 def test_tls_details_and_website_requests_are_logged(tmp_path: Any) -> None:
     certificate = str(self_signed(tmp_path))
     flags = ("--server.tls.cert_file", certificate, "--server.tls.key_file", certificate)

@@ -199,6 +199,7 @@ def test_server_is_not_ready_when_its_default_backend_fails(start_server: StartS
     assert (status, document["failed"]) == (503, ["storage.cold"])
 
 
+@pytest.mark.full
 def test_blobs_on_an_unconfigured_backend_are_kept_and_readable_once_it_is_configured_again(
     start_server: StartServer, tmp_path: Path
 ) -> None:
@@ -231,6 +232,7 @@ def counts(server: RunningServer, name: str) -> dict[str, float]:
     return {labels: float(value) for labels, value in found}
 
 
+@pytest.mark.full
 def test_requests_to_each_backend_are_counted(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path, buckets=["frozen"]), workers=2)
     s3 = server.client()

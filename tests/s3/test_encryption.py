@@ -261,6 +261,7 @@ def test_no_plaintext_is_on_disk_and_fsck_and_backup_need_no_keys(own: RunningSe
         s3.get_object(Bucket="b-ucket", Key="blob")
 
 
+@pytest.mark.full
 @pytest.mark.any_storage
 def test_objects_stay_readable_after_key_rotation_until_their_master_key_is_removed(own: RunningServer) -> None:
     s3 = boto_client(own.endpoint, own.access_key, own.secret_key)

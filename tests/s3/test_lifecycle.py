@@ -265,6 +265,7 @@ def test_preview_defers_the_deletion_of_locked_versions(crowd: Crowd, tmp_path: 
     assert "4 due now, 2 later" in shown.stderr  # a lock does not prevent a delete marker from hiding a version
 
 
+@pytest.mark.full
 @pytest.mark.beside_the_server
 def test_preview_fails_without_valid_rules(crowd: Crowd, tmp_path: Path) -> None:
     bucket = fresh_name()

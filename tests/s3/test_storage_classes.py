@@ -99,6 +99,7 @@ def test_storage_class_selects_its_backend(s3: Any, bucket: str, cold: Path, nam
     assert {each["StorageClass"] for each in s3.list_objects_v2(Bucket=bucket)["Contents"]} == {name, "STANDARD"}
 
 
+@pytest.mark.full
 def test_lifecycle_transitions_objects_and_restore_brings_them_back_temporarily(
     s3: Any, bucket: str, cold: Path
 ) -> None:
@@ -140,6 +141,7 @@ def test_lifecycle_transitions_objects_and_restore_brings_them_back_temporarily(
     assert s3.get_object(Bucket=bucket, Key="old/parts")["Body"].read() == data
 
 
+@pytest.mark.full
 def test_restore_status_is_listed_on_request_and_not_inherited_by_a_copy(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"k" * MIB, StorageClass="GLACIER")
     s3.restore_object(Bucket=bucket, Key="k", VersionId="null", RestoreRequest={"Days": 100})
@@ -155,6 +157,7 @@ def test_restore_status_is_listed_on_request_and_not_inherited_by_a_copy(s3: Any
     assert "Restore" not in s3.head_object(Bucket=bucket, Key="copy")
 
 
+@pytest.mark.full
 def test_unavailable_backend_delays_transitions_but_not_expiry(s3: Any, bucket: str, cold: Path) -> None:
     data = secrets.token_bytes(MIB)
     s3.put_object(Bucket=bucket, Key="old", Body=data)
@@ -197,6 +200,7 @@ def test_transition_and_restore_need_a_storage_class_with_a_backend(s3: Any, buc
         s3.put_object(Bucket=bucket, Key="k", Body=b"k", StorageClass="warm")
 
 
+@pytest.mark.full
 def test_preview_shows_the_expiry_of_an_object_that_is_already_in_the_class_of_its_transition(
     server: RunningServer, s3: Any, bucket: str
 ) -> None:

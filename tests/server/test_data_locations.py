@@ -153,6 +153,7 @@ def test_legacy_data_in_the_working_directory_is_served_with_a_warning(
     assert not (conf / "data").exists()
 
 
+@pytest.mark.full
 def test_move_bucket_resolves_relative_paths_like_the_server(start: Start, conf: Path, away: Path) -> None:
     """The only copies of the blobs must not end up under the command's working directory."""
     server = start(conf, "storage: {garbage_grace_s: 1, backends: {cold: {backend: local, local: {root_dir: ./cold}}}}")

@@ -17,6 +17,7 @@ def names(s3: Any) -> list[str]:
     return [each["Name"] for each in s3.list_buckets()["Buckets"]]
 
 
+@pytest.mark.full
 def test_default_buckets_are_created_and_a_restart_leaves_them_unchanged(start_server: StartServer) -> None:
     server = start_server(*FLAGS, workers=2)
     s3 = server.client()

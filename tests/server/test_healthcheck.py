@@ -66,6 +66,7 @@ def test_healthcheck_uses_tls_when_configured(start_server: StartServer, tmp_pat
     assert healthcheck(*flags, **at(server)) == (0, "")
 
 
+@pytest.mark.full
 def test_serve_fsck_and_sweep_still_require_credentials(tmp_path: Path) -> None:
     """The exemption that lets `healthcheck` run without credentials must not let an unprotected server start."""
     for command in ("serve", "fsck", "sweep"):

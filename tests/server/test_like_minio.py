@@ -88,6 +88,7 @@ def test_minio_health_paths_return_200(like_minio: LikeMinio, path: str) -> None
     assert status(like_minio, f"/minio/health/{path}", "HEAD") == 200
 
 
+@pytest.mark.full
 def test_console_port_serves_the_api_docs_but_not_s3(like_minio: LikeMinio) -> None:
     shown = {"/": 302, "/docs": 200, "/openapi.json": 200, "/.bleepstore/docs/docs.js": 200, "/minio/health/live": 200}
     for path, code in shown.items():

@@ -193,6 +193,7 @@ def test_backup_of_an_unsupported_engine_fails_with_advice(
         run(server, "backup", str(tmp_path / "backup"))
 
 
+@pytest.mark.full
 def test_fsck_is_rejected_while_a_server_uses_the_local_engine(start_server: StartServer) -> None:
     server = start_server(environ={"BLEEPSTORE_METADATA_ENGINE": "local"})
     with pytest.raises(AssertionError, match=r"another process uses the metadata in .*Stop the server first"):

@@ -63,6 +63,7 @@ def _wait_for_count(server: RunningServer, operation: str, count: int) -> None:
     wait_until(lambda: _labelled(scrape(server), "s3_operations_total", **labels) >= count, f"{count} of {operation}")
 
 
+@pytest.mark.full
 def test_typical_workload_is_reflected_in_the_metrics(start_server: StartServer) -> None:
     launched_s = time.time()
     server = start_server(workers=2)

@@ -107,6 +107,7 @@ def _is_pending(pid: int, signal_number: int) -> bool:
     return bool(int(mask, 16) >> (signal_number - 1) & 1)
 
 
+@pytest.mark.full
 def test_shutdown_aborts_a_request_that_exceeds_the_timeout(start_app: StartApp) -> None:
     """The worker gives up after half of the one-second timeout.
 

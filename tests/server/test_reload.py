@@ -104,6 +104,7 @@ def start(tmp_path: Path) -> Iterator[Start]:
         server.kill9()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("kind", KINDS)
 def test_reload_adds_and_removes_users(start: Start, kind: type[Configured]) -> None:
     server = start("ann", "bob", kind=kind, workers=2)
@@ -194,6 +195,7 @@ def test_reload_with_a_broken_certificate_keeps_the_old_configuration(start: Sta
     assert server.answer("ann") == ""
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("kind", KINDS)
 def test_reload_does_not_change_the_data_location(start: Start, kind: type[Configured], tmp_path: Path) -> None:
     """A new data location must be locked and recovered first, which only happens at start-up."""

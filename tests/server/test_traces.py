@@ -88,6 +88,7 @@ def start(start_server: StartServer, collector: Collector, *args: str) -> Runnin
     return start_server("--observability.traces_endpoint_url", collector.endpoint, *args)
 
 
+@pytest.mark.full
 def test_each_request_creates_a_span_under_the_callers_parent_span(
     start_server: StartServer, collector: Collector
 ) -> None:
@@ -206,6 +207,7 @@ def test_request_with_an_unsampled_parent_is_not_traced(start_server: StartServe
     assert [span.name for span in collector.spans] == ["CreateBucket"]
 
 
+@pytest.mark.full
 def test_opentelemetry_is_not_imported_without_a_collector() -> None:
     code = (
         "import sys; from app import create_app; from bleepstore.config import load_config; "

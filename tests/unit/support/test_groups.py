@@ -82,6 +82,7 @@ def test_a_run_without_any_test_fails(tmp_path: Path) -> None:
     assert run("s3", "--", str(tmp_path), "-p", "no:cacheprovider").returncode == 1
 
 
+@pytest.mark.full
 def test_ctrl_c_lets_the_tests_clean_up(tmp_path: Path) -> None:
     """The fixture's clean-up takes longer than `subprocess.run` would wait before killing pytest."""
     (tmp_path / "test_sample.py").write_text(

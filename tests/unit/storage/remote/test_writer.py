@@ -129,6 +129,7 @@ def test_a_blob_with_too_many_parts_is_rejected() -> None:
     assert put(storage, content_of(2 * PART_BYTES))
 
 
+@pytest.mark.full
 def test_paused_writers_release_their_memory_without_losing_data() -> None:
     """Ten clients take turns sending up to 20 MB each, with memory for only two parts."""
     service, memory = Service(), PartMemory(2 * CAPACITY_BYTES, wait_max_s=PATIENCE_S)
