@@ -35,7 +35,7 @@ def test_the_children_end_when_only_the_supervisor_is_killed(node: RunningNode) 
     assert node.process is not None
     node.process.kill()
     node.process.wait()
-    assert have_ended(pids)  # until then, an old worker could answer the probes that are meant for the new server
+    wait_until(lambda: have_ended(pids), "the children to end")  # an old worker could answer the new server's probes
     node.start().assert_intact()
 
 
