@@ -14,7 +14,7 @@ from bleepstore.admin.declared.targets import REMOTE_TARGETS
 from bleepstore.admin.declared.workspace import Pairs, Refused, Workspace
 from bleepstore.config.state import bucket_settings
 from bleepstore.config.state.bucket_settings import SETTINGS, SMALL_OBJECTS, SMALL_OBJECTS_HEADER
-from bleepstore.config.state.schema import Entry, Invalid, Location
+from bleepstore.config.state.schema import Entry, Location
 from bleepstore.core import iterate
 from bleepstore.core.buckets import crud, policy, quotas
 from bleepstore.core.encryption.selection import configuration as own_encryption
@@ -105,8 +105,7 @@ def _put(setting: str, space: Workspace, name: str, value: Any, query: Pairs = (
         space.s3("PUT", name, [(SETTINGS[setting].subresource, ""), *query], body, headers)
     except Refused as error:
         if error.code.startswith("Malformed") and "XML" in error.message:
-            mistake = bucket_settings.likely_mistake(setting, value)
-            raise Invalid((*at, *mistake.location), str(mistake)) from None
+            raise bucket_settings.likely_mistake(setting, value, at) from None
         raise
 
 

@@ -118,10 +118,10 @@ def document(name: str, value: Any, owner_id: str) -> bytes:
     return etree.tostring(top, encoding="utf-8")
 
 
-def likely_mistake(name: str, value: Any) -> Invalid:
-    """Explain why S3 finds the `document` of this value malformed, which S3 does not. The location is within `value`."""
-    found = _unusual(value, _schema_of(name), ()) if isinstance(value, dict) and name != "tags" else iter(())
-    return next(found, Invalid((), "a required key is missing, or S3 does not allow one of the values"))
+def likely_mistake(name: str, value: Any, at: Location) -> Invalid:
+    """Explain why S3 finds the `document` of this value malformed, which S3 does not. `at` is the value's location."""
+    found = _unusual(value, _schema_of(name), at) if isinstance(value, dict) and name != "tags" else iter(())
+    return next(found, Invalid(at, "a required key is missing, or S3 does not allow one of the values"))
 
 
 def _unusual(value: Any, schema: Schema, at: Location) -> Iterator[Invalid]:
