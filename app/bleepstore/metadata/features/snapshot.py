@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from types import TracebackType
 from typing import NamedTuple, Self
 
-from bleepstore.domain.types import BlobRef
+from bleepstore.domain.types import BlobRef, Version
 
 
 class CopiedBlob(NamedTuple):
@@ -59,6 +59,10 @@ class MetadataCopy(ABC):
     @abstractmethod
     def name_of(self, ref: BlobRef) -> str:
         """Return the name of an object that needs this blob, as bucket/key."""
+
+    def scan_versions(self, after_sequence: int, limit: int) -> Sequence[Version]:
+        """Return the snapshot's next versions with their inline bytes, so that a backup can verify those bytes."""
+        return ()
 
     @abstractmethod
     def pieces(self, piece_bytes: int) -> Iterator[bytes]:

@@ -21,10 +21,10 @@ import apsw
 
 from bleepstore.domain.encryption import CRC, FRAME_BYTES, TAG_BYTES
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.domain.types import BlobRef
+from bleepstore.domain.types import BlobRef, Version
 from bleepstore.metadata.base import EditNotes
 from bleepstore.metadata.features.snapshot import CopiedBlob, MetadataCopy
-from bleepstore.metadata.sql import move
+from bleepstore.metadata.sql import move, scans
 from bleepstore.metadata.sql.properties import named_blobs
 from bleepstore.metadata.sql.verify import problems
 from bleepstore.metadata.sqlite import checksums, commit_log
@@ -112,6 +112,10 @@ class SqliteCopy(MetadataCopy):
     def name_of(self, ref: BlobRef) -> str:
         found = self._connection.execute(_NAME, {"blob": ref}).fetchall()
         return str(found[0][0]) if found else "an upload whose bucket is gone"
+
+    def scan_versions(self, after_sequence: int, limit: int) -> Sequence[Version]:
+        execute = self._connection.execute
+        return scans.versions(lambda sql, named: execute(sql, named).fetchall(), after_sequence, limit, inline=True)
 
     def pieces(self, piece_bytes: int) -> Iterator[bytes]:
         with open(self._path, "rb") as file:
