@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
 from bleepstore.cluster.rqlite_api import RqliteApi
+from bleepstore.util.voter_flags import DAMAGE_ERRORS
 
 _LATEST: Final = "SELECT op_id, number FROM operations ORDER BY number DESC LIMIT 1"
 _NUMBER: Final = "SELECT number FROM operations WHERE op_id = ?"
@@ -26,6 +27,7 @@ class GapCheck:
 
     def __init__(self, api: RqliteApi) -> None:
         self.latest = Operation()
+        self.has_met_damage = False  # whether the last run found the database corrupt
         self._api = api
         self._evidence = ""  # the operation that revealed a gap, until the voter agrees with the others again
 
@@ -36,6 +38,7 @@ class GapCheck:
             latest, *found = self._api.query([[_LATEST], *([_NUMBER, each.id] for each in others)])
         except OSError:
             return "none"
+        self.has_met_damage = any(each in self._api.errors for each in DAMAGE_ERRORS)
         self.latest = Operation(*latest[0]) if latest else Operation()
         # A voter that lacks the row is only behind, or has trimmed it.
         compared = [(each, rows[0][0]) for each, rows in zip(others, found, strict=True) if rows]

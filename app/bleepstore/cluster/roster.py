@@ -10,11 +10,12 @@ from __future__ import annotations
 import errno
 import json
 import os
+import shutil
 import time
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
-from bleepstore.cluster import rqlited, state
+from bleepstore.cluster import rqlite_files, rqlited, state
 from bleepstore.cluster.state import Refusal
 from bleepstore.storage.erasure.background import Job
 from bleepstore.storage.erasure.disks.directory import IDENTITY
@@ -92,7 +93,7 @@ class VoterDisk:
         for name in files.names(self.directory):
             if os.path.isdir(path := os.path.join(self.directory, name)):
                 stamp = state.read(os.path.join(path, "stamp")) or b""
-                is_usable = stamp.isdigit() and not os.path.exists(os.path.join(path, rqlited.INCOMPLETE))
+                is_usable = stamp.isdigit() and not rqlite_files.is_incomplete(path)
                 stamps[name] = int(stamp) if is_usable else -1
         self.logs = {name for name in stamps if rqlited.has_log(os.path.join(self.directory, name))}
         self.stamps = stamps
@@ -128,6 +129,10 @@ class VoterDisk:
         directory = os.path.join(self.directory, raft_id)
         found = self.stamps.get(raft_id, -1)
         if counter == 0 and not os.path.isdir(directory):
+            # Of the voters that were given up as unusable, the disk keeps only the last.
+            markers = rqlite_files.paths(self.directory, f"*/{rqlite_files.INCOMPLETE}")
+            for marker in sorted(markers, key=os.path.getmtime)[:-1]:
+                shutil.rmtree(os.path.dirname(marker))
             file_modes.make_directory(directory)
             files.sync_directory(self.directory)
         elif found < max(counter - 1, 0) or (found >= counter and time.monotonic() < self._probe_due_s):

@@ -29,6 +29,7 @@ class RqliteApi:
     """Calls rqlite on the node with the given address. For one thread. The methods raise OSError."""
 
     def __init__(self, address: str, ca_file: str, password: str) -> None:
+        self.errors = ""  # the messages of the statements that failed in the last query
         self._url = http_url(address)
         self._dialer = Dialer(USER, password, ca_file, SERVER_NAME)
         self._connection: Connection | None = None
@@ -45,6 +46,7 @@ class RqliteApi:
         """Return the rows of each statement in this node's own database. A statement that fails has no rows."""
         try:
             results = json.loads(self._request("POST", "/db/query?level=none", json.dumps(statements)))["results"]
+            self.errors = " ".join(each.get("error", "") for each in results)
             return [each.get("values") or [] for each, _ in zip(results, statements, strict=True)]
         except (ValueError, KeyError, TypeError) as error:
             raise OSError("rqlite's result is malformed") from error
@@ -52,6 +54,18 @@ class RqliteApi:
     def remove(self, raft_id: str) -> None:
         """Remove a member through the leader. This also succeeds if there is no such member."""
         self._request("DELETE", "/remove", json.dumps({"id": raft_id}))
+
+    def hand_over(self, raft_id: str) -> None:
+        """Make another voter the leader."""
+        self._request("POST", "/leader?wait=true", json.dumps({"id": raft_id}))
+
+    def snapshot(self, entries_kept: int) -> None:
+        """Empty this node's write-ahead log, and shorten its Raft log. 0 keeps the usual number of entries."""
+        self._request("POST", f"/snapshot?trailing_logs={entries_kept}")
+
+    def vacuum(self) -> None:
+        """Remove the free pages from the database of every member."""
+        self._request("POST", "/db/execute", '["VACUUM"]')
 
     def close(self) -> None:
         if self._connection is not None:
@@ -67,6 +81,6 @@ class RqliteApi:
             raise OSError(f"rqlite does not respond: {error}") from error
         if not self._connection.is_reusable:
             self.close()
-        if status != 200:
+        if status not in (200, 204):
             raise OSError(f"rqlite responds with {status}: {content[:200].decode(errors='replace').strip()}")
         return content

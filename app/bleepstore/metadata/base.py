@@ -144,6 +144,9 @@ class MetadataStore(
         """Whether the open database records its commits for the cold tier of the `tiered` backend."""
         return False
 
+    def suspect_damage(self) -> None:
+        """Ask an engine that keeps several copies of the metadata to check and repair them in the background."""
+
     def trouble(self) -> str:
         """Return a log message that explains why writes are failing, or "" if they work.
 

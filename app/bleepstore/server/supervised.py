@@ -11,7 +11,7 @@ from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING, Final, NoReturn
 
-from bleepstore.cluster import forker
+from bleepstore.cluster import forker, voter_space
 from bleepstore.cluster.forker import Supervision
 from bleepstore.cluster.machine import Machine
 from bleepstore.cluster.node import ClusterNode
@@ -48,6 +48,7 @@ def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> N
     with ExitStack() as held:
         try:
             check_certificate(config)
+            voter_space.make_room(config)
             lock = held.enter_context(DataLock(config.cluster.data_dir, name=LOCK_NAME).exclusive())
             lock.claim("supervisor", os.getpid())
             _wait_for_ports(config)

@@ -11,12 +11,14 @@ from __future__ import annotations
 
 import re
 import secrets
+import time
 from base64 import b64decode
 from collections.abc import Callable, Iterable, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from bleepstore.config.kinds import ConfigError
+from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Bucket, Health, Lookup
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.batching import Batcher
@@ -35,6 +37,7 @@ from bleepstore.metadata.sql.properties import KEEP_NOTE
 from bleepstore.metadata.sql.remote import BATCHED, SCHEMA, RemoteSqlStore
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.threads import in_threads
+from bleepstore.util import voter_flags
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -43,6 +46,7 @@ if TYPE_CHECKING:
 
 INLINE_MAX_BYTES: Final = 16_384  # every node stores inline bytes in its log, its database and its snapshots
 VERSION_NOTE: Final = "schema_version"
+FULL_CHECK_EVERY_S: Final = 0.1
 
 # Maps values of `cluster.read_consistency` to rqlite's read levels. These values read from the leader. With any other
 # value, the nearest node serves the read.
@@ -58,7 +62,7 @@ _LIKE_BYTES: Final = re.compile(r"\s*[xX]'")
 _RETURNING: Final = re.compile(r"\sRETURNING [\w, ]+\s*$")
 
 
-@in_threads(except_for=BATCHED)
+@in_threads(except_for=(*BATCHED, "suspect_damage"))
 class RqliteStore(RemoteSqlStore):
     name = "raft"
     shared = True
@@ -89,6 +93,9 @@ class RqliteStore(RemoteSqlStore):
         self._client = client
         self._config = config
         self._trouble = ""
+        self._flags = config.cluster.data_dir if config is not None and config.manages_rqlite else ""
+        self._is_full, self._full_due_s = False, 0.0
+        client.on_damage = self.suspect_damage
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
@@ -175,6 +182,18 @@ class RqliteStore(RemoteSqlStore):
     def trouble(self) -> str:
         return self._trouble
 
+    def suspect_damage(self) -> None:
+        if self._flags:
+            voter_flags.put(self._flags, voter_flags.SUSPECT, value=True)
+
+    def _shortage(self, request: Request) -> SlowDown | None:
+        if self._flags and (now_s := time.monotonic()) >= self._full_due_s:
+            self._is_full = voter_flags.is_set(self._flags, voter_flags.FULL)
+            self._full_due_s = now_s + FULL_CHECK_EVERY_S
+        if self._is_full and request.mutation.grows:
+            return SlowDown("The disks that hold the metadata are almost full. Delete something or add space.")
+        return None
+
     def bucket(self, name: str) -> Bucket:
         if self._may_be_stale and NEEDS_CURRENT.get():
             return self._current.call(Wanted(name)).bucket
@@ -194,7 +213,10 @@ class RqliteStore(RemoteSqlStore):
 
     def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | Exception]:
         last_write = 0 if self._recent is None else max(map(self._recent.last_write, wanted))
-        return look_up_all(partial(self._read_at_level, last_write=last_write), wanted)
+        found = look_up_all(partial(self._read_at_level, last_write=last_write), wanted)
+        if any(isinstance(each, ValueError) for each in found):  # a row cannot be decoded
+            self.suspect_damage()
+        return found
 
     def _after_write(self, request: Request) -> None:
         # A rejected write counts too, because its caller may have relied on a stale entry and will read again.
@@ -252,6 +274,7 @@ class RqliteStore(RemoteSqlStore):
     def verify(self) -> Sequence[str]:
         from bleepstore.metadata.sql import verify
 
+        self.suspect_damage()  # the rows below come only from the leader
         return verify.problems_of_rows(self.query)
 
 

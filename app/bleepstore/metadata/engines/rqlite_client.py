@@ -21,6 +21,7 @@ from urllib.parse import urlsplit
 
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.util.http_client import Connection, Dialer, NotSent, Response
+from bleepstore.util.voter_flags import DAMAGE_ERRORS
 
 REPLY_MAX_S: Final = 10.0  # timeout for a node that the other nodes still name as their leader
 CHECK_MAX_S: Final = 0.8  # per node
@@ -85,6 +86,7 @@ class RqliteClient:
         ca_file: str = "",
         tls_server_name: str = "",
     ) -> None:
+        self.on_damage: Callable[[], None] = lambda: None  # called when a node reports a corrupt database
         self._nodes = [url.rstrip("/") for url in urls]
         self._leader = self._nodes[0]  # where the next request goes
         self._confirmed = ""  # the last node that served a request as the leader or was named as the leader
@@ -135,6 +137,7 @@ class RqliteClient:
                 continue
             if results is not None and not any("error" in each for each in results):
                 return [each.get("values") or [] for each in results]
+            self._notice_damage(results or [])
         return None
 
     def is_ready(self) -> bool:
@@ -178,6 +181,7 @@ class RqliteClient:
                 raise
             if results is not None:
                 self._down_since_s, self._confirmed = math.inf, self._leader
+                self._notice_damage(results)
                 return results, is_unknown
             if path == _LINEARIZABLE and _NOT_APPLIED in reason:
                 path = _STRONG
@@ -192,6 +196,10 @@ class RqliteClient:
                 raise OutcomeUnknown if is_unknown else MetadataUnavailable(f"rqlite: {reason}")
             is_first = False
             time.sleep(PAUSE_S * (1 + random()))
+
+    def _notice_damage(self, results: list[dict[str, Any]]) -> None:
+        if any(text in each["error"] for each in results if "error" in each for text in DAMAGE_ERRORS):
+            self.on_damage()
 
     def _post(self, node: str, path: str, body: bytes, until_s: float) -> Response:
         """Send a request to a node, following its redirects to the leader."""

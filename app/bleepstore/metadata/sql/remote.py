@@ -147,6 +147,8 @@ class RemoteSqlStore(SqlStore):
 
         Raises: SlowDown, MetadataUnavailable, OutcomeUnknown, or the S3 error for a failed precondition.
         """
+        if shortage := self._shortage(request):
+            raise shortage
         request.op_id = request.op_id or secrets.token_hex(16)
         view = self._writer.view_of(request)
         try:
@@ -160,7 +162,7 @@ class RemoteSqlStore(SqlStore):
         results: list[Outcome | S3Error] = []
         for view, same in groupby(requests, self._writer.view_of):
             run = list(same)
-            if view is None:
+            if view is None or self._shortage(run[0]):
                 results += [attempt(self.submit, request) for request in run]
                 continue
             for request in run:
@@ -187,6 +189,10 @@ class RemoteSqlStore(SqlStore):
     def note_commit(self, number: int) -> None:
         with self._newest_lock:
             self.newest = max(self.newest, number)
+
+    def _shortage(self, request: Request) -> S3Error | None:
+        """Return the error for a request that needs room which the server does not have."""
+        return None
 
     def _after_write(self, request: Request) -> None:
         """Called after every write request, whatever its outcome, before the caller learns the outcome."""
