@@ -152,6 +152,9 @@ storage:
                            # x-amz-server-side-encryption: AES256 is accepted and echoed
   upload_expiry_days: 7    # days after which incomplete multipart uploads are aborted
   reserve_bytes: auto      # reject uploads when free space falls below this; auto: min(1 GiB, 5% of the disk)
+  verify_reads: first      # when a GET verifies checksums: first (once in ten minutes for each blob), always, or never
+  scrub_every_days: 30     # days between automatic scrubs of inline data and of blobs on one disk; 0: disabled
+  scrub_bytes_per_s: 33554432 # read rate of an automatic scrub
   adopt: ""                # one-time token that lets this store take over a storage location; the server prints it when
                            # it refuses to start
   backends: {}             # additional backends by name (see docs/storage.md), such as

@@ -41,6 +41,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
     from bleepstore.core.access_logs.spool import Spool
     from bleepstore.core.clock.local_clock import LocalClock
     from bleepstore.core.feed.state import FeedState
+    from bleepstore.core.integrity.recent import VerifiedBlobs
     from bleepstore.core.ownership.delete_gate import OpenDeleteGate
     from bleepstore.core.placement import Placement, Rule
     from bleepstore.core.store import KnownUsers, Limits, Store, no_identities
@@ -94,6 +95,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         targets=config.notifications.targets,
         feed=FeedState(config.feed.keep_hours * 3_600_000, config.feed.backlog_max, required),
         tiered=tiered,
+        verified=VerifiedBlobs(config.storage.verify_reads),
     )
 
 

@@ -84,6 +84,7 @@ def export(invocation: Invocation) -> int:
                 scratch,
                 [user.id for user in config.auth.users],
                 has_secrets=options.has_secrets,
+                verifies=store.verified.is_enabled,
                 tell=_progress_callback(display, "reading the metadata"),
             )
             if is_stream:

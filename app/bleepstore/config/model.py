@@ -265,6 +265,15 @@ class Storage:
         AutoOr(Size(0, SIZE_MAX_BYTES)),
         "reject uploads when free space falls below this; auto: the smaller of 1 GiB and 5% of the disk",
     )
+    verify_reads: str = setting(
+        "first",
+        Choice(("first", "always", "never")),
+        "when a GET verifies checksums: first (once in ten minutes for each blob), always, or never",
+    )
+    scrub_every_days: int = setting(
+        30, Integer(0, 3_650), "days between automatic scrubs of inline data and of blobs on one disk; 0: disabled"
+    )
+    scrub_bytes_per_s: int = setting(32 << 20, Size(1, 1 << 40), "read rate of an automatic scrub")
     backends: tuple[Backend, ...] = setting(
         (),
         Backends(entry_settings),

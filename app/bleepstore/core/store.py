@@ -13,9 +13,11 @@ from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.encryption.data_keys import Keys
 from bleepstore.core.feed.state import FeedState
 from bleepstore.core.helper_threads import Helpers
+from bleepstore.core.integrity.recent import VerifiedBlobs
 from bleepstore.core.ownership.delete_gate import DeleteGate, OpenDeleteGate
 from bleepstore.core.placement import Placement
 from bleepstore.domain.errors import S3NotImplemented
+from bleepstore.domain.types import BlobRef, Body
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import ObjectStorage
 
@@ -84,6 +86,18 @@ class TieredBackend(Protocol):
     def acknowledge(self) -> None:
         """Wait until the commits so far may be acknowledged. Raises: ServiceUnavailable."""
 
+    def is_hot(self, ref: BlobRef) -> bool:
+        """Return whether the hot tier has a copy of a blob. This blocks."""
+
+    def read_hot(self, ref: BlobRef) -> Body | None:
+        """Open a hot copy without counting that as a use. None means that it was evicted. This blocks.
+
+        Raises: BlobMissing if neither tier has the blob; ServiceUnavailable.
+        """
+
+    def repair(self, ref: BlobRef) -> bool:
+        """Replace a damaged hot copy with the cold one, and return whether the blob is now intact."""
+
 
 def no_identities() -> Identities:
     raise S3NotImplemented("This server's metadata engine keeps no users.")
@@ -120,6 +134,7 @@ class Store:
     select: Select = Select()
     running_queries: set[object] = field(default_factory=set)  # of S3 Select, in this worker
     tiered: TieredBackend | None = None  # the main backend without its wrappers, if it is `tiered`
+    verified: VerifiedBlobs = field(default_factory=VerifiedBlobs)
 
     def date_ms(self) -> int:
         """Return a conservative estimate of the current time, which is never later than the real time.

@@ -44,12 +44,13 @@ class SentBody:
 
      * The attribute `whole` holds the body in memory. The server calls `begin(len(whole))`, then sends the bytes in one
        write.
-     * The attribute `span` holds a range of a file. The server calls `begin(None)`, then sends that range.
+     * The attribute `span` holds a range of a file. The server calls `begin(None)`, then sends that range. If
+       `release` is set, the server sends only as many bytes in total as its latest call has returned.
 
     In both cases, the server must set `sent` to the number of body bytes that it has sent.
     """
 
-    __slots__ = ("_body", "_finish", "begin", "length", "sent", "span", "whole")
+    __slots__ = ("_body", "_finish", "begin", "length", "release", "sent", "span", "whole")
 
     def __init__(
         self, response: S3Response, finish: Callable[[int], None], begin: Callable[[int | None], None] | None = None
@@ -59,6 +60,9 @@ class SentBody:
         self._finish: Callable[[int], None] | None = finish
         self.whole = body if isinstance(body, bytes) else None
         self.span = body if isinstance(body, FileSpan) else None
+        self.release: Callable[[], int] | None = None
+        if isinstance(body, content.UnverifiedFile):
+            self.span, self.release = body.span, body.release
         self.sent = 0
         self.length = response.content_length
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature
+from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.objects.read import open_at_once
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
@@ -138,8 +139,8 @@ class ResponseCache:
         add_vary(response, found, self._settings.cors_origins)
         if body is None:
             return _describe(found, form, response, 0)
-        if rule.method == "GET" and len(body) != version.size_bytes:
-            return None  # the row is damaged
+        if rule.method == "GET" and not is_intact(body, version):
+            return None  # the view reports the damage. Intact bytes stay in memory, so one check is enough.
         labels = HandledOutcome(
             "", rule.method, rule.operation, version.bucket, version.key, status=200, has_bucket=True
         )

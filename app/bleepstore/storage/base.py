@@ -151,6 +151,8 @@ class ObjectStorage(ABC):
     * `threads`: the thread pool in which the server calls the methods.
     * `verifies_reads`: whether the server verifies a blob against the digest in the metadata whenever it reads the
       whole blob. Set this if the data is stored outside the server's control, such as in a remote service.
+    * `needs_scrub`: whether the blobs are on a local disk and have no checksums of the backend's own. The server then
+      verifies whole reads according to `storage.verify_reads`, and the scrub reads every blob.
     * `reads_ahead`: whether the server fetches the next chunk of a blob while it sends the current one.
     * `cleans_at_start`: whether the server calls `clean_up` at start-up. Set this to False if `clean_up` might have to
       wait for a remote service. The garbage collector then removes unfinished blobs later.
@@ -166,6 +168,7 @@ class ObjectStorage(ABC):
     garbage_grace_s: int
     threads: runtime.Threads = runtime.DISK
     verifies_reads = False
+    needs_scrub = False
     reads_ahead = False
     cleans_at_start = True
     keeps_mark = False
@@ -178,6 +181,7 @@ class ObjectStorage(ABC):
         self.garbage_grace_s = below.garbage_grace_s
         self.threads = below.threads
         self.verifies_reads = below.verifies_reads
+        self.needs_scrub = below.needs_scrub
         self.reads_ahead = below.reads_ahead
         self.cleans_at_start = below.cleans_at_start
         self.keeps_mark = below.keeps_mark

@@ -8,22 +8,24 @@ import time
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from itertools import islice
+from logging import getLogger
 from typing import TYPE_CHECKING, Final, Self
 
 from bleepstore import registry, runtime
 from bleepstore.config.locations import describe_locations
 from bleepstore.core.backup.blob_copy import Damaged, readable, verified
+from bleepstore.core.integrity.expected import ExpectedContent
+from bleepstore.core.integrity.readers import verifying
 from bleepstore.core.objects.read import chunks
-from bleepstore.core.objects.verifying_reader import verifying
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, Checksum
-from bleepstore.storage.base import BlobInfo, BlobWriter
+from bleepstore.storage.base import MAIN, BlobInfo, BlobWriter, name_in
 from bleepstore.storage.local import files
 from bleepstore.storage.local.backend import LocalStorage, new_reference, options_of
 from bleepstore.storage.remote.backend import RemoteStorage
 from bleepstore.storage.remote.retry import Watch
 from bleepstore.tiering.acknowledgement import await_cold
-from bleepstore.tiering.cold import ColdTier, rereading, write_all
+from bleepstore.tiering.cold import ColdTier, reason_of, rereading, write_all
 from bleepstore.tiering.hot import HotTier
 from bleepstore.tiering.log import PAGE_ROWS, Blob, CommitLog
 
@@ -36,6 +38,8 @@ BACKGROUND_REFILLS_MAX: Final = 2
 EVICTION_WAIT_MAX_S: Final = 5.0
 EVICTION_POLL_S: Final = 0.01
 SAVE_READS_EVERY_S: Final = 2.0
+
+_log = getLogger("bleepstore.tier")
 
 
 class TieredStorage(LocalStorage):
@@ -153,6 +157,41 @@ class TieredStorage(LocalStorage):
             except Damaged as error:
                 raise InternalError(f"The blob {blob.ref} is damaged in the cold tier: {error}.") from error
 
+    def is_hot(self, ref: BlobRef) -> bool:
+        return name_in(ref) == MAIN and self.hot.has(ref)
+
+    def read_hot(self, ref: BlobRef) -> Body | None:
+        if not self._location.is_open:
+            raise ServiceUnavailable("The hot tier is not available.")
+        try:
+            return super().read(ref)
+        except BlobMissing:
+            found = [] if self.log is None else self.log.blobs([ref])
+            if not found or found[0].is_lost or not (found[0].is_shipped or self.cold.has_blob(found[0], reads=False)):
+                raise
+        return None
+
+    def repair(self, ref: BlobRef) -> bool:
+        try:
+            return self.cold.threads.offload(self._repair, ref)
+        except (S3Error, OSError) as error:  # the caller reports the damage
+            _log.warning("tier.repair_failed", extra={"blob": ref, "reason": reason_of(error)})
+            return False
+
+    def _repair(self, ref: BlobRef) -> bool:
+        found = self.log.blobs([ref]) if self.log is not None and self.is_hot(ref) else []
+        if not found:
+            return False
+        with self.hot.lock("repair", waits=True):  # concurrent readers of the blob then download it only once
+            try:
+                self.fetch(found[0], repairs=True)
+            except SlowDown:  # the disk has no room for a second copy, so reads go to the cold tier
+                if not (found[0].is_shipped and self.cold.has_blob(found[0], reads=True)):
+                    raise
+                self.hot.remove(found)
+        _log.warning("tier.blob_repaired", extra={"blob": ref})
+        return True
+
     def _is_intact(self, blob: Blob) -> bool:
         with suppress(Damaged), closing(chunks(super().read(blob.ref))) as body:
             sum(map(len, verified(readable(body), blob.size_bytes, blob.digest)))
@@ -173,7 +212,8 @@ class TieredStorage(LocalStorage):
         if length != blob.size_bytes:
             return body
         algorithm, _, value = blob.digest.rpartition(":")
-        return verifying(body, blob.ref, blob.size_bytes, value, Checksum(algorithm, value) if algorithm else None)
+        checksum = Checksum(algorithm, value) if algorithm else None
+        return verifying(body, ExpectedContent(blob.size_bytes, value, checksum))
 
     def _refill(self, blob: Blob) -> None:
         """Fetch a blob, or wait for the reader in any process that is fetching it."""

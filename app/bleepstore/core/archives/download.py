@@ -17,6 +17,7 @@ from typing import IO, Final, NamedTuple, Protocol
 
 from bleepstore import runtime
 from bleepstore.core import bodies
+from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.objects import read as content
 from bleepstore.core.objects.read import Chunks, OpenBody
 from bleepstore.core.store import Store
@@ -154,7 +155,7 @@ class _Archive:
         """
         version = found.version
         inline = version.content.inline
-        if inline is not None and version.encryption is None and len(inline) == version.size_bytes:
+        if inline is not None and version.encryption is None and is_intact(inline, version):
             return found, inline
         if _is_large(found):
             return found, None
@@ -188,7 +189,8 @@ class _Archive:
         version, data_key = found
         if data_key is None and version.encryption is not None:
             data_key = self._store.keys.unwrap(version.encryption)
-        return content.open_content(self._store, version, 0, version.size_bytes, data_key)
+        gets_crc = self._writer.needs_crc and _crc_of(version) is None
+        return content.open_content(self._store, version, 0, version.size_bytes, data_key, is_copy=gets_crc)
 
     def _small(self, version: Version, data: bytes) -> tuple[bytes, bytes, bytes]:
         member = _member(version)

@@ -18,6 +18,7 @@ from bleepstore import runtime
 from bleepstore.core.archives.hard_links import HardLinks, Write
 from bleepstore.core.archives.tar_reader import TarEntry, TarReader
 from bleepstore.core.objects import ingest, read as content, write as objects
+from bleepstore.core.objects.blobs import StoredBlob
 from bleepstore.core.objects.write import NewObject
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES, Store
 from bleepstore.domain.errors import IncompleteBody, InvalidRequest, S3Error
@@ -107,6 +108,10 @@ class Archive:
 
         Raises: InvalidRequest, EntityTooLarge, and any error of `to_object`.
         """
+        version = self._version
+        if version.content.blob is not None and version.encryption is None:
+            # Files are stored long before the archive's end is read, which is when a reader would notice damage.
+            StoredBlob(self._store, version, version.content.blob, version).verify()
         max_bytes = min(SINGLE_PUT_MAX_BYTES, self._store.limits.max_object_size_bytes)
         for count, file in enumerate(self._headers(), 1):
             if count > FILES_MAX:

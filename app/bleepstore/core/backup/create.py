@@ -30,6 +30,7 @@ from bleepstore.core.backup.snapshot import Origin, SnapshotWriter, required_blo
 from bleepstore.core.backup.workers import PROBLEMS_MAX, BackupReport, Progress, Workers
 from bleepstore.core.export.import_state import require_finished
 from bleepstore.core.gc.pins import GcPin
+from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import STORE_NOTE, CopiedBlob, MetadataCopy
@@ -37,6 +38,7 @@ from bleepstore.storage.base import PlaceUnavailable
 
 FIRST_PIN_MAX_S: Final = 600.0
 ROUNDS_MAX: Final = 10
+VERSIONS_PAGE: Final = 100
 
 
 class Backup:
@@ -77,12 +79,13 @@ class Backup:
                     if damaged is None:
                         continue
                     self._pin.end()
+                    damaged |= self._damaged_inline(copy)
                     self._raise_if_damaged(damaged, skips_damaged=skips_damaged)
                     self._begin("saving the metadata")
                     writer = SnapshotWriter(self._repository, self._scratch, self.report, self.tick)
                     engine = copy.engine or self._store.metadata.name
                     origin = Origin(owner, engine, moment_ms, self.repository_lock.suffix)
-                    return writer.write(copy, origin, damaged.keys() if has_objects else None)
+                    return writer.write(copy, origin, damaged.keys(), has_objects=has_objects)
             finally:
                 self._pin.end()
         raise BackupError(
@@ -147,6 +150,20 @@ class Backup:
             return None
         return problems | gone
 
+    def _damaged_inline(self, copy: MetadataCopy) -> dict[str, str]:
+        """Verify the small objects in the copy itself, which may come from another voter than a read would use."""
+        self._begin("verifying small objects")
+        problems: dict[str, str] = {}
+        sequence = 0
+        while len(problems) < PROBLEMS_MAX and (page := copy.scan_versions(sequence, VERSIONS_PAGE)):
+            for row in page:
+                if row.content.is_inline and not is_intact(row.content.inline, row):
+                    problem = f"{row.bucket}/{row.key}: its inline data is damaged (version {row.version_id})"
+                    problems[str(row.sequence)] = problem
+            sequence = page[-1].sequence
+            self.tick()
+        return problems
+
     def _blobs(self, copy: MetadataCopy) -> Iterator[tuple[CopiedBlob, bool]]:
         """Yield each blob that the snapshot needs, and whether the repository already has it."""
         for directory, backend in backup_format.in_order(copy.backends()):
@@ -156,6 +173,11 @@ class Backup:
                 yield blob, there.size_of(required_blob(blob).name) == blob.size_bytes
 
     def _save(self, blob: CopiedBlob) -> int | Damaged:
+        outcome, tiered = self._save_once(blob), self._store.tiered
+        is_repaired = isinstance(outcome, Damaged) and tiered is not None and tiered.repair(blob.ref)
+        return self._save_once(blob) if is_repaired else outcome
+
+    def _save_once(self, blob: CopiedBlob) -> int | Damaged:
         try:
             return blob_copy.save(self._store.storage, required_blob(blob), self._repository)
         except Damaged as problem:

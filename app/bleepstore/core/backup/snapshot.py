@@ -65,11 +65,11 @@ class SnapshotWriter:
         self._report = report
         self._tick = tick
 
-    def write(self, copy: MetadataCopy, origin: Origin, without: Collection[str] | None) -> Manifest:
+    def write(self, copy: MetadataCopy, origin: Origin, without: Collection[str], *, has_objects: bool) -> Manifest:
         """Write a backup snapshot and return its manifest.
 
-        `without` names the damaged blobs, which are left out of the snapshot. Pass an empty collection to include every
-        blob, or None for a metadata-only snapshot, which lists no blobs at all.
+        `without` has a name for each damaged object. The blobs among them are left out. Unless `has_objects` is set,
+        the snapshot has only the metadata, and lists no blobs at all.
 
         Raises: RepositoryError.
         """
@@ -78,7 +78,7 @@ class SnapshotWriter:
         chunks = "".join(f"{sha256}\n" for sha256 in self._save_metadata(copy)).encode()
         self._repository.put(in_snapshot(snapshot, METADATA_LIST), [chunks], len(chunks))
         listed = _BlobList(os.path.join(self._scratch, secrets.token_hex(16)))
-        if without is not None:
+        if has_objects:
             for blob in listed.write(copy, without):
                 self._report.size_bytes += blob.size_bytes
                 self._tick()
@@ -94,8 +94,8 @@ class SnapshotWriter:
             blobs_bytes=listed.size_bytes,
             blobs_sha256=sha256,
             backends=tuple(listed.backends),
-            has_objects=without is not None,
-            damaged=len(without or ()),
+            has_objects=has_objects,
+            damaged=len(without),
         )
         self._repository.sync()  # all files that the manifest refers to must be durable before it exists
         self._tick()

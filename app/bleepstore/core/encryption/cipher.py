@@ -25,7 +25,7 @@ from bleepstore import runtime
 from bleepstore.core.bodies import close
 from bleepstore.domain.digests import Digests
 from bleepstore.domain.encryption import CRC, FRAME_BYTES, TAG_BYTES, Seal, plain_bytes, sealed_bytes
-from bleepstore.domain.errors import InternalError
+from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.types import BlobRef, Body, FileSpan
 from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobWriter, ObjectStorage
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
@@ -64,11 +64,11 @@ class Cipher:
                 with plain[at : at + FRAME_BYTES] as into:
                     sealed = next(frames, b"")
                     if len(sealed) < len(into) + TAG_BYTES:
-                        raise InternalError("A blob is shorter than its row says.")
+                        raise DamagedData("A blob is shorter than its row says.")
                     try:
                         self._aead.decrypt_into(number.to_bytes(12, "big"), sealed, None, into)
                     except (InvalidTag, ValueError):
-                        raise InternalError("The encrypted bytes of the object are damaged.") from None
+                        raise DamagedData("The encrypted bytes of the object are damaged.") from None
                 number += 1
         return room.getvalue()
 

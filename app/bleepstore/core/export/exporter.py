@@ -15,8 +15,11 @@ from typing import Any, Final
 
 from bleepstore.core.encryption.key_checks import NOTE as KEY_CHECKS
 from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE, NOTE as IDENTITY_KEY, TARGETS_NOTE
+from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.iterate import bucket_names
+from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.config.names import REMOTE_TARGETS
+from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.quotas import NO_LIMITS, Limits
 from bleepstore.domain.serialize import to_plain
@@ -35,6 +38,7 @@ class Exporter:
 
     * `scratch` is an empty directory for temporary files, which grow as large as the export.
     * `users` has the ids of the users in the configuration, whose quotas are exported too.
+    * `verifies` makes damaged inline data an error. Otherwise it is exported, with its original checksum.
     * `tell` is a progress callback that receives the fraction of objects exported.
     """
 
@@ -45,12 +49,14 @@ class Exporter:
         users: Collection[str] = (),
         *,
         has_secrets: bool = False,
+        verifies: bool = True,
         tell: Callable[[float], object] = lambda _: None,
     ) -> None:
         self._metadata = metadata
         self._scratch = scratch
         self._users = users
         self._has_secrets = has_secrets
+        self._verifies = verifies
         self._on_progress = tell
         self.versions = 0
 
@@ -182,6 +188,8 @@ class Exporter:
             self._on_progress(min(self.versions / total, 1.0))
 
     def _version(self, version: Version) -> Line:
+        if version.content.is_inline:
+            self._verify(version, version, version.content.inline)
         line = {"kind": "version", **to_plain(version, without=frozenset({"sequence", "is_current"}))}
         manifest = version.content.manifest
         if manifest is not None:
@@ -197,8 +205,17 @@ class Exporter:
             for each in found:
                 stored = self._metadata.annotation(version, each.name)
                 if stored is not None:
+                    self._verify(version, *stored)
                     yield {**to_plain(stored[0]), "payload": to_plain(stored[1])}
             after = found[-1].name
+
+    def _verify(self, version: Version, row: Version | Annotation, data: bytes | None) -> None:
+        if self._verifies and not is_intact(data, row):
+            what = f"The annotation {row.name!r}" if isinstance(row, Annotation) else "The data"
+            raise DamagedData(
+                f"{what} of {version.key!r} (bucket {version.bucket}, version {version.version_id}) is damaged. "
+                "Replace it, or export it as it is with --storage.verify_reads never."
+            )
 
     def _path(self, bucket: str) -> str:
         return os.path.join(self._scratch, bucket)

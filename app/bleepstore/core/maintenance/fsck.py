@@ -19,8 +19,9 @@ from bleepstore import runtime
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.orphans import backends_of, bare_ref, other_names, refs_under_other_names
+from bleepstore.core.integrity.expected import ExpectedContent, expected_of
 from bleepstore.core.maintenance import fsck_blobs
-from bleepstore.core.maintenance.fsck_blobs import ExpectedContent, Problem, expected_content
+from bleepstore.core.maintenance.fsck_blobs import Problem
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
 from bleepstore.domain import digests, multipart
@@ -160,8 +161,7 @@ class _Run:
             return []
         if where.manifest is not None:
             return self._problems_of_manifest(row, where.manifest)
-        seal = None if row.encryption is None else row.encryption.seal
-        expected = expected_content(row.size_bytes, row.etag, row.checksum, seal)
+        expected = expected_of(row)
         if where.blob is not None:
             return self._examine(where.blob, expected, self._verify_bytes)
         if not where.is_inline:
@@ -187,7 +187,7 @@ class _Run:
                 else:
                     etags.append(part.etag)
                     # The `parts` pass verifies the contents. This checks only that each object's parts exist.
-                    problems += self._examine(part.blob, _expected_part_content(part), verify_bytes=False)
+                    problems += self._examine(part.blob, expected_of(part), verify_bytes=False)
         if multipart.total_size_bytes(manifest.runs) != row.size_bytes:
             problems.append(Problem("manifest", f"the parts' sizes do not add up to {row.size_bytes}"))
         # A replica keeps the ETag of its original, whose parts have other ETags unless both are MD5s.
@@ -237,7 +237,7 @@ class _Run:
             yield
 
     def _part(self, upload_id: str, part: Part) -> None:
-        problems = self._examine(part.blob, _expected_part_content(part), self._verify_bytes)
+        problems = self._examine(part.blob, expected_of(part), self._verify_bytes)
         if not problems or not self._is_part_unchanged(upload_id, part):
             return
         for problem in problems:
@@ -332,10 +332,6 @@ class _Run:
         )
         self._report.bytes_read += size_bytes
         return problems
-
-
-def _expected_part_content(part: Part) -> ExpectedContent:
-    return expected_content(part.size_bytes, part.etag, part.checksum, part.seal)
 
 
 def _name(row: Version) -> str:

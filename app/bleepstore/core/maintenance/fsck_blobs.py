@@ -5,41 +5,15 @@ This code runs in a thread. Its functions return the problems that they find ins
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
 
 from bleepstore.core import bodies
+from bleepstore.core.integrity.expected import ExpectedContent, is_comparable, is_md5_etag
 from bleepstore.core.objects import read
 from bleepstore.domain import digests
-from bleepstore.domain.encryption import CRC, Seal, sealed_bytes
 from bleepstore.domain.errors import BlobMissing, S3Error
-from bleepstore.domain.types import BlobRef, Body, Checksum, FileSpan
+from bleepstore.domain.types import BlobRef, Body, FileSpan
 from bleepstore.storage.base import ObjectStorage
-
-_MD5 = re.compile(r"[0-9a-f]{32}", re.ASCII)
-
-
-@dataclass(frozen=True, slots=True)
-class ExpectedContent:
-    """The size and digests that a blob or an inline object should have, according to the metadata.
-
-    The `etag` field is compared with the data only if the ETag is an MD5 digest.
-    """
-
-    size_bytes: int
-    etag: str
-    checksum: Checksum | None = None
-
-
-def expected_content(size_bytes: int, etag: str, checksum: Checksum | None, seal: Seal | None) -> ExpectedContent:
-    """Return the size and digests that the stored bytes of a version or part should have.
-
-    If the data is encrypted, the result describes the ciphertext, so the data can be verified without the encryption
-    key.
-    """
-    if seal is None:
-        return ExpectedContent(size_bytes, etag, checksum)
-    return ExpectedContent(sealed_bytes(size_bytes), "", Checksum(CRC, seal.crc))
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +50,7 @@ def compare(data: bytes, expected: ExpectedContent) -> list[Problem]:
 def digests_for(expected: ExpectedContent) -> digests.Digests:
     """Return a `Digests` object that computes the digests needed to verify data against `expected`."""
     checksum = expected.checksum
-    return digests.Digests([checksum.algorithm] if checksum is not None and _is_comparable(checksum) else ())
+    return digests.Digests([checksum.algorithm] if checksum is not None and is_comparable(checksum) else ())
 
 
 def _digest(body: Body, expected: ExpectedContent) -> digests.Digests:
@@ -98,16 +72,12 @@ def differences(computed: digests.Digests, expected: ExpectedContent) -> list[Pr
     if computed.size_bytes != expected.size_bytes:
         return [Problem("length", f"{computed.size_bytes} bytes, not {expected.size_bytes}")]
     problems = []
-    if _MD5.fullmatch(expected.etag) and computed.md5_hex() != expected.etag:
+    if is_md5_etag(expected.etag) and computed.md5_hex() != expected.etag:
         problems.append(Problem("digest", f"the MD5 is {computed.md5_hex()}, not {expected.etag}"))
     checksum = expected.checksum
-    if checksum is not None and _is_comparable(checksum) and computed.checksum(checksum.algorithm) != checksum.value:
+    if checksum is not None and is_comparable(checksum) and computed.checksum(checksum.algorithm) != checksum.value:
         problems.append(Problem("checksum", f"{checksum.algorithm} is not {checksum.value}"))
     return problems
-
-
-def _is_comparable(checksum: Checksum) -> bool:
-    return checksum.type == digests.FULL_OBJECT and digests.is_supported(checksum.algorithm)
 
 
 def _length(storage: ObjectStorage, ref: BlobRef, body: Body, expected: ExpectedContent) -> list[Problem]:
@@ -130,4 +100,4 @@ def _length(storage: ObjectStorage, ref: BlobRef, body: Body, expected: Expected
     return []
 
 
-__all__ = ["ExpectedContent", "Problem", "expected_content", "compare", "differences", "digests_for", "examine"]
+__all__ = ["Problem", "compare", "differences", "digests_for", "examine"]

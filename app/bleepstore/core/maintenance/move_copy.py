@@ -5,8 +5,9 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
+from bleepstore.core.integrity.expected import ExpectedContent
 from bleepstore.core.maintenance import fsck_blobs
-from bleepstore.core.maintenance.fsck_blobs import ExpectedContent, Problem
+from bleepstore.core.maintenance.fsck_blobs import Problem
 from bleepstore.core.objects import read
 from bleepstore.domain.errors import BlobMissing, InternalError
 from bleepstore.domain.types import BlobRef

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import NamedTuple, Protocol, TypeVar
 
 from bleepstore.core import iterate
-from bleepstore.core.maintenance.fsck_blobs import ExpectedContent, expected_content
+from bleepstore.core.integrity.expected import ExpectedContent, expected_content
 from bleepstore.domain.multipart import PART_NUMBER_MAX
 from bleepstore.domain.types import BlobRef, Part, PartRun, Version
 from bleepstore.metadata.base import MetadataStore

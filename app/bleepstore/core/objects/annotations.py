@@ -9,10 +9,11 @@ from contextlib import suppress
 from bleepstore import runtime
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.feed.describe import update_op_id
+from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.store import Store
 from bleepstore.domain.annotations import COUNT_MAX, Annotation, UnsupportedMediaType
 from bleepstore.domain.digests import DEFAULT_ALGORITHM, Digests
-from bleepstore.domain.errors import NoSuchAnnotation, NoSuchVersion
+from bleepstore.domain.errors import DamagedData, NoSuchAnnotation, NoSuchVersion
 from bleepstore.domain.types import Checksum, Version
 
 ON_HUB_MAX_BYTES = 65_536  # larger payloads are processed in a thread
@@ -39,12 +40,15 @@ def put(
 
 
 def get(store: Store, version: Version, name: str, data_key: bytes | None) -> tuple[Annotation, bytes]:
-    """Return an annotation and its payload. Raises: NoSuchAnnotation, InternalError (the ciphertext is damaged)."""
+    """Return an annotation and its payload. Raises: NoSuchAnnotation, DamagedData."""
     found = store.metadata.annotation(version, name)
     if found is None:
         raise NoSuchAnnotation(Key=version.key, AnnotationName=name)
     annotation, stored = found
     if annotation.seal is None or data_key is None:
+        is_long = len(stored) > ON_HUB_MAX_BYTES
+        if not (runtime.offload(is_intact, stored, annotation) if is_long else is_intact(stored, annotation)):
+            raise DamagedData
         return annotation, stored
     from bleepstore.core.encryption.cipher import open_inline  # imported lazily: most servers encrypt nothing
 

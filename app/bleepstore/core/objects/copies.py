@@ -12,7 +12,7 @@ from contextlib import closing
 from bleepstore import runtime
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.objects import ingest
-from bleepstore.core.objects.read import chunks, open_content
+from bleepstore.core.objects.read import chunks, open_content, verify_inline
 from bleepstore.core.objects.write import NewObject, Stored, publish, publish_received
 from bleepstore.core.store import COPY_MAX_BYTES, Store
 from bleepstore.domain.digests import Digests
@@ -75,6 +75,7 @@ def copy_object(
     if (encryption is None) != (source.encryption is None) or _must_be_md5(encryption, source):
         storage = store.storage_for(new.bucket, new.attributes.storage_class)
         return _stream(store, storage, new, source, condition, algorithm, source_key)
+    verify_inline(store, source)
     checksum = source.checksum
     if algorithm is not None and (checksum is None or checksum.algorithm != algorithm):
         checksum = _compute(store, source, algorithm, source_key)
@@ -189,7 +190,7 @@ class SourcePayload:
         self.size_bytes: int | None = length
         self.expected = Expected()
         self.is_held_back = self.is_ended = self.is_whole = False
-        self._chunks = chunks(open_content(store, version, start, length, data_key))
+        self._chunks = chunks(open_content(store, version, start, length, data_key, is_copy=True))
         self._chunk = memoryview(b"")
 
     def receive(self, max_bytes: int) -> bytes:

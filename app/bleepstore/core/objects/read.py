@@ -4,56 +4,81 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator, Sequence
-from typing import NamedTuple
 
-from bleepstore import runtime
 from bleepstore.core.bodies import close, close_iterator
-from bleepstore.core.objects.verifying_reader import read_whole
+from bleepstore.core.integrity import damage
+from bleepstore.core.integrity.expected import is_intact
+from bleepstore.core.integrity.readers import VerifyingReader
+from bleepstore.core.objects.blobs import OpenBody, StoredBlob, whole_at_once
 from bleepstore.core.store import Store
 from bleepstore.domain import multipart
-from bleepstore.domain.encryption import Seal
-from bleepstore.domain.errors import BlobMissing, InternalError
-from bleepstore.domain.types import BlobRef, Body, Checksum, FileSpan, Manifest, Part, Version
+from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
+from bleepstore.domain.types import Body, FileSpan, Manifest, Part, Version
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 
 PARTS_PAGE = 100  # part rows read ahead while a large object is sent
 
+_OpenPart = Callable[[Part, int, int], OpenBody]  # takes the start and the length of a range
 
-def open_content(store: Store, version: Version, start: int, length: int, data_key: bytes | None = None) -> Body:
+
+def open_content(
+    store: Store, version: Version, start: int, length: int, data_key: bytes | None = None, *, is_copy: bool = False
+) -> Body:
     """Open the byte range [start, start + length) of a version, and return it as a response body.
 
     If the body is an iterator, its chunks are at most CHUNK_MAX_BYTES long. An encrypted version needs its `data_key`.
     The first blob is opened before this function returns, so a missing blob raises an error before any header is sent.
 
-    Raises: BlobMissing.
+    Set `is_copy` if the bytes will be stored again or get a new checksum. They are then verified whatever
+    `storage.verify_reads` says, and so are ranges. The caller must read the body to its end before it commits anything.
+
+    Raises: BlobMissing, DamagedData. An iterator may also raise them, at the latest in place of its last chunk.
     """
     content = version.content
     if content.is_inline:
+        if is_copy or store.verified.is_enabled:
+            verify_inline(store, version)
         if content.inline is None:
             raise InternalError
         return _plain_inline(version, content.inline, data_key)[start : start + length]
     if length == 0:
         return b""
     if content.blob is not None:
-        seal = None if version.encryption is None else version.encryption.seal
-        stored = StoredBlob(content.blob, version.size_bytes, version.etag, version.checksum, seal)
-        opened = _open_blob(store, stored, start, length, data_key)
-        return opened.body if isinstance(opened.body, bytes | FileSpan) else Chunks(opened, iter(()))
+        opened = StoredBlob(store, version, content.blob, version).open(start, length, data_key, is_copy)
+        if isinstance(opened.body, bytes | FileSpan):
+            return opened.body
+        if isinstance(opened.body, VerifyingReader) and opened.body.span is not None:
+            return UnverifiedFile(opened, opened.body)
+        return Chunks(opened, iter(()))
     if content.manifest is None:
         raise InternalError
-    bodies = _part_bodies(store, content.manifest, start, length, data_key)
+
+    def open_part(part: Part, skip_bytes: int, count: int) -> OpenBody:
+        return StoredBlob(store, version, part.blob, part).open(skip_bytes, count, data_key, is_copy)
+
+    bodies = _part_bodies(store, content.manifest, start, length, open_part)
     return Chunks(next(bodies), bodies)
 
 
 def open_at_once(store: Store, version: Version) -> Body | None:
-    """Open the whole of an unencrypted version with one blob. Return None if that would block, or the blob is missing."""
+    """Open the whole of an unencrypted version with one blob. Return None if that would block, or would fail."""
     ref = version.content.blob
     assert ref is not None
     storage = store.storage.holder(ref)
-    body = None if storage.verifies_reads else storage.read_at_once(ref, 0, version.size_bytes)
+    try:
+        body = whole_at_once(store, storage, ref, version)
+    except DamagedData:
+        return None
     if body is None or isinstance(body, (FileSpan, bytes)):
         return body
     return Chunks(OpenBody(body, storage.threads, storage.reads_ahead), iter(()))
+
+
+def verify_inline(store: Store, version: Version) -> None:
+    """Verify a version's inline data, if it has any. The data must have been loaded. Raises: DamagedData."""
+    if version.content.is_inline and not is_intact(version.content.inline, version):
+        damage.report(store.metadata, damage.Finding.of(version, None, DamagedData.default))
+        raise DamagedData
 
 
 def chunks(body: Body) -> Chunks:
@@ -64,17 +89,6 @@ def chunks(body: Body) -> Chunks:
     return body if isinstance(body, Chunks) else Chunks(OpenBody(body), iter(()))
 
 
-class OpenBody(NamedTuple):
-    """A response body that is ready to be read, together with the thread pool in which its blocking reads run.
-
-    If `is_slow` is true, each chunk is prefetched in the background while the previous chunk is being sent.
-    """
-
-    body: Body
-    threads: runtime.Threads = runtime.DISK
-    is_slow: bool = False
-
-
 class Chunks:
     """An iterator over the chunks of several response bodies, one body after another.
 
@@ -83,7 +97,7 @@ class Chunks:
     """
 
     def __init__(self, first: OpenBody, rest: Iterator[OpenBody]) -> None:
-        self._body, self._threads, self._is_slow = first
+        self._body, self._threads, self._is_slow, self._on_damage = first
         self._ahead: Callable[[], bytes] | None = None  # waits for the prefetched chunk of a slow body
         self._rest = rest
         self._offset = 0
@@ -93,11 +107,15 @@ class Chunks:
 
     def __next__(self) -> bytes:
         while True:
-            chunk = self._chunk()
+            try:
+                chunk = self._chunk()
+            except DamagedData as error:
+                self._on_damage(error)
+                raise
             if chunk:
                 return chunk
             self._close_body()
-            self._body, self._threads, self._is_slow = next(self._rest)
+            self._body, self._threads, self._is_slow, self._on_damage = next(self._rest)
             self._offset = 0
 
     def _chunk(self) -> bytes:
@@ -106,7 +124,7 @@ class Chunks:
             count = min(CHUNK_MAX_BYTES, body.length - self._offset)
             chunk: bytes = self._threads.offload(os.pread, body.fd, count, body.offset + self._offset) if count else b""
             if count and not chunk:
-                raise InternalError("A blob is shorter than its row says.")
+                raise DamagedData("A blob is shorter than its row says.")
             self._offset += len(chunk)
             return chunk
         if isinstance(body, bytes):
@@ -134,6 +152,23 @@ class Chunks:
         close_iterator(self._rest)
 
 
+class UnverifiedFile(Chunks):
+    """A long file that is verified while it is sent. Instead of iterating, a server may send `span` with sendfile."""
+
+    def __init__(self, opened: OpenBody, reader: VerifyingReader) -> None:
+        super().__init__(opened, iter(()))
+        self.span = reader.span
+        self._reader = reader
+
+    def release(self) -> int:
+        """Hash more of the file, and return how many of its bytes may be sent in total. Raises: DamagedData."""
+        try:
+            return self._threads.offload(self._reader.advance)
+        except DamagedData as error:
+            self._on_damage(error)
+            raise
+
+
 def _plain_inline(version: Version, inline: bytes, data_key: bytes | None) -> bytes:
     if version.encryption is None:
         return inline
@@ -144,46 +179,7 @@ def _plain_inline(version: Version, inline: bytes, data_key: bytes | None) -> by
     return open_inline(data_key, version.encryption.seal, inline)
 
 
-class StoredBlob(NamedTuple):
-    """A blob, with the size and digests that its metadata row records.
-
-    For an encrypted blob, `seal` holds the salt and the checksum of the ciphertext. Otherwise it is None.
-    """
-
-    ref: BlobRef
-    size_bytes: int
-    etag: str
-    checksum: Checksum | None
-    seal: Seal | None
-
-
-def _open_blob(store: Store, blob: StoredBlob, start: int, length: int, data_key: bytes | None) -> OpenBody:
-    """Open a range of a blob. Raises: BlobMissing.
-
-    If the range is the whole blob and the backend sets `verifies_reads`, the bytes are verified against the row's
-    digest. Encrypted blobs are always verified.
-    """
-    storage = store.storage.holder(blob.ref)
-    if blob.seal is not None:
-        if data_key is None:
-            raise InternalError
-        from bleepstore.core.encryption.cipher import opened
-
-        threads = storage.threads_for(blob.ref)
-        body: Body = threads.offload(opened, storage, blob.ref, data_key, blob.seal, blob.size_bytes, start, length)
-        return OpenBody(body, threads, is_slow=True)
-    found = None if storage.verifies_reads else storage.read_at_once(blob.ref, start, length)
-    threads = storage.threads_for(blob.ref) if found is None else storage.threads
-    if found is None and length == blob.size_bytes:
-        found = threads.offload(read_whole, storage, blob.ref, length, blob.etag, blob.checksum)
-    elif found is None:
-        found = threads.offload(storage.read, blob.ref, start, length)
-    return OpenBody(found, threads, storage.reads_ahead)
-
-
-def _part_bodies(
-    store: Store, manifest: Manifest, start: int, length: int, data_key: bytes | None
-) -> Iterator[OpenBody]:
+def _part_bodies(store: Store, manifest: Manifest, start: int, length: int, open_part: _OpenPart) -> Iterator[OpenBody]:
     """Yield one body for each part of a multipart object that overlaps the byte range. Parts are opened lazily.
 
     `manifest` lists the parts that make up the object. Any other parts of the upload are ignored: a client may upload a
@@ -193,21 +189,20 @@ def _part_bodies(
         skip_bytes, left_bytes = stretch.skip_bytes, stretch.length_bytes
         for part in _rows(store, manifest.upload_id, stretch.first_number, stretch.last_number):
             count = min(part.size_bytes - skip_bytes, left_bytes)
-            yield _open_part(store, manifest.upload_id, part, skip_bytes, count, data_key)
+            yield _open_part(store, manifest.upload_id, part, skip_bytes, count, open_part)
             skip_bytes, left_bytes = 0, left_bytes - count
 
 
-def _open_part(store: Store, upload_id: str, part: Part, start: int, length: int, data_key: bytes | None) -> OpenBody:
+def _open_part(store: Store, upload_id: str, part: Part, start: int, length: int, open_part: _OpenPart) -> OpenBody:
     """Open a byte range within one part of a multipart upload. Raises: BlobMissing."""
-    stored = StoredBlob(part.blob, part.size_bytes, part.etag, part.checksum, part.seal)
     try:
-        return _open_blob(store, stored, start, length, data_key)
+        return open_part(part, start, length)
     except BlobMissing:
         # The part may have been moved to another backend since its row was read. Read the row again to find it.
         now = store.metadata.parts(upload_id, part.number, part.number, 1)
         if not now or now[0].blob == part.blob:
             raise
-        return _open_blob(store, stored._replace(ref=now[0].blob), start, length, data_key)
+        return open_part(now[0], start, length)
 
 
 def _rows(store: Store, upload_id: str, first: int, last: int) -> Iterator[Part]:

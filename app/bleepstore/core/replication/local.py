@@ -9,7 +9,7 @@ from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets.public_access import refuse_public_acl
 from bleepstore.core.encryption.selection import choose_encryption, is_md5
 from bleepstore.core.maintenance.move_rows import Rows
-from bleepstore.core.objects import copies, replicas, write
+from bleepstore.core.objects import copies, read, replicas, write
 from bleepstore.core.replication.config import local_id
 from bleepstore.core.replication.destination import Destination, Match, Rejected, Unavailable
 from bleepstore.core.store import Store
@@ -86,6 +86,7 @@ class LocalBucket(Destination):
 
     def _replica(self, bucket: Bucket, version: Version, rule: Rule) -> NewVersion:
         store, encryption = self._store, version.encryption
+        read.verify_inline(store, version)
         storage_class = rule.destination.storage_class or version.storage_class
         new = NewVersion(
             bucket.name,

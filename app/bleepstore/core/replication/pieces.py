@@ -84,7 +84,7 @@ def body_of(store: Store, piece: Piece) -> tuple[bytes | Stream, str]:
 
 
 def _open(store: Store, piece: Piece, data_key: bytes | None) -> read.Chunks:
-    return read.chunks(read.open_content(store, piece.source, piece.start, piece.size_bytes, data_key))
+    return read.chunks(read.open_content(store, piece.source, piece.start, piece.size_bytes, data_key, is_copy=True))
 
 
 def _of_parts(version: Version, parts: list[Part]) -> Iterator[Piece]:

@@ -81,7 +81,7 @@ def _history(run: Run) -> list[Row]:
     if version.size_bytes > EXPORT_MAX_BYTES:
         raise foreign
     data_key = None if version.encryption is None else store.keys.unwrap(version.encryption)
-    with closing(chunks(open_content(store, version, 0, version.size_bytes, data_key))) as body:
+    with closing(chunks(open_content(store, version, 0, version.size_bytes, data_key, is_copy=True))) as body:
         text = b"".join(body).decode(errors="replace")
     try:
         rows = list(runtime.paced(csv.reader(io.StringIO(text))))

@@ -34,6 +34,12 @@ class BlobMissing(InternalError):
     """
 
 
+class DamagedData(InternalError):
+    """Stored bytes do not match the size or the digest that the metadata has for them."""
+
+    default = "The stored data does not match its checksum."
+
+
 class BadDigest(S3Error):
     code, status, default = "BadDigest", 400, "The digest you specified did not match what was received."
 

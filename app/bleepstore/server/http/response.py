@@ -148,12 +148,17 @@ class Response:
         """
         head = self._prepared or self._make_head(span.length)
         declared = self._declared
+        release = None
         if isinstance(body, SentBody):
             body.begin(None)
+            release = body.release
         self._begin(head, more=span.length > 0)
         end = span.length if declared is None else min(span.length, declared)
+        stop = end if release is None else 0
         while body.sent < end:
-            sent = self._transport.send_file_some(span.fd, span.offset + body.sent, end - body.sent, self._paced())
+            if release is not None and body.sent == stop:
+                stop = min(release(), end)
+            sent = self._transport.send_file_some(span.fd, span.offset + body.sent, stop - body.sent, self._paced())
             if sent == 0:
                 break
             body.sent += sent

@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Self
 
 from bleepstore.config.kinds import chosen
-from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
+from bleepstore.domain.errors import DamagedData, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, FileSpan, Health
 from bleepstore.storage.base import MARK_MAX_BYTES, BlobInfo, BlobMissing, BlobWriter, ObjectStorage
 from bleepstore.storage.buffers import Buffers
@@ -57,6 +57,7 @@ class LocalStorage(ObjectStorage):
     name = "local"
     shared = True
     keeps_mark = True
+    needs_scrub = True
 
     def __init__(
         self,
@@ -245,7 +246,7 @@ def _span(fd: int, ref: BlobRef, start: int, length: int | None) -> Body:
         size_bytes = os.fstat(fd).st_size
         end = size_bytes if length is None else start + length
         if not 0 <= start <= end <= size_bytes:
-            raise InternalError(f"blob {ref} has {size_bytes} bytes, asked for [{start}, {end})")
+            raise DamagedData(f"blob {ref} has {size_bytes} bytes, asked for [{start}, {end})")
     except BaseException:
         os.close(fd)
         raise

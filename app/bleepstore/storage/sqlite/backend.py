@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Final, Self
 import apsw
 
 from bleepstore.config.kinds import chosen
-from bleepstore.domain.errors import InternalError
+from bleepstore.domain.errors import DamagedData, InternalError
 from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.storage.base import BlobInfo, BlobMissing, ObjectStorage
 from bleepstore.storage.local import files as local_files
@@ -62,6 +62,7 @@ class SqliteStorage(ObjectStorage):
 
     name = "sqlite"
     keeps_mark = True
+    needs_scrub = True
 
     def __init__(
         self,
@@ -140,7 +141,7 @@ class SqliteStorage(ObjectStorage):
         blob_id, size_bytes = found[0]
         end = size_bytes if length is None else start + length
         if not 0 <= start <= end <= size_bytes:
-            raise InternalError(f"blob {ref} has {size_bytes} bytes, asked for [{start}, {end})")
+            raise DamagedData(f"blob {ref} has {size_bytes} bytes, asked for [{start}, {end})")
         if start // CHUNK_BYTES == (end - 1) // CHUNK_BYTES or start == end:
             return self._bytes(blob_id, start, end)
         return self._chunks(blob_id, start, end)

@@ -24,7 +24,7 @@ from urllib.parse import quote
 
 import apsw
 
-from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
+from bleepstore.domain.errors import DamagedData, ServiceUnavailable, SlowDown
 from bleepstore.storage.base import PlaceGone
 from bleepstore.storage.local.files import as_s3_errors as file_errors_as_s3, exists
 from bleepstore.storage.sqlite.open_files import OpenFiles
@@ -359,7 +359,7 @@ def as_s3_errors() -> Iterator[None]:
         except (apsw.BusyError, apsw.LockedError, apsw.NoMemError) as error:
             raise SlowDown("The storage is busy. Please reduce your request rate.") from error
         except (apsw.CorruptError, apsw.NotADBError) as error:
-            raise InternalError("The storage is damaged.") from error
+            raise DamagedData("The storage is damaged.") from error
         except apsw.Error as error:
             raise ServiceUnavailable(f"The storage is not available: {type(error).__name__}.") from error
 

@@ -6,8 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
+from bleepstore.core.integrity.expected import ExpectedContent
+from bleepstore.core.integrity.readers import verifying
 from bleepstore.core.objects import read as content
-from bleepstore.core.objects.verifying_reader import VerifyingReader, read_whole
 from bleepstore.domain import digests
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.types import BlobRef, Body, Checksum
@@ -20,8 +21,6 @@ REF = BlobRef("some blob")
 
 class Upstream(MemoryStorage):
     """A backend that returns the given data in chunks, like a remote service."""
-
-    verifies_reads = True
 
     def __init__(self, data: bytes) -> None:
         super().__init__()
@@ -37,6 +36,10 @@ class Upstream(MemoryStorage):
                 yield self.data[at : at + CHUNK_MAX_BYTES]
         finally:
             self.closed += 1
+
+
+def read_whole(upstream: Upstream, ref: BlobRef, size_bytes: int, etag: str, stored: Checksum | None) -> Body:
+    return verifying(upstream.read(ref), ExpectedContent(size_bytes, etag, stored))
 
 
 def checksum(algorithm: str, data: bytes) -> Checksum:
@@ -89,14 +92,13 @@ def test_data_with_a_composite_checksum_is_verified_by_its_etag() -> None:
 
 def test_a_body_without_a_usable_digest_is_returned_unverified() -> None:
     body = read_whole(Upstream(DATA), REF, len(DATA), f"{md5(DATA)}-2", None)
-    assert not isinstance(body, VerifyingReader)
     assert b"".join(content.chunks(body)) == DATA
 
 
-def test_reads_from_a_trusted_backend_are_not_verified() -> None:
-    upstream = Upstream(b"wrong")
-    upstream.verifies_reads = False
-    assert b"".join(content.chunks(read_whole(upstream, REF, 5, md5(b"right"), None))) == b"wrong"
+@pytest.mark.parametrize("data", [DATA[:-1], DATA + b"x", b""], ids=["short", "long", "empty"])
+def test_a_wrong_length_is_detected_without_a_digest(data: bytes) -> None:
+    with pytest.raises(InternalError, match="bytes instead of"):
+        b"".join(content.chunks(read_whole(Upstream(data), REF, len(DATA), "", None)))
 
 
 def test_closing_early_closes_the_underlying_body() -> None:

@@ -1,0 +1,86 @@
+"""The size and digests that stored bytes must have according to their metadata row."""
+
+from __future__ import annotations
+
+import base64
+import re
+from typing import NamedTuple
+
+from bleepstore.domain import digests
+from bleepstore.domain.annotations import Annotation
+from bleepstore.domain.encryption import CRC, Seal, sealed_bytes
+from bleepstore.domain.errors import DamagedData
+from bleepstore.domain.types import Checksum, Part, Version
+
+is_md5_etag = re.compile(r"[0-9a-f]{32}", re.ASCII).fullmatch
+
+
+class ExpectedContent(NamedTuple):
+    """The size and digests of a blob or of inline data. `etag` counts only if it has the form of an MD5 digest."""
+
+    size_bytes: int
+    etag: str
+    checksum: Checksum | None = None
+
+    @property
+    def digest(self) -> Checksum | None:
+        """The one digest that a read verifies. The checksum is preferred, because it is usually faster than MD5."""
+        if self.checksum is not None and is_comparable(self.checksum):
+            return self.checksum
+        return Checksum("MD5", base64.b64encode(bytes.fromhex(self.etag)).decode()) if is_md5_etag(self.etag) else None
+
+
+def expected_content(size_bytes: int, etag: str, checksum: Checksum | None, seal: Seal | None) -> ExpectedContent:
+    """Describe stored bytes. For encrypted data, the result describes the ciphertext, so no key is needed."""
+    if seal is None:
+        return ExpectedContent(size_bytes, etag, checksum)
+    return ExpectedContent(sealed_bytes(size_bytes), "", Checksum(CRC, seal.crc))
+
+
+def expected_of(row: Version | Part | Annotation) -> ExpectedContent:
+    """Describe the stored bytes of a part, an annotation, or a version that has no parts."""
+    return expected_content(row.size_bytes, row.etag, row.checksum, seal_of(row))
+
+
+def seal_of(row: Version | Part | Annotation) -> Seal | None:
+    if isinstance(row, Version):
+        return None if row.encryption is None else row.encryption.seal
+    return row.seal
+
+
+def is_comparable(checksum: Checksum) -> bool:
+    return checksum.type == digests.FULL_OBJECT and digests.is_supported(checksum.algorithm)
+
+
+def is_intact(data: bytes | None, row: Version | Annotation) -> bool:
+    """Return whether bytes that are stored in the metadata match their row. None stands for missing bytes."""
+    checksum, size_bytes = row.checksum, row.size_bytes
+    if checksum is None or seal_of(row) is not None or not is_comparable(checksum):
+        expected = expected_of(row)
+        checksum, size_bytes = expected.digest, expected.size_bytes
+    if data is None or len(data) != size_bytes:
+        return False
+    return checksum is None or digests.checksum_of(checksum.algorithm, data) == checksum.value
+
+
+class Verifier:
+    """Hashes a blob's chunks, and compares the result with the blob's row."""
+
+    def __init__(self, expected: ExpectedContent) -> None:
+        self.size_bytes = 0
+        self._expected_bytes = expected.size_bytes
+        self._digest = digest = expected.digest
+        self._computed = digests.Digests(() if digest is None else (digest.algorithm,))
+        is_md5 = digest is not None and digest.algorithm == "MD5"
+        self._update = self._computed.update_md5 if is_md5 else self._computed.update_others
+
+    def update(self, chunk: digests.Chunk) -> None:
+        self.size_bytes += len(chunk)
+        self._update(chunk)
+
+    def finish(self) -> None:
+        """Raises: DamagedData."""
+        if self.size_bytes != self._expected_bytes:
+            raise DamagedData(f"The stored data has {self.size_bytes} bytes instead of {self._expected_bytes}.")
+        if self._digest is not None and self._computed.checksum(self._digest.algorithm) != self._digest.value:
+            raise DamagedData(f"The stored data does not match its {self._digest.algorithm}.")

@@ -1,0 +1,177 @@
+"""Readers that verify a whole blob. They release its last chunk only if the digest matches.
+
+Unless stated otherwise, everything here blocks and belongs in a thread.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+from collections.abc import Callable, Iterator
+from contextlib import closing, suppress
+from typing import Final
+
+from bleepstore.core import bodies
+from bleepstore.core.integrity.expected import ExpectedContent, Verifier
+from bleepstore.domain.errors import DamagedData
+from bleepstore.domain.types import Body, FileSpan
+from bleepstore.storage.base import CHUNK_MAX_BYTES
+from bleepstore.storage.buffers import Buffers
+
+STEP_BYTES: Final = 8 << 20  # a thread hashes this much, and is then free for another request
+SLICE_BYTES: Final = 256 << 10  # small enough to stay in the CPU's cache between the read and the hash
+# The largest blobs that the hub verifies itself. Either takes about half a millisecond (I8).
+AT_ONCE_CRC_MAX_BYTES: Final = 1 << 20
+AT_ONCE_HASH_MAX_BYTES: Final = 128 << 10
+
+_BUFFERS: Final = Buffers()
+_O_DIRECT: Final = getattr(os, "O_DIRECT", 0)
+
+
+class VerifyingReader:
+    """Yields a blob's chunks, and raises DamagedData instead of the last one if the blob does not match its row.
+
+    The reader owns `body`. It calls `on_intact` when the digest has matched.
+    """
+
+    def __init__(self, body: Body, expected: ExpectedContent, on_intact: Callable[[], object] = lambda: None) -> None:
+        self.span = body if isinstance(body, FileSpan) else None
+        self.is_verified = False
+        self._body = body
+        self._chunks = _chunks_of(body)
+        self._verifier = Verifier(expected)
+        self._expected_bytes = expected.size_bytes
+        self._on_intact = on_intact
+        self._is_direct = False
+
+    @property
+    def read_bytes(self) -> int:
+        return self._verifier.size_bytes
+
+    def __iter__(self) -> Iterator[bytes]:
+        return self
+
+    def __next__(self) -> bytes:
+        if self.is_verified:
+            raise StopIteration
+        chunk = next(self._chunks, b"")
+        self._verifier.update(chunk)
+        if not chunk or self.read_bytes >= self._expected_bytes:
+            self._verifier.update(next(self._chunks, b""))  # finds a surplus, and lets the backend finish its read
+            self._finish()
+        return chunk
+
+    def advance(self) -> int:
+        """Hash the next STEP_BYTES without returning them, and return the total so far. Use this or iterate, not both.
+
+        Raises: DamagedData in the last step.
+        """
+        until_bytes = self.read_bytes + STEP_BYTES
+        if self.span is None:
+            while not self.is_verified and self.read_bytes < until_bytes:
+                next(self)
+            return self.read_bytes
+        try:
+            is_ended = _hash_file(self.span, self._verifier, until_bytes, is_direct=self._is_direct)
+        except OSError as error:
+            if not (self._is_direct and error.errno == errno.EINVAL):
+                raise _unreadable(error) from error
+            self.bypass_cache(False)  # some file systems accept the flag, and then reject the read
+            return self.read_bytes
+        if is_ended:
+            self._finish()
+        return self.read_bytes
+
+    def bypass_cache(self, is_direct: bool = True) -> None:
+        """Make `advance` read a file from the disk, if the file system can. The page cache may hide damage."""
+        self._is_direct = False
+        if self.span is not None:
+            with suppress(OSError):
+                fcntl.fcntl(self.span.fd, fcntl.F_SETFL, _O_DIRECT if is_direct else 0)
+                self._is_direct = is_direct
+
+    def close(self) -> None:
+        body, self._body = self._body, b""
+        bodies.close(body)
+
+    def _finish(self) -> None:
+        self._verifier.finish()
+        self.is_verified = True
+        self._on_intact()
+
+
+def verify(body: Body, expected: ExpectedContent) -> None:
+    """Read a whole blob, and close it. Raises: DamagedData, and the errors of its backend."""
+    with closing(VerifyingReader(body, expected)) as reader:
+        while not reader.is_verified:
+            reader.advance()
+
+
+def verifying(body: Body, expected: ExpectedContent, on_intact: Callable[[], object] = lambda: None) -> Body:
+    """Return a whole blob's body: already verified if it is short, and otherwise as a `VerifyingReader`.
+
+    Raises: DamagedData, after closing `body`.
+    """
+    reader = VerifyingReader(body, expected, on_intact)
+    if expected.size_bytes > (CHUNK_MAX_BYTES if reader.span is None else STEP_BYTES):
+        return reader
+    if reader.span is None:
+        with closing(reader):
+            return b"".join(reader)
+    try:
+        while not reader.is_verified:
+            reader.advance()
+    except BaseException:
+        reader.close()
+        raise
+    return body
+
+
+def is_intact_at_once(body: Body, expected: ExpectedContent) -> bool:
+    """Verify a short file that is in the page cache, without blocking. False means that a thread has to decide."""
+    digest = expected.digest
+    is_crc = digest is not None and digest.algorithm.startswith("CRC")
+    if not isinstance(body, FileSpan) or body.length > (AT_ONCE_CRC_MAX_BYTES if is_crc else AT_ONCE_HASH_MAX_BYTES):
+        return False
+    verifier = Verifier(expected)
+    try:
+        _hash_file(body, verifier, body.length, flags=os.RWF_NOWAIT)
+        verifier.finish()
+    except (OSError, DamagedData):
+        return False
+    return True
+
+
+def _hash_file(
+    span: FileSpan, verifier: Verifier, until_bytes: int, *, flags: int = 0, is_direct: bool = False
+) -> bool:
+    """Continue to hash a file, and return whether it has ended."""
+    buffer = _BUFFERS.take()
+    room = buffer if is_direct else buffer[:SLICE_BYTES]  # direct reads have no read-ahead, so they must be long
+    try:
+        while (at := verifier.size_bytes) < min(until_bytes, span.length):
+            count = os.preadv(span.fd, (room,), span.offset + at, flags)
+            if not count:
+                return True
+            verifier.update(room[: min(count, span.length - at)])
+    finally:
+        _BUFFERS.give_back(buffer)
+    return at == span.length
+
+
+def _chunks_of(body: Body) -> Iterator[bytes]:
+    if not isinstance(body, FileSpan):
+        yield from filter(None, (body,) if isinstance(body, bytes) else body)
+        return
+    at, end = body.offset, body.offset + body.length
+    try:
+        while at < end and (chunk := os.pread(body.fd, min(CHUNK_MAX_BYTES, end - at), at)):
+            at += len(chunk)
+            yield chunk
+    except OSError as error:
+        raise _unreadable(error) from error
+
+
+def _unreadable(error: OSError) -> DamagedData:
+    return DamagedData(f"The stored data cannot be read: {error.strerror}.")
