@@ -42,6 +42,13 @@ class RqliteApi:
         except (ValueError, KeyError, TypeError) as error:
             raise OSError("rqlite's list of nodes is malformed") from error
 
+    def status(self) -> Any:
+        """Return the section `store` of this node's status. No other member is contacted."""
+        try:
+            return json.loads(self._request("GET", "/status"))["store"]
+        except (ValueError, KeyError, TypeError) as error:
+            raise OSError("rqlite's status is malformed") from error
+
     def query(self, statements: Sequence[Sequence[str]]) -> list[list[Any]]:
         """Return the rows of each statement in this node's own database. A statement that fails has no rows."""
         try:

@@ -133,6 +133,8 @@ class Rqlited:
         """
         if rqlite_files.is_incomplete(self.directory):
             raise Waiting(f"the metadata in {self.directory} is unusable, and waits for a sound leader to copy from")
+        for path in rqlite_files.paths(self.directory, "recovery.db*"):
+            os.unlink(path)  # after an interrupted `force_members`, rqlited would apply its log to this file again
         if missing_bytes := self._space.prepare_start():
             self._failure = f"the disk of {self.directory} is full: rqlited needs {(missing_bytes >> 20) + 1} MiB more"
             raise Waiting(self._failure)

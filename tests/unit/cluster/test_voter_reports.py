@@ -1,0 +1,71 @@
+"""The rules by which voters refuse growth and take turns at repairs."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from bleepstore.cluster import voter_reports
+from bleepstore.cluster.voter_reports import UNCHECKED, Report
+
+Changes = dict[str, Any]
+
+DOWN: Changes = {"leader": ""}
+FULL: Changes = {"is_full": True}
+OLD: Changes = {"round": -1, "checked": -1}
+
+
+def damaged(*findings: str, remedy: str = "rebuild") -> Changes:
+    return {"damage": findings or ("object 1",), "remedy": remedy}
+
+
+def reports(changes: list[Changes]) -> list[Report]:
+    """Return the reports of the voters a, b, …, of which a leads."""
+    ids = list("abcde"[: len(changes)])
+    return [
+        Report(name, "a", ids, round=2, checked=2)._replace(**each) for name, each in zip(ids, changes, strict=True)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("changes", "successor", "repaired"),
+    [
+        ([{}, damaged(), damaged()], "", "b"),
+        ([damaged(), damaged(), {}], "c", ""),
+        ([damaged(), {}, DOWN], "b", ""),
+        ([{}, damaged(), DOWN], "", ""),
+        ([{}, damaged(remedy="restart"), DOWN], "", ""),
+        ([{}, damaged()], "", ""),
+        ([damaged(remedy="restart")], "", "a"),
+        ([damaged(), damaged(), damaged()], "", ""),
+        ([damaged(), damaged("object 2"), damaged("object 3")], "", ""),
+        ([damaged(), damaged(), damaged("object 1", "object 2")], "", "c"),
+        ([damaged("pages"), damaged("pages"), damaged("pages", "object 1")], "", ""),
+        ([{"checked": 1}, damaged(), {}], "", ""),
+        ([damaged(UNCHECKED, remedy=""), damaged(), {}], "", ""),
+        ([OLD, damaged(), {}], "", ""),
+        ([{}, damaged(), OLD], "", "b"),
+    ],
+)
+def test_a_repair_needs_a_better_source_and_a_quorum(changes: list[Changes], successor: str, repaired: str) -> None:
+    assert voter_reports.better_leader(reports(changes)) == successor
+    assert voter_reports.next_to_repair(reports(changes)) == repaired
+
+
+def test_a_voter_that_cannot_run_copies_only_the_best_database() -> None:
+    assert voter_reports.has_source(reports([damaged(), damaged(), DOWN]))
+    for leader in (damaged(), OLD, {"checked": 1}):
+        assert not voter_reports.has_source(reports([leader, {}, DOWN]))
+
+
+def test_growth_is_refused_when_the_quorum_needs_a_full_voter() -> None:
+    for full in ([FULL], [{}, FULL, FULL], [{}, FULL, DOWN]):
+        assert voter_reports.is_full(reports(full))
+    for roomy in ([FULL, {}, OLD], [{}, {}, FULL | DOWN], [FULL, FULL, {}, {}, {}]):
+        assert not voter_reports.is_full(reports(roomy))
+
+
+def test_reports_of_other_releases_are_understood() -> None:
+    assert Report.load('{"id": "a", "later": 1}', "a", has_leader=False) == Report("a")
+    assert Report.load("", "a", has_leader=True).leader
