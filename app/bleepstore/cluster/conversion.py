@@ -115,7 +115,7 @@ class Conversion:
         if unshared := [each.name for each in config.storage.backends if each.kind in _ONE_MACHINE_KINDS]:
             raise Refusal(
                 f"the other nodes could not reach the backend {unshared[0]}. Move its buckets with "
-                "`bleepstore move-bucket`, and remove it from storage.backends"
+                "`bleepstore move-bucket BUCKET main`, and remove it from storage.backends"
             )
         if not os.path.isdir(os.path.join(self._root, BLOBS)):
             raise Refusal(

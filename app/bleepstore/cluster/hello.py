@@ -4,6 +4,7 @@
     node.layout    {}         -> {layout}: the text of `Layout.dump`
     node.prepare   {}         -> {node, disks}: the fields of a Node and of its Members
     node.pause     {seconds}  -> {}
+    node.room      {}         -> {bytes}: the disk space that the Raft directory has or can get; since 0.12
 
 A reader ignores fields that it does not know, and uses the default for those that are absent.
 """
@@ -60,6 +61,7 @@ class Hello:
     has_leader: bool = False  # whether the node's rqlite knows a leader
     operation: str = ""  # the id and the number of the newest commit in the node's database; see gaps.py
     operation_number: int = 0
+    voter: str = ""  # the state of the node's rqlited, as JSON; see voter_reports.py
 
     @classmethod
     def parse(cls, found: Any) -> Hello:
@@ -122,6 +124,11 @@ def prepare(config: Config, address: str) -> tuple[Node, list[Member]]:
 def pause(config: Config, address: str, seconds: float) -> None:
     """Stop a node's S3 server for `seconds`, and return when it has ended. 0 ends a pause. Raises: PeerUnavailable."""
     _call(config, address, "node.pause", {"seconds": seconds}, config.server.shutdown_timeout_s + PREPARE_MAX_S)
+
+
+def room_bytes(config: Config, address: str) -> int:
+    """Return how much disk space a node has for its metadata. Raises: PeerUnavailable, UnknownRoute."""
+    return int(_call(config, address, "node.room", {}, HELLO_MAX_S)["bytes"])
 
 
 def _call(config: Config, address: str, route: str, payload: dict[str, Any], timeout_s: float) -> dict[str, Any]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import secrets
+import time
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import replace
@@ -11,7 +12,8 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import hello, rqlited, state
+from bleepstore.cluster import hello, rqlited, state, voter_reports
+from bleepstore.cluster.joining import Joiner
 from bleepstore.cluster.roster import Roster, Seat, VoterDisk
 from bleepstore.cluster.rqlite_api import RaftMember
 from bleepstore.cluster.state import Refusal, Waiting
@@ -27,6 +29,9 @@ if TYPE_CHECKING:
 MAJORITY: Final = VOTERS // 2 + 1
 DISK_MAX_S: Final = 15.0  # a disk that takes longer to sync a small file counts as lost
 RECOVERY_VERSIONS: Final = 1_000_000  # a recovery outranks the rosters that only the lost disks have received
+PROGRESS_EVERY_S: Final = 10.0
+
+_RECOVER: Final = "If they are lost for good, stop the server and run `bleepstore cluster recover --accept-data-loss`"
 
 _log = getLogger("bleepstore.cluster")
 
@@ -62,6 +67,8 @@ class Machine:
                 f"changed. Set cluster.bind_addr to :{roster.port}"
             )
         self._processes: dict[str, rqlited.Rqlited] = {}  # by Raft id
+        self._joiners: dict[str, Joiner] = {}
+        self._progress_due_s = 0.0
         self._has_counted_start = False
         self._lost: list[str] = []
         self.server = PeerServer(config, lambda: Identity(config.cluster.node_id))
@@ -74,9 +81,7 @@ class Machine:
         homes = self._homes(roster)
         self._stop_others(roster, homes)
         if len(homes) < (needed := 1 if roster.has_one_voter else MAJORITY):
-            advice = (
-                ". If they are lost for good, stop the server and run `bleepstore cluster recover`" if homes else ""
-            )
+            advice = f". {_RECOVER}" if homes else ""
             raise Waiting(
                 f"the metadata needs {needed} of its {VOTERS} voters, but the disks have {len(homes)}. "
                 f"Mount the others{advice}"
@@ -85,7 +90,9 @@ class Machine:
             roster = self._count_start(roster, homes)
         members = self._run(roster, homes)
         if not any(each.is_leader for each in members):
-            raise Waiting("waiting for rqlite to elect a leader")
+            is_short = roster.is_formed and len(homes) < VOTERS and len(_joined(roster, homes)) < MAJORITY
+            advice = f". If that lasts, mount the disks of the other voters. {_RECOVER}" if is_short else ""
+            raise Waiting(f"waiting for rqlite to elect a leader{advice}")
         roster = self._record_members(roster)
         if not roster.is_formed:
             raise Waiting("waiting for the voters on the disks to join")
@@ -98,9 +105,10 @@ class Machine:
         """
         roster = self._look()
         homes = self._homes(roster) if roster else {}
-        if len(homes) >= MAJORITY:
-            raise Refusal(f"the disks have {len(homes)} of the {VOTERS} voters, which is enough. Start the server")
-        number = next((each for each in homes if roster and roster.seats[each].has_joined), None)
+        joined = _joined(roster, homes) if roster else []
+        if len(joined) >= MAJORITY:
+            raise Refusal(f"the disks have {len(joined)} of the {VOTERS} voters, which is enough. Start the server")
+        number = next(iter(joined), None)
         if roster is None or number is None:
             raise Refusal("none of the mounted disks has a current voter. Mount the others, or restore a backup")
         kept, home = roster.seats[number], homes[number]
@@ -188,6 +196,7 @@ class Machine:
         """Kill the voters whose disks are lost. A leader that cannot write would keep its place and stall all writes."""
         for raft_id in self._processes.keys() - {roster.seats[number].id for number in homes}:
             self._processes.pop(raft_id).stop(is_graceful=False)
+            del self._joiners[raft_id]
         lost = [seat.id for number, seat in enumerate(roster.seats) if number not in homes]
         if lost and lost != self._lost:
             _log.error("metadata.voter_lost", extra={"voters": ",".join(lost), "remaining": len(homes)})
@@ -197,37 +206,74 @@ class Machine:
         """Start the voters that can start. If one of them knows the leader, return its list of members."""
         members: list[RaftMember] = []
         guide, failure = "", None
+        running: list[Seat] = []
+        is_founding = not any(each.has_joined for each in roster.seats)
         for number in sorted(homes, key=lambda each: not roster.seats[each].has_joined):
             seat, address = roster.seats[number], self._addresses[number]
             if seat.id not in self._processes:
                 directory = os.path.join(homes[number].directory, seat.id)
                 self._processes[seat.id] = rqlited.Rqlited(self._config, self._program, directory, address, address)
-            process = self._processes[seat.id]
+                self._joiners[seat.id] = Joiner(self._config, self._processes[seat.id])
+            process, joiner = self._processes[seat.id], self._joiners[seat.id]
             try:
+                if process.tend(seat.id, [each.report for each in self._processes.values() if each is not process]):
+                    continue  # the next step finds the seat vacant
                 if process.is_running():
                     process.guard([each.latest_operation for each in self._processes.values() if each is not process])
                     seen = process.members()
-                    if any(each.is_leader for each in seen):
+                    running.append(seat)
+                    # The leader's own list is preferred, because that of a member which is catching up is outdated.
+                    if any(each.is_leader and (each.id == seat.id or not guide) for each in seen):
                         members, guide = seen, address
-                elif seat.has_joined or (number == 0 and not any(each.has_joined for each in roster.seats)):
+                elif seat.has_joined or (number == 0 and is_founding) or joiner.may_have_vote():
                     process.start(seat.id)
                 elif guide and sum(each.roster == roster for each in homes.values()) == len(homes):
                     # The disks have the roster, so this seat's previous voter can never be started again.
-                    with closing(process.api_at(guide)) as api:
-                        for former in {each.id for each in members} - {each.id for each in roster.seats}:
-                            api.remove(former)
-                    process.start(seat.id, rqlited.join_flags([guide]))
+                    self._start_new(seat, roster, members, guide)
             except (Waiting, OSError) as error:
                 failure = Waiting(str(error))
+                if roster.is_formed and not seat.has_joined:
+                    self._log_progress(seat, str(error))
+        voter_reports.announce(self._config.cluster.data_dir, [each.report for each in self._processes.values()])
         if failure is not None and not guide:
             raise failure
+        if guide and roster.is_formed:
+            self._promote(running, members, guide)
         return members
+
+    def _start_new(self, seat: Seat, roster: Roster, members: list[RaftMember], guide: str) -> None:
+        """Start a seat's new voter. Only a founder votes at once, because it has nothing to catch up with."""
+        process = self._processes[seat.id]
+        with closing(process.api_at(guide)) as api:
+            for former in {each.id for each in members} - {each.id for each in roster.seats}:
+                api.remove(former)
+        if roster.is_formed:
+            self._joiners[seat.id].check_start(guide)
+        process.start(seat.id, rqlited.join_flags([guide], is_voter=not roster.is_formed))
+
+    def _promote(self, seats: list[Seat], members: list[RaftMember], guide: str) -> None:
+        """Advance those of the seats that have no vote. The S3 server does not wait for them."""
+        voters = {each.id for each in members if each.is_voter}
+        for seat in seats:
+            try:
+                if seat.id not in voters:
+                    self._log_progress(seat, self._joiners[seat.id].advance(seat.id, guide, may_vote=True))
+                elif seat.has_joined:
+                    self._joiners[seat.id].finish()
+            except (Waiting, OSError) as error:
+                self._log_progress(seat, str(error))
+
+    def _log_progress(self, seat: Seat, progress: str) -> None:
+        if time.monotonic() >= self._progress_due_s:
+            self._progress_due_s = time.monotonic() + PROGRESS_EVERY_S
+            _log.warning("metadata.voter_joining", extra={"raft_id": seat.id, "reason": progress})
 
     def _record_members(self, roster: Roster) -> Roster:
         for number, seat in enumerate(roster.seats):
             process = self._processes.get(seat.id)
             # The voter's own view counts, because only then does its directory hold the cluster's configuration.
-            if not seat.has_joined and process and any(each.id == seat.id for each in process.members()):
+            seen = process.members() if process and not seat.has_joined else []
+            if process and any(each.id == seat.id and each.is_voter for each in seen):
                 roster = self._publish(roster.with_seat(number, replace(seat, has_joined=True)))
                 _log.info("metadata.voter_joined", extra={"raft_id": seat.id, "directory": process.directory})
         if not roster.is_formed and all(each.has_joined for each in roster.seats):
@@ -243,10 +289,15 @@ class Machine:
         number = next(iter(unused or vacant or leaving), None)
         if spare is None or number is None:
             return
-        responding = {each.id for each in members if each.is_reachable}
+        responding = {each.id for each in members if each.is_reachable and each.is_voter}
         others = [seat for other, seat in enumerate(roster.seats) if other not in (number, *unused)]
         if all(seat.has_joined and seat.id in responding for seat in others):
             self._publish(roster.with_seat(number, self._new_seat(spare)))
+
+
+def _joined(roster: Roster, homes: Mapping[int, VoterDisk]) -> list[int]:
+    """Return the usable seats that have their votes."""
+    return [number for number in homes if roster.seats[number].has_joined]
 
 
 def _unused_seat() -> Seat:

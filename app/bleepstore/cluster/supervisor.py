@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 import os
+import re
 import select
 import signal
 import socket
@@ -28,6 +29,7 @@ QUICK_STEP_S: Final = 0.1  # after a change, while the node is waiting
 QUICK_FOR_S: Final = 5.0
 TURN_S: Final = 0.25  # the main thread checks its deadlines this often
 REMIND_EVERY_S: Final = 60.0
+PROGRESS_EVERY_S: Final = 10.0  # for a reason in which only the numbers change
 SERVICES_STOP_MAX_S: Final = 30.0
 KILL_AFTER_S: Final = 5.0  # in addition to the time that Gunicorn gives its workers
 PAUSE_MAX_S: Final = 3_600.0
@@ -131,7 +133,9 @@ class Supervisor:
                 is_first_failure = previous is None and verdict is not None and verdict[0] == hello.WAITING
                 previous = verdict
                 if verdict != self._verdict and not is_first_failure:
-                    self._verdict, quick_until_s = verdict, time.monotonic() + QUICK_FOR_S
+                    if not (verdict and self._verdict and _is_progress(self._verdict[1], verdict[1])):
+                        quick_until_s = time.monotonic() + QUICK_FOR_S
+                    self._verdict = verdict
                     self._wake()
                 is_quick = verdict is not None and time.monotonic() < quick_until_s
                 if self._is_finished.wait(QUICK_STEP_S if is_quick else STEP_S):
@@ -184,7 +188,7 @@ class Supervisor:
         if (verdict := self._verdict) is not None and verdict[0] == hello.REFUSED:
             return verdict
         if time.monotonic() < self._paused_until_s:
-            return hello.PAUSED, ""
+            return hello.PAUSED, verdict[1] if verdict else ""
         return verdict or ((hello.SERVING, "") if self._is_listening else (hello.STARTING, self._failure))
 
     def _report(self, status: str, reason: str) -> None:
@@ -195,6 +199,8 @@ class Supervisor:
             return
         if status == hello.WAITING and (not reason or (logged[0] == status and waited_s < STEP_S)):
             return  # the reason changes quickly while the nodes start
+        if logged[0] == status and _is_progress(logged[1], reason) and waited_s < PROGRESS_EVERY_S:
+            return
         self._logged = (status, reason, time.monotonic())
         level = {hello.REFUSED: ERROR, hello.WAITING: WARNING}.get(status, INFO)
         _log.log(level, f"node.{status}", extra={"reason": reason})
@@ -249,3 +255,8 @@ class Supervisor:
         if self._pid:
             with suppress(ProcessLookupError):
                 os.kill(self._pid, number)
+
+
+def _is_progress(before: str, after: str) -> bool:
+    """Return whether two reasons differ at most in numbers that stand alone, unlike those in names and addresses."""
+    return re.split(r" \d+ ", before) == re.split(r" \d+ ", after)

@@ -16,10 +16,13 @@ from contextlib import closing, contextmanager, suppress
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import rqlited, state
+from bleepstore.cluster import rqlite_files, rqlited, state, voter_reports, voter_space
 from bleepstore.cluster.gaps import Operation
+from bleepstore.cluster.joining import Joiner
 from bleepstore.cluster.state import Refusal, StateFile, Waiting, raft_id
+from bleepstore.cluster.voter_reports import Report
 from bleepstore.managed_rqlite import raft_address
+from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.local import files
 from bleepstore.util import file_modes
 
@@ -27,7 +30,6 @@ if TYPE_CHECKING:
     from bleepstore.cluster.hello import Hello
     from bleepstore.cluster.rqlite_api import RaftMember
     from bleepstore.config import Config
-    from bleepstore.storage.erasure.layout import Layout
 
 VOTERS_MAX: Final = 5  # every further voter would slow down each commit
 DISK_MAX_S: Final = 10.0
@@ -35,6 +37,8 @@ SINGLE_START_MAX_S: Final = 60.0
 POLL_S: Final = 0.1
 
 REPLACE_ADVICE: Final = "run `bleepstore cluster replace` on another node"
+
+_NO_LEADER: Final = "waiting for rqlite to elect a leader, which takes a majority of the voters"
 
 _log = getLogger("bleepstore.cluster")
 
@@ -46,11 +50,13 @@ class Voter:
         """Raises: Refusal if there is no usable rqlited."""
         cluster = config.cluster
         self.members: list[RaftMember] = []
+        self._config = config
         self._file = file
         self._directory = os.path.join(cluster.data_dir, state.RAFT_DIRECTORY)
         self._address = cluster.advertise_addr
         program = rqlited.find_program(config)
         self._process = rqlited.Rqlited(config, program, self._directory, cluster.bind_addr, self._address)
+        self._joiner = Joiner(config, self._process)
         self._leader = ""
 
     @property
@@ -61,34 +67,42 @@ class Voter:
     def latest_operation(self) -> Operation:
         return self._process.latest_operation
 
+    @property
+    def report(self) -> Report:
+        return self._process.report
+
     def step(self, layout: Layout, peers: Sequence[Hello]) -> None:
-        """Start rqlited if necessary. Return if it is a member and knows a leader. Raises: Waiting, Refusal, OSError.
+        """Start rqlited if necessary. Return if it has its role and knows a leader. Raises: Waiting, Refusal, OSError.
 
         `peers` are the other nodes of the layout that respond.
         """
+        self._tend(peers)
         should_vote = any(each.id == self._file.state.node for each in layout.nodes[:VOTERS_MAX])
+        is_forming = layout.version == 1 and not (self._file.state.is_formed or any(each.is_formed for each in peers))
         if not self._process.is_running():
             self.members = []
             self.check_directory()
-            flags = self._prepare_start(layout, peers, should_vote=should_vote)
+            flags = self._prepare_start(layout, peers, votes_at_once=should_vote and is_forming)
             self.stamp()
             self._process.start(raft_id(self._file.state), flags)
         self._process.guard([Operation(each.operation, each.operation_number) for each in peers])
         own = self._observe()
-        if should_vote and not own.is_voter:
-            # rqlite ignores a member's request to join, so this node leaves first. Its next start joins as a voter.
-            self._file.update(raft_address="")
-            with closing(self._process.api_at(self._address)) as api:
-                api.remove(own.id)
-            self.stop()
-            raise Waiting("this node is becoming a voter")
+        if own is not None and (own.is_voter or not should_vote):
+            self._joiner.finish()
+            return
+        guide = self._address if own else next((each.address for each in peers if each.has_leader), "")
+        if not guide or (is_forming and own is None):
+            raise Waiting(_NO_LEADER)
+        # Once `_observe` has recorded the membership, rqlited is restarted even without a leader, as a voter must be.
+        raise Waiting(self._joiner.advance(raft_id(self._file.state), guide, may_vote=own is not None))
 
     def found_alone(self) -> None:
         """Start rqlited as the only member of a new cluster. Return once it leads. Raises: Waiting, OSError."""
         if not self._process.is_running():
             self.stamp()
             self._process.start(raft_id(self._file.state))
-        self._observe()
+        if self._observe() is None:
+            raise Waiting(_NO_LEADER)
 
     def leave(self, peers: Sequence[Hello]) -> bool:
         """Leave Raft, and return whether that is done. Until then, keep voting: the others may need this vote."""
@@ -126,6 +140,7 @@ class Voter:
 
     def check_directory(self) -> None:
         """Raise Refusal unless the Raft directory is the one that this node last used."""
+        voter_space.make_room(self._config)
         own = self._file.state
         stamp = state.read(os.path.join(self._directory, "stamp")) or b""
         owner, _, counter = stamp.decode(errors="replace").strip().partition(" ")
@@ -133,8 +148,8 @@ class Voter:
             problem = "holds metadata that node.json does not know" if rqlited.has_log(self._directory) else ""
         elif not counter.isdecimal() or (own.raft_address and not rqlited.has_log(self._directory)):
             problem = "has been lost"
-        elif os.path.exists(os.path.join(self._directory, rqlited.INCOMPLETE)):
-            raise Refusal(f"{self._directory} lacks commits that the other nodes have: {REPLACE_ADVICE}")
+        elif reason := self._process.refusal:
+            raise Refusal(f"{reason}: {REPLACE_ADVICE}")
         elif owner != raft_id(own):
             problem = f"belongs to {owner}"
         else:
@@ -153,7 +168,22 @@ class Voter:
             state.write(os.path.join(self._directory, "stamp"), f"{raft_id(own)} {counter}\n".encode())
             self._file.update(raft_counter=counter)
 
-    def _prepare_start(self, layout: Layout, peers: Sequence[Hello], *, should_vote: bool) -> list[str]:
+    def _tend(self, peers: Sequence[Hello]) -> None:
+        """Exchange reports with the other voters. If this one's files are unusable, make it join with new ones."""
+        others = [
+            Report.load(
+                each.voter, raft_id(Node(each.node, each.address, each.incarnation)), has_leader=each.has_leader
+            )
+            for each in peers
+        ]
+        is_retired = self._process.tend(raft_id(self._file.state), others)
+        voter_reports.announce(self._config.cluster.data_dir, [self.report, *others])
+        # The voter forgets its votes only after the others have committed its removal (N1).
+        if is_retired and any(self._remove_through(each.address) for each in peers if each.has_leader):
+            self._file.update(raft_address="")
+            rqlite_files.clear(self._directory)
+
+    def _prepare_start(self, layout: Layout, peers: Sequence[Hello], *, votes_at_once: bool) -> list[str]:
         """Return the flags for rqlited. Raises: Waiting if it must not start yet."""
         own = self._file.state
         if own.is_founding or own.raft_address == raft_address(self._address):
@@ -163,12 +193,11 @@ class Voter:
             return []
         if guides := [each.address for each in peers if each.has_leader]:
             self._remove_predecessors(guides[0])
-            return rqlited.join_flags(guides, is_voter=should_vote)
+            if not votes_at_once:
+                self._joiner.check_start(guides[0])
+            return rqlited.join_flags(guides, is_voter=votes_at_once)
         if own.raft_address:
-            raise Waiting(
-                f"this node's Raft address has changed from {own.raft_address}, which a leader must record. Start a "
-                "majority of the nodes at their previous addresses, and then move one node at a time"
-            )
+            raise Waiting(f"this node's Raft address has changed from {own.raft_address}, which a leader must record")
         is_unused = len(peers) == len(layout.nodes) - 1 and not any(each.has_raft for each in peers)
         if is_unused and not own.raft_counter and layout.nodes[0].id == own.node:
             self._file.update(is_founding=True)
@@ -196,8 +225,8 @@ class Voter:
         except OSError as error:
             raise Waiting(f"waiting to join Raft through {guide}: {error}") from error
 
-    def _observe(self) -> RaftMember:
-        """Ask rqlited for the members, and return this node's entry. Raises: Waiting."""
+    def _observe(self) -> RaftMember | None:
+        """Ask rqlited for the members. Return this node's entry, or None if it has none or there is no leader."""
         self.members = members = self._process.members()
         leader = next((each.id for each in members if each.is_leader), "")
         if leader and leader != self._leader:
@@ -206,7 +235,7 @@ class Voter:
         identity = raft_id(self._file.state), raft_address(self._address)
         own = next((each for each in members if (each.id, each.address) == identity), None)
         if own is None or not leader:
-            raise Waiting("waiting for rqlite to elect a leader, which takes a majority of the voters")
+            return None
         voters = tuple(each.id for each in members if each.is_voter)
         self._file.update(raft_address=own.address, voters=voters, is_founding=False)
         return own

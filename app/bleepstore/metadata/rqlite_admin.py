@@ -21,6 +21,7 @@ STATUS_MAX_S: Final = 3.0
 CHANGE_MAX_S: Final = 10.0
 TRANSFER_MAX_S: Final = 3_600.0  # rqlite is silent while it copies or checks a database
 LOAD_MAX_BYTES: Final = 1 << 30  # `load` passes the database through the Raft log as one entry
+SMALL_MAX_BYTES: Final = 16 << 20  # above this, `boot` is preferred: `load` holds several copies in memory
 REPLY_MAX_BYTES: Final = 1 << 20
 
 
@@ -38,6 +39,13 @@ class RaftStats:
     last_snapshot_index: int
     voters: tuple[str, ...]
     non_voters: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class DiskUsage:
+    directory: str
+    directory_bytes: int
+    database_bytes: int
 
 
 class RqliteAdmin:
@@ -77,6 +85,14 @@ class RqliteAdmin:
                 non_voters=tuple(each["id"] for each in members if each["suffrage"].lower() != "voter"),
             )
         except (KeyError, TypeError, ValueError):
+            raise MetadataUnavailable(f"rqlite at {self._url} has not opened its database yet.") from None
+
+    def usage(self) -> DiskUsage:
+        found = self._json("GET", "/status", b"", CHANGE_MAX_S)
+        try:
+            store = found["store"]
+            return DiskUsage(store["dir"], store["dir_size"], store["sqlite3"]["db_size"])
+        except (KeyError, TypeError):
             raise MetadataUnavailable(f"rqlite at {self._url} has not opened its database yet.") from None
 
     def remove(self, raft_id: str) -> None:

@@ -11,11 +11,11 @@ from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING, Final, NoReturn
 
-from bleepstore.cluster import forker, voter_space
+from bleepstore.cluster import forker, joining, voter_space
 from bleepstore.cluster.forker import Supervision
 from bleepstore.cluster.machine import Machine
 from bleepstore.cluster.node import ClusterNode
-from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.state import RAFT_DIRECTORY, Refusal
 from bleepstore.cluster.supervisor import EXIT_USAGE, Supervisor
 from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port
@@ -57,6 +57,8 @@ def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> N
             services = ClusterNode(config) if config.is_cluster else Machine(config)
             supervisor = Supervisor(services, channel, placeholder, config.server.shutdown_timeout_s)
             services.server.route("node.pause", supervisor.pause, (Refusal, ValueError))
+            raft_directory = os.path.join(config.cluster.data_dir, RAFT_DIRECTORY)
+            services.server.route("node.room", lambda _: {"bytes": joining.room_bytes(raft_directory)})
             services.server.start()
         except (Refusal, DataLocked, ConfigError, S3Error, OSError) as error:
             sys.stderr.write(f"bleepstore: cannot start: {with_user_advice(str(error))}\n")

@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from bleepstore.core.backup.format import Manifest
     from bleepstore.core.backup.prune import Pruned
     from bleepstore.core.backup.workers import BackupReport
-    from bleepstore.metadata.base import MetadataStore
 
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
 
@@ -100,6 +99,7 @@ def restore(invocation: Invocation) -> int:
 
 
 def _back_up(options: argparse.Namespace, config: Config) -> int:
+    from bleepstore.cli.backup import engines
     from bleepstore.cli.backup.repo_factory import open_repository, reject_data_directory, scratch
     from bleepstore.cli.store import opened
     from bleepstore.core.backup.create import Backup
@@ -109,7 +109,7 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
         reject_data_directory(options.repository, config)
-        needed_bytes = sum(store.metadata.file_bytes().values())
+        needed_bytes = engines.snapshot_bytes(config, store.metadata)
         directory = stack.enter_context(scratch(options.scratch or config.data_dir or ".", needed_bytes))
         target = stack.enter_context(open_repository(options.repository, options.endpoint_url, makes=True))
         display = stack.enter_context(Display())
@@ -155,7 +155,8 @@ def _list(options: argparse.Namespace) -> int:
 
 def _verify(options: argparse.Namespace, config: Config) -> int:
     from bleepstore import registry
-    from bleepstore.cli.backup.repo_factory import locked_for_reading, open_repository
+    from bleepstore.cli.backup import engines
+    from bleepstore.cli.backup.repo_factory import locked_for_reading, open_repository, require_room
     from bleepstore.core.backup.restore import SnapshotReader, find
 
     with ExitStack() as stack:
@@ -164,6 +165,7 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
         renew = stack.enter_context(locked_for_reading(target))
         manifest = find(target, options.snapshot)
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="bleepstore-", dir=options.scratch))
+        require_room(os.path.dirname(directory), manifest.metadata_bytes)
         sqlite = replace(config.metadata.sqlite, path=os.path.join(directory, "metadata.db"))
         trial = replace(config, metadata=replace(config.metadata, engine=manifest.engine, sqlite=sqlite))
         reader = SnapshotReader(target, manifest, _progress_callback(display, renew))
@@ -173,14 +175,18 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
             display.end()
             _show(reader.report.problems)
     print(f"restore: this backup is whole: {_described(manifest)}")
+    if advice := engines.advice(config, manifest.metadata_bytes):
+        print(f"restore: {advice}")
     return 0
 
 
 def _restore(options: argparse.Namespace, config: Config) -> int:
     from bleepstore import registry
+    from bleepstore.cli.backup import engines
     from bleepstore.cli.backup.repo_factory import locked_for_reading, open_repository
     from bleepstore.cli.exclusive import exclusive_use
     from bleepstore.core.backup.restore import Restore, find
+    from bleepstore.core.backup.workers import BackupReport
     from bleepstore.server.recovery import run_recovery
 
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
@@ -200,11 +206,17 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         manifest = find(target, options.snapshot)
         stack.callback(metadata.close)
         # This comes before the nodes are paused, because they may be those of the wrong cluster.
-        _require_unused_database(config, metadata, manifest)
+        engines.require_unused(config, metadata)
         if config.storage.backend == "tiered":
             _require_own_cold_tier(config, manifest)
         stack.enter_context(exclusive_use(config))
         _require_no_metadata(config)
+        parent = options.scratch or config.data_dir or tempfile.gettempdir()
+        load = stack.enter_context(
+            engines.loader(
+                config, metadata, manifest.metadata_bytes, parent, lambda *step: display(BackupReport(*step))
+            )
+        )
         run = Restore(
             metadata,
             storage,
@@ -214,7 +226,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
             _progress_callback(display, renew),
         )
         try:
-            run.run(has_objects=not options.metadata_only, skips_damaged=options.skips_damaged)
+            run.run(has_objects=not options.metadata_only, skips_damaged=options.skips_damaged, load=load)
             if not options.metadata_only:
                 run_recovery(config)  # records the new storage locations in the metadata, as at server startup
         finally:
@@ -255,20 +267,6 @@ def _require_no_metadata(config: Config) -> None:
             f"{path} exists already. Move it away, or restore to another --data-dir. Paths that the configuration "
             "names take precedence over --data-dir."
         )
-
-
-def _require_unused_database(config: Config, metadata: MetadataStore, manifest: Manifest) -> None:
-    """Check, before hours of copying, that a database server will accept the metadata. Raises: S3Error."""
-    if config.metadata.engine == "raft":
-        from bleepstore.metadata.sqlite import rqlite_format
-
-        rqlite_format.require_loadable(manifest.metadata_bytes)
-        rqlite_format.require_unused(metadata, config)
-    elif config.metadata.engine == "postgres":
-        from bleepstore.metadata.engines.postgres import PostgresStore
-
-        assert isinstance(metadata, PostgresStore)
-        metadata.require_unused()
 
 
 def _require_own_cold_tier(config: Config, manifest: Manifest) -> None:

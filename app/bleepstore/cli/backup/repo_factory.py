@@ -76,21 +76,12 @@ def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
 
     A backup process that is killed leaves its temporary directory behind. Such directories are removed first.
 
-    Raises: BackupError if using `needed_bytes` would leave less free disk space than the safety margin that
-    `default_reserve_bytes()` returns.
+    Raises: as `require_room`.
     """
     directory = os.path.join(parent, SCRATCH)
     file_modes.make_directories(directory)
     temp_dir.remove_dead(directory)
-    status = os.statvfs(directory)
-    free_bytes = status.f_bavail * status.f_frsize
-    least_bytes = needed_bytes + local_files.default_reserve_bytes(status.f_blocks * status.f_frsize)
-    if free_bytes < least_bytes:
-        raise BackupError(
-            f"{parent} has {size(free_bytes)} free, "
-            f"but a temporary copy of the metadata needs {size(least_bytes)} there. "
-            "Choose another directory with --scratch."
-        )
+    require_room(parent, needed_bytes)
     own = temp_dir.LockedDirectory(directory)
     try:
         yield own.path
@@ -98,6 +89,17 @@ def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
         own.close()
         with suppress(OSError):  # another backup still uses it
             os.rmdir(directory)
+
+
+def require_room(directory: str, needed_bytes: int, remedy: str = "Choose another directory with --scratch.") -> None:
+    """Raise BackupError if using `needed_bytes` would leave less free space than `default_reserve_bytes` returns."""
+    status = os.statvfs(directory)
+    free_bytes = status.f_bavail * status.f_frsize
+    least_bytes = needed_bytes + local_files.default_reserve_bytes(status.f_blocks * status.f_frsize)
+    if free_bytes < least_bytes:
+        raise BackupError(
+            f"{directory} has {size(free_bytes)} free, but a copy of the metadata needs {size(least_bytes)} there. {remedy}"
+        )
 
 
 def reject_data_directory(repository: str, config: Config) -> None:

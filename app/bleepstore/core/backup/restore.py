@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Final
 
@@ -38,6 +38,8 @@ OWNERSHIP_RECORDS: Final = "place:"
 
 # The engines that use the snapshots of another (`MetadataCopy.engine`).
 _SNAPSHOT_ENGINES: Final = {"raft": "sqlite", "postgres": "sqlite"}
+
+Load = Callable[[Iterable[bytes], EditNotes], None]  # `MetadataStore.restore`, or a function like it
 
 
 def find(repository: Repository, snapshot: str | None) -> Manifest:
@@ -67,7 +69,7 @@ class SnapshotReader:
         Raises: BackupError on any failure, including damaged files. `report` lists the damaged files.
         """
         self._each("checking objects", partial(blob_copy.check, self._repository))
-        self.restore_metadata(trial, dict)
+        self.restore_metadata(trial.restore, dict)
         self._raise_if_damaged("This backup is damaged")
 
     def restore_objects(self, storage: ObjectStorage, *, resumes: bool, skips_damaged: bool) -> None:
@@ -89,14 +91,14 @@ class SnapshotReader:
         if not skips_damaged:
             self._raise_if_damaged("Nothing can be served yet: this backup is damaged")
 
-    def restore_metadata(self, metadata: MetadataStore, edit_notes: EditNotes) -> None:
-        """Restore the snapshot's metadata into the metadata store `metadata`.
+    def restore_metadata(self, load: Load, edit_notes: EditNotes) -> None:
+        """Pass the snapshot's metadata to `load`.
 
         The callback `edit_notes` receives the snapshot's system properties, and returns the properties that the
         restored store should have. Raises: BackupError, S3Error.
         """
         self.report.begin("restoring the metadata")
-        metadata.restore(self._chunks(), edit_notes)
+        load(self._chunks(), edit_notes)
 
     def _chunks(self) -> Iterator[bytes]:
         done_bytes = 0
@@ -168,7 +170,7 @@ class Restore:
         self._reader = SnapshotReader(repository, manifest, progress)
         self.report = self._reader.report
 
-    def run(self, *, has_objects: bool = True, skips_damaged: bool = False) -> None:
+    def run(self, *, has_objects: bool = True, skips_damaged: bool = False, load: Load | None = None) -> None:
         """Restore the blobs (if `has_objects`) and then the metadata. Raises: BackupError, S3Error."""
         self._check(has_objects=has_objects)
         if has_objects:
@@ -185,7 +187,7 @@ class Restore:
         else:
             self._marker.require_absent()
         self._reader.restore_metadata(
-            self._metadata, notes_for_full_restore if has_objects else notes_for_metadata_restore
+            load or self._metadata.restore, notes_for_full_restore if has_objects else notes_for_metadata_restore
         )
         self._marker.remove()
 

@@ -13,10 +13,11 @@ from typing import Final
 
 from bleepstore.core.backup.repository import BackupError
 from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.domain.restore_notes import LOADING, RESTORING
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.util import file_modes
 
-NOTE: Final = "restoring"
+NOTE: Final = RESTORING
 
 _START_AGAIN: Final = "start again with an empty database and empty storage"
 
@@ -87,3 +88,5 @@ def require_no_restore(metadata: MetadataStore) -> None:
             f"A restore into this store has not finished. Resume it with `bleepstore restore --snapshot {snapshot} "
             f"PLACE`, or {_START_AGAIN}."
         )
+    if metadata.note(LOADING) is not None:
+        raise ServiceUnavailable("A restore into this store has not finished. Run the same `bleepstore restore` again.")

@@ -379,10 +379,16 @@ class PostgresStore(GroupingStore, ServerStore):
 
         return postgres_backup.copy(self._keyspace, path, progress)
 
-    def restore(self, pieces: Iterable[bytes], edit_notes: EditNotes = dict) -> None:
+    def restore(self, pieces: Iterable[bytes], edit_notes: EditNotes = dict, scratch: str = "") -> None:
         from bleepstore.metadata.engines import postgres_backup
 
-        postgres_backup.restore(self._keyspace, pieces, edit_notes, self._data_dir, self._default_buckets)
+        postgres_backup.restore(self._keyspace, pieces, edit_notes, scratch or self._data_dir, self._default_buckets)
+
+    def snapshot_bytes(self) -> int:
+        """Return the approximate size of the file that `copy` writes."""
+        from bleepstore.metadata.engines import postgres_backup
+
+        return postgres_backup.size_bytes(self._keyspace)
 
     def require_unused(self) -> None:
         """Raise ServiceUnavailable if `restore` would refuse to replace this store's rows."""

@@ -36,6 +36,8 @@ _INSERT: Final = """
 INSERT INTO {schema}.rows (scope, key, value, token)
 SELECT *, (SELECT nextval({tokens})) FROM unnest(%b::bytea[], %b::bytea[], %b::bytea[])
 """
+# The size of the table would count dead rows, and count large values as compressed.
+_SIZE: Final = "SELECT coalesce(sum(octet_length(key) + octet_length(value)), 0)::bigint FROM {schema}.rows"
 _AFTER_ALL_KEYS: Final = b"\xff"
 
 
@@ -56,6 +58,12 @@ def copy(keyspace: Database, path: str, progress: Callable[[float], object]) -> 
     with _transaction(keyspace) as (connection, scan):
         connection.rows(_SNAPSHOT)
         return to_sqlite.write(scan, path, progress)
+
+
+def size_bytes(keyspace: Database) -> int:
+    """Return the total size of all keys and values. Raises: ServiceUnavailable."""
+    with _transaction(keyspace) as (connection, _):
+        return int(connection.rows(keyspace.statement(_SIZE))[0][0])
 
 
 def restore(

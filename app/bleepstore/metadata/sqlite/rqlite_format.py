@@ -21,8 +21,9 @@ from typing import TYPE_CHECKING, Final
 import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.domain.restore_notes import LOADING
 from bleepstore.metadata.base import EditNotes, MetadataStore
-from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, RqliteAdmin
+from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
 from bleepstore.metadata.sql.operations import OLDEST_NOTE
 from bleepstore.metadata.sql.remote import SCHEMA, RemoteSqlStore
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
@@ -33,8 +34,13 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
     from bleepstore.config.metadata import Raft
 
+SINGLE_NODE_ADVICE: Final = (
+    f"rqlite takes more than {LOAD_MAX_BYTES >> 30} GiB of metadata only while it has a single node. Start one new "
+    "rqlite node, and restore into it. Then start the other nodes with -join, and the servers when those have caught up."
+)
+
 _VERSION: Final = "schema_version"
-_RQLITE_PROPERTIES: Final = (_VERSION, OLDEST_NOTE, "identities")
+_RQLITE_PROPERTIES: Final = (_VERSION, OLDEST_NOTE, "identities", LOADING)
 _ANY_ROW: Final = "SELECT 1 FROM versions UNION ALL SELECT 1 FROM uploads UNION ALL SELECT 1 FROM identities LIMIT 1"
 _OBJECTS: Final = "SELECT type, name, sql FROM {}.sqlite_master WHERE name NOT LIKE 'sqlite%' ORDER BY rowid"
 
@@ -56,19 +62,22 @@ def download(settings: Raft, path: str, progress: Callable[[float], object]) -> 
     return copy
 
 
-def upload(metadata: MetadataStore, config: Config, pieces: Iterable[bytes], edit_notes: EditNotes) -> None:
+def upload(
+    metadata: MetadataStore, config: Config, pieces: Iterable[bytes], edit_notes: EditNotes, scratch: str = ""
+) -> None:
     """Replace an unused store's database by a snapshot of the SQLite engine, atomically. Raises: as `from_snapshot`."""
-    with tempfile.TemporaryDirectory(prefix="restore-", dir=config.data_dir) as directory:
+    with tempfile.TemporaryDirectory(prefix="restore-", dir=scratch or config.data_dir) as directory:
         path = from_snapshot(pieces, edit_notes, directory)
-        require_loadable(os.path.getsize(path))
         require_unused(metadata, config)
-        RqliteAdmin.of_leader(config.metadata.raft).load(path)
+        loader(config.metadata.raft, os.path.getsize(path))(path)
 
 
 def require_unused(metadata: MetadataStore, config: Config) -> None:
     """Raise ServiceUnavailable if a store in rqlite has anything that its servers do not create by themselves."""
     assert isinstance(metadata, RemoteSqlStore)
     metadata.migrate()
+    if metadata.note(LOADING) is not None:
+        return  # the rows are those of an interrupted restore, and no server has used them
     buckets = {name for (name,) in metadata.query("SELECT name FROM buckets", {})}
     has_rows = metadata.query(_ANY_ROW, {})
     if has_rows or buckets - {each.name for each in config.server.default_buckets}:
@@ -78,20 +87,21 @@ def require_unused(metadata: MetadataStore, config: Config) -> None:
         )
 
 
-def require_loadable(size_bytes: int) -> None:
-    """Raise ServiceUnavailable if a database is too large for `upload`."""
+def loader(settings: Raft, size_bytes: int) -> Callable[[str], None]:
+    """Return the call that replaces the database by a file of this size. Raises: ServiceUnavailable if none does."""
+    leader = RqliteAdmin.of_leader(settings)
+    if size_bytes > SMALL_MAX_BYTES and len((stats := leader.stats()).voters + stats.non_voters) == 1:
+        return leader.boot
     if size_bytes > LOAD_MAX_BYTES:
-        raise ServiceUnavailable(
-            f"The metadata has {size_bytes} bytes, but a running rqlite accepts only {LOAD_MAX_BYTES}. Restore the "
-            "backup into an embedded store, and convert that with `bleepstore cluster init`."
-        )
+        raise ServiceUnavailable(f"The metadata has {size_bytes >> 20} MiB. {SINGLE_NODE_ADVICE}")
+    return leader.load
 
 
 def from_snapshot(pieces: Iterable[bytes], edit_notes: EditNotes, directory: str) -> str:
     """Write a snapshot of the SQLite engine as a database that rqlite can load, and return the path of that file.
 
-    The snapshot is migrated and verified first. `directory` must be empty, and needs room for two copies of the
-    snapshot. The caller removes it. Raises: SchemaMismatch, ServiceUnavailable.
+    The snapshot is migrated and verified first. `directory` needs room for two copies of the snapshot, and the
+    caller removes it. Raises: SchemaMismatch, ServiceUnavailable.
     """
     source, target = os.path.join(directory, "snapshot.db"), os.path.join(directory, "rqlite.db")
     snapshot.restore(source, pieces, edit_notes)
@@ -102,6 +112,7 @@ def from_snapshot(pieces: Iterable[bytes], edit_notes: EditNotes, directory: str
             with connection:
                 _copy_rows(connection)
                 _add_rqlite_objects(connection)
+        os.unlink(source)
     except (apsw.Error, OSError) as error:
         raise ServiceUnavailable(f"The metadata could not be converted in {directory}: {error}") from error
     return target

@@ -1,0 +1,153 @@
+"""Brings an rqlited into Raft without a vote, and makes it a voter once it has caught up.
+
+A voter that lacks the database enlarges the majority, but confirms no commit. If the majority needs it, every request
+waits for the transfer.
+
+rqlite ignores a member's request to join, so a promotion removes the member and adds it again, while its rqlited keeps
+running. The file `promoting` in its directory permits a return to Raft after an interruption between the two. So does a
+restore (loading.py). Any other removed member stays out: after `cluster recover`, its log may contradict the leader's.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from bleepstore.cluster import join_request, rqlite_files, rqlited, state, voter_space
+from bleepstore.cluster.rqlite_api import RqliteApi
+from bleepstore.cluster.state import Waiting
+from bleepstore.domain.restore_notes import ALONE, JOINING, LOADING
+from bleepstore.managed_rqlite import certificates, raft_address, with_port_offset
+from bleepstore.storage.local import files
+from bleepstore.storage.peers import credentials
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+COPIES: Final = 2  # rqlited keeps a snapshot beside its database
+CATCH_UP_MAX_S: Final = 0.5  # a member has caught up if it reaches the leader's last commit within this time
+POLL_S: Final = 0.1
+PENDING_MAX: Final = 4  # the batches of entries that may still wait for SQLite
+PROMOTING: Final = "promoting"
+
+# The files to which rqlited writes a snapshot that it receives, and its copy of that snapshot.
+_TRANSFERS: Final = {"receiving": f"{rqlite_files.SNAPSHOTS}/*.tmp/*", "opening": rqlite_files.RESTORING}
+_DATABASES: Final = (rqlite_files.DATABASE, rqlite_files.SNAPSHOT, *rqlite_files.SCRATCH)
+_NOTE: Final = "SELECT body FROM notes WHERE name = ?"
+
+
+class Joiner:
+    """The steps by which one rqlited becomes a member. `guide` is the address of a node that knows the leader."""
+
+    def __init__(self, config: Config, process: rqlited.Rqlited) -> None:
+        self._config = config
+        self._directory = process.directory
+        self._address = process.address
+        self._marker = os.path.join(process.directory, PROMOTING)
+        self._is_finished = False
+
+    def may_have_vote(self) -> bool:
+        """Return whether a promotion has begun. The next election may then need this member."""
+        return os.path.exists(self._marker) and rqlited.has_log(self._directory)
+
+    def check_start(self, guide: str) -> None:
+        """Raise Waiting unless the leader takes members, and the disk has room for its database."""
+        with self._leader(guide) as leader:
+            _restore_step(leader)
+            needed_bytes = COPIES * leader.position().database_bytes + voter_space.WORK_MIN_BYTES
+        if room_bytes(self._directory) < needed_bytes:
+            raise Waiting(f"the metadata needs {needed_bytes >> 20} MiB in {self._directory}. Make room on that disk")
+
+    def advance(self, raft_id: str, guide: str, *, may_vote: bool) -> str:
+        """Take the next step for a running rqlited that lacks its role, and return its progress. Raises: Waiting."""
+        with self._leader(guide) as leader:
+            restore_step = _restore_step(leader)
+            identity = raft_id, raft_address(self._address)
+            own = next((each for each in leader.members() if (each.id, each.address) == identity), None)
+            if own is None:
+                if restore_step == JOINING or self.may_have_vote():
+                    join_request.send(self._config, leader.address, raft_id, self._address, is_voter=False)
+                return "waiting for rqlite's leader to list this node as a member"
+            if progress := self._progress(leader.position()):
+                return progress
+            if own.is_voter or not may_vote:
+                return "waiting for rqlite to reach its leader"
+            self._is_finished = False
+            state.write(self._marker, b"")
+            leader.remove(raft_id)
+            join_request.send(self._config, leader.address, raft_id, self._address, is_voter=True)
+            return "becoming a voter"
+
+    def finish(self) -> None:
+        """Note that the member has its role. Raises: OSError."""
+        if not self._is_finished:
+            files.unlink(self._marker)
+            self._is_finished = True
+
+    def _progress(self, target: _Position) -> str:
+        """Return how far the member is from `target`, or "" if it has caught up."""
+        for activity, pattern in _TRANSFERS.items():
+            if done_bytes := rqlite_files.size_bytes(self._directory, pattern):
+                return f"{activity} the metadata: {done_bytes >> 20} of {target.database_bytes >> 20} MiB"
+        until_s = time.monotonic() + CATCH_UP_MAX_S
+        with closing(_Api(self._config, self._address)) as api:
+            # A difference of one entry can stand for a whole database, so no difference counts as small.
+            while (own := api.position()).applied_index < target.commit_index or own.pending > PENDING_MAX:
+                if time.monotonic() > until_s:
+                    # Without the target, the sentence changes only if the member advances.
+                    return f"catching up with rqlite's leader: at entry {own.database_index} of the Raft log"
+                time.sleep(POLL_S)
+        return ""
+
+    @contextmanager
+    def _leader(self, guide: str) -> Iterator[_Api]:
+        try:
+            with closing(_Api(self._config, guide)) as api:
+                address = next((each.address for each in api.members() if each.is_leader), "")
+            if not address:
+                raise Waiting("waiting for rqlite to elect a leader")
+            with closing(_Api(self._config, with_port_offset(address, -2))) as leader:
+                yield leader
+        except OSError as error:
+            raise Waiting(f"waiting to join Raft through {guide}: {error}") from error
+
+
+def room_bytes(directory: str) -> int:
+    """Return the space that an rqlite directory has or can still get. It need not exist yet. Raises: OSError."""
+    existing = directory if os.path.isdir(directory) else os.path.dirname(directory)
+    return shutil.disk_usage(existing).free + rqlite_files.size_bytes(directory, *_DATABASES)
+
+
+class _Position(NamedTuple):
+    commit_index: int
+    applied_index: int  # the last entry that Raft has passed on
+    pending: int
+    database_index: int  # the last entry that SQLite has; changes of the members never get there
+    database_bytes: int
+
+
+class _Api(RqliteApi):
+    def __init__(self, config: Config, address: str) -> None:
+        super().__init__(address, certificates(config).ca, credentials.password(config.cluster.secret))
+        self.address = address
+
+    def position(self) -> _Position:
+        try:
+            store = json.loads(self._request("GET", "/status"))["store"]
+            commit, applied, pending = (store["raft"][key] for key in ("commit_index", "applied_index", "fsm_pending"))
+            return _Position(commit, applied, pending, store["fsm_index"], store["sqlite3"]["db_size"])
+        except (ValueError, KeyError, TypeError):
+            raise OSError("rqlite has not opened its database yet") from None
+
+
+def _restore_step(leader: _Api) -> str:
+    """Return the step of an unfinished restore, or "". Raises: Waiting if no node may join."""
+    (rows,) = leader.query([[_NOTE, LOADING]])
+    if rows == [[ALONE]]:
+        raise Waiting("a restore is loading the metadata. If it was interrupted, run `bleepstore restore` again")
+    return rows[0][0] if rows else ""
