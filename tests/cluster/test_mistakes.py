@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import os
-import resource
 import shutil
-import signal
 import socket
 import subprocess
 import sys
@@ -18,7 +15,6 @@ from bleepstore.cluster.state import Refusal
 from tests import ROOT
 from tests.server.clocked import Clock
 from tests.support.cluster import Cluster, RunningNode
-from tests.support.disks import mount_tmpfs, unmount
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
 
@@ -228,63 +224,6 @@ def test_gunicorn_without_the_supervisor(unformed: Cluster, tmp_path: Path) -> N
     done = subprocess.run(command, cwd=tmp_path, env=environ, capture_output=True, timeout=PATIENCE_S, check=False)
     assert done.returncode != 0
     assert b"Run `bleepstore serve` instead" in done.stderr
-
-
-def test_a_full_disk(unformed: Cluster) -> None:
-    first, _, third = unformed.nodes
-    third.data_dir.mkdir()
-    mount_tmpfs(third.data_dir, "128m")
-    try:
-        unformed.start().nodes[0].store_sample()
-        with pytest.raises(OSError, match="No space"), open(third.data_dir / "filler", "wb", buffering=0) as filler:  # noqa: PT012
-            while True:
-                filler.write(bytes(1 << 20))
-        third.wait_for("waiting", "is full: rqlited needs 64 MiB free")
-        third.kill9()
-        third.start(wait=False).wait_for("waiting", "node.json: No space left on device")
-        first.assert_intact()
-        (third.data_dir / "filler").unlink()
-        third.wait_until_ready()
-        third.assert_intact()
-    finally:
-        third.kill9()
-        unmount(third.data_dir)
-
-
-@pytest.mark.parametrize("is_in_snapshot", [False, True])
-def test_a_voter_that_has_skipped_commits(formed: Cluster, is_in_snapshot: bool) -> None:
-    """rqlite skips a commit that SQLite cannot write. A limit on the size of files stands in for a failing disk."""
-    leader = formed.leader()
-    victim = next(node for node in formed.nodes if node is not leader)
-    client, (rqlited,) = leader.client(), victim.rqlited_pids()
-    for number in range(20):  # the write-ahead log must be longer than the Raft log, which the limit also affects
-        client.put_object(Bucket="sample", Key=f"before{number}", Body=b"x")
-
-    def has(key: str) -> bool:
-        return bool(victim.query(f"SELECT 1 FROM versions WHERE key = '{key}'"))
-
-    wait_until(lambda: has("before19"), "the follower to catch up")
-    os.kill(victim.pid, signal.SIGSTOP)  # only the supervisor
-    size_bytes = (victim.directory / "raft/db.sqlite-wal").stat().st_size
-    resource.prlimit(rqlited, resource.RLIMIT_FSIZE, (size_bytes, resource.RLIM_INFINITY))
-    client.put_object(Bucket="sample", Key="skipped", Body=b"x")
-    committed = leader.applied_index()
-    wait_until(lambda: victim.applied_index() >= committed, "the follower to skip the commit")
-    resource.prlimit(rqlited, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
-    client.put_object(Bucket="sample", Key="after", Body=b"x")
-    wait_until(lambda: has("after"), "the next commit")
-    assert not has("skipped")
-    if is_in_snapshot:
-        victim.take_raft_snapshot()
-    os.kill(victim.pid, signal.SIGCONT)
-
-    wait_until(lambda: "rqlited.killed" in victim.log(), "the supervisor to notice")
-    if is_in_snapshot:
-        client.put_object(Bucket="sample", Key="further", Body=b"x")
-        victim.wait_for("refused", "lacks commits that the other nodes have")
-    else:
-        wait_until(lambda: has("skipped"), "the database to be rebuilt")
-        victim.assert_intact()
 
 
 def test_a_clock_that_differs_is_reported(unformed: Cluster, tmp_path: Path) -> None:

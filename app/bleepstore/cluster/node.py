@@ -280,6 +280,7 @@ class ClusterNode:
             has_leader=self._voter is not None and self._voter.has_leader,
             operation=operation.id,
             operation_number=operation.number,
+            voter="" if self._voter is None else self._voter.report.dump(),
         )
 
     def _layout_route(self, _: dict[str, Any]) -> dict[str, Any]:
