@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import sys
+import threading
 from types import FrameType
 
 from bleepstore.cli import main
@@ -17,4 +18,6 @@ if __name__ == "__main__":
             os.kill(os.getpid(), signal.SIGKILL)
 
     sys.settrace(trace)
+    if arguments[0] == "serve":  # a node's steps run in a thread
+        threading.settrace(trace)
     sys.exit(main(arguments))

@@ -27,6 +27,11 @@ def fails(node: RunningNode, *arguments: str, status: int = 1) -> str:
     return done.stdout + done.stderr
 
 
+def gives_up(node: RunningNode, *arguments: str) -> str:
+    """Return the last message of a command that waits in vain, without spending that time."""
+    return fails(replace(node, module="tests.cluster.impatient"), *arguments).splitlines()[-1]
+
+
 def kill_at(function: str, node: RunningNode, *arguments: str) -> None:
     """Run a command, and kill it when it calls the function with this qualified name."""
     done = replace(node, module="tests.cluster.killed").run(function, *arguments)

@@ -11,7 +11,18 @@ import pytest
 
 from bleepstore.cluster import hello
 from bleepstore.cluster.state import raft_id
-from tests.cluster.operating import Objects, assert_serves, copies_on, fails, fill, healthy, kill_at, status, succeeds
+from tests.cluster.operating import (
+    Objects,
+    assert_serves,
+    copies_on,
+    fails,
+    fill,
+    gives_up,
+    healthy,
+    kill_at,
+    status,
+    succeeds,
+)
 from tests.support.cluster import Cluster, RunningNode, free_address
 from tests.support.databases import Postgres
 from tests.support.waiting import wait_until
@@ -61,7 +72,7 @@ def test_a_new_machine_replaces_a_dead_one_although_the_command_is_killed_at_eve
     first, second, _ = filled.nodes
     second.wipe()
     wait_until(lambda: status(first)["spare_voters"] == 0, "a leader")
-    assert "Start the new node first" in fails(first, "cluster", "replace", "node2")
+    assert "Start the new node first" in gives_up(first, "cluster", "replace", "node2")
     second.address = free_address()
     second.start(wait=False).wait_for(hello.WAITING, "cluster replace node2")
     command = ("cluster", "replace", "node2", "--address", second.address)
@@ -95,12 +106,12 @@ def test_a_node_joins_and_another_leaves_although_the_commands_are_killed_at_eve
     first, second, third = filled.nodes
     new = filled.cluster.add_node()
     new.start(wait=False).wait_for(hello.WAITING, "cluster join")
-    for function in ("change", "Pool.publish", "Membership._wait_until_serving"):
+    for function in ("change", "Pool.publish", "wait_until_serving"):
         kill_at(function, first, "cluster", "join", new.address)
     succeeds(second, "cluster", "join", new.address)
     healthy(first)
     assert copies_on(new)
-    for function in ("Pool.publish", "Membership._wait_until_drained", "removed"):
+    for function in ("Pool.publish", "wait_until_drained", "removed"):
         kill_at(function, first, "cluster", "leave", "node3")
     succeeds(third, "cluster", "leave", "node3")
     third.wait_for(hello.REFUSED, "has left the cluster")

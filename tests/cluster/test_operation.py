@@ -10,7 +10,7 @@ import pytest
 
 from tests.admin.api import Admin, Keys, operations
 from tests.clients.mc import Mc
-from tests.cluster.operating import assert_serves, copies_on, fails, fill, healthy, status, succeeds
+from tests.cluster.operating import assert_serves, copies_on, fails, fill, gives_up, healthy, status, succeeds
 from tests.server.test_listeners import ask
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.components import require_mc
@@ -150,7 +150,7 @@ def test_a_mistaken_command_is_refused_and_changes_nothing(
 ) -> None:
     first = shared.nodes[0]
     layout = (first.directory / "layout.json").read_bytes()
-    assert message in fails(first, "cluster", *arguments)
+    assert message in gives_up(first, "cluster", *arguments)
     assert (first.disk / "documents/layout").read_bytes() == layout
 
 

@@ -142,6 +142,10 @@ class RunningNode(RunningServer):
                     return found
         raise ServerDied(f"{self.name} is not {status} with {reason!r}, but {found}:\n{self.log()[-8000:]}")
 
+    def reason(self, text: str) -> str:
+        """Wait until the supervisor is waiting for a reason that contains this text, and return the whole reason."""
+        return self.wait_for(hello.WAITING, text).reason
+
     def refusal(self) -> str:
         """Start the node, expect it to exit with an error, and return what it has logged since."""
         before = len(self.log())

@@ -20,10 +20,12 @@ from bleepstore.cli.disk import opened_pool, summary
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.progress import LINE_EVERY_S
+from bleepstore.cluster.arrival import patiently, wait_until_serving
 from bleepstore.cluster.conversion import Conversion, embedded_config
 from bleepstore.cluster.lost_quorum import make_only_voter
 from bleepstore.cluster.machine import Machine
 from bleepstore.cluster.membership import Membership
+from bleepstore.cluster.moving import move_cluster
 from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.status import ClusterStatus, cluster_status, take_snapshots
 from bleepstore.config import Config
@@ -117,6 +119,14 @@ def _leave(config: Config, options: Namespace) -> int:
     return OK
 
 
+def _move(config: Config, _: Namespace) -> int:
+    report = _Reporter()
+    for node in patiently(partial(move_cluster, config, report), report):
+        wait_until_serving(config, node, report)
+        print(f"{node.id} is serving at {node.address}.")
+    return OK
+
+
 def _snapshot(config: Config, options: Namespace) -> int:
     _require_raft(config)
     outcomes = take_snapshots(config)
@@ -134,14 +144,21 @@ def _recover(config: Config, options: Namespace) -> int:
         return _recover_machine(config, options)
     if not options.accepts_loss:
         raise ConfigError(
-            "cluster recover discards the latest writes that this node did not receive, and the other nodes must never "
-            "start with their old data again. If they are lost for good, add --accept-data-loss"
+            "cluster recover discards the latest writes that this node did not receive. If half of the nodes or more "
+            "are lost for good, run `bleepstore cluster recover --accept-data-loss`"
         )
     with _stopped_node(config):
-        others = ", ".join(make_only_voter(config))
+        others = make_only_voter(config)
     print(
-        f"{config.cluster.node_id} will be the only voter. Start it. Then start the other nodes with empty data "
-        f"directories, and run `bleepstore cluster replace` for each: {others}. Finally run `bleepstore fsck`."
+        f"{config.cluster.node_id} will be the only voter. Delete nothing on any node.",
+        f"1. Start this node. Then start the other survivors, with {config.cluster.advertise_addr} in their "
+        "cluster.peers. They keep their blobs, and rejoin by themselves.",
+        "2. For each node that is lost, start a new one with its id, and run its command here. If it has a new "
+        "address, add --address HOST:PORT.",
+        *(f"     `bleepstore cluster replace {each}`" for each in others),
+        "3. Run `bleepstore cluster status`, which says how to give up the lost disks.",
+        "4. Run `bleepstore fsck`, which names any objects that are lost.",
+        sep="\n",
     )
     return OK
 
@@ -150,7 +167,7 @@ def _recover_machine(config: Config, options: Namespace) -> int:
     if not options.accepts_loss:
         raise ConfigError(
             "cluster recover discards the latest writes that the remaining voter did not receive. If the disks of the "
-            "other two voters are lost for good, add --accept-data-loss"
+            "other two voters are lost for good, run `bleepstore cluster recover --accept-data-loss`"
         )
     with opened_pool(config), _stopped_node(config):  # without a pool, Machine would create one
         machine = Machine(config)
@@ -160,8 +177,8 @@ def _recover_machine(config: Config, options: Namespace) -> int:
         finally:
             machine.stop()
     print(
-        f"{directory} will be the only voter. Start the server, and run `bleepstore disk replace` for each lost disk. "
-        "Finally run `bleepstore fsck`."
+        f"{directory} will be the only voter. Start the server, and run `bleepstore disk replace PATH` for each lost "
+        "disk. Finally run `bleepstore fsck`."
     )
     return OK
 
@@ -172,6 +189,7 @@ _COMMANDS: Final[dict[str, Callable[[Config, Namespace], int]]] = {
     "join": _join,
     "replace": _replace,
     "leave": _leave,
+    "move": _move,
     "snapshot": _snapshot,
     "recover": _recover,
 }

@@ -37,6 +37,7 @@ def add_commands(group: argparse.ArgumentParser, add: Callable[..., argparse.Arg
     parser.add_argument(
         "--address", default="", dest="node_address", metavar="HOST:PORT", help="the node's address, if it has changed"
     )
+    command("move", "Continue at new addresses, after half of the nodes or more were started with new ones.")
     parser = command("snapshot", "Make every node compact its Raft log. This is not a backup.")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
     parser = command("recover", "Make the surviving node or disk the only voter, after most voters are lost.")

@@ -6,12 +6,13 @@ These functions do no I/O. They return if the answer is yes, and otherwise raise
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.neighbours import Answers, Rejection, differences, greetings
-from bleepstore.cluster.state import NodeState, Refusal, Waiting, raft_id
+from bleepstore.cluster.state import NodeState, Refusal, Waiting, raft_id, replace_advice
+from bleepstore.cluster.takeover import are_related
 from bleepstore.storage.erasure.layout import Node
 
 if TYPE_CHECKING:
@@ -60,8 +61,21 @@ def outsider_advice(own: Hello, layout: Layout, answers: Answers) -> str:
         return f"two nodes have the id {own.node}: the cluster's is running at {listed.address}. {_OWN_ID}"
     return (
         f"the cluster knows node {own.node} with another data directory. If that is not mounted, mount it and restart "
-        f"this node. If it is lost, run `bleepstore cluster replace {own.node}` on another node"
+        f"this node. If it is lost, {replacement(own, layout)}"
     )
+
+
+def replacement(own: Hello, layout: Layout) -> str:
+    """Return the end of a sentence that says how to put this node in the place of the member with its id."""
+    is_at_home = any((each.id, each.address) == (own.node, own.address) for each in layout.nodes)
+    return replace_advice(own.node, "" if is_at_home else own.address)
+
+
+def former_member_advice(own: Hello, layout: Layout) -> str:
+    """Return what an operator can do about a node that its cluster no longer lists."""
+    if any(each.id == own.node for each in layout.nodes):
+        return f"this node has left the cluster, because it was replaced. If its successor is lost, {replacement(own, layout)}"
+    return f"this node has left the cluster. Stop it, or run `bleepstore cluster join {own.address}` on a member"
 
 
 def check_address(own: Hello, answers: Answers) -> None:
@@ -99,6 +113,49 @@ def check_answers(peers: Sequence[Hello], answers: Answers) -> None:
         raise Waiting("waiting for the other nodes to answer")
     if not peers and (rejection := next((each for each in answers.values() if isinstance(each, Rejection)), None)):
         raise Waiting(f"no other node accepts this one. {rejection}")
+
+
+def check_takeover(own: Hello, layout: Layout, answers: Answers) -> None:
+    """Check that this node and the running ones are on the same side of any takeover, so that their logs never meet."""
+    for each in greetings(answers):
+        if each.pool == layout.pool and each.layout_version > layout.version:
+            raise Waiting(f"waiting for the newer layout that node {each.node} has")
+        if not any(are_related(node.incarnation, each.incarnation) for node in layout.nodes):
+            continue
+        if each.layout_version == layout.version and (each.counter or each.node < own.node):
+            raise Refusal(
+                f"both this node and node {each.node} were made the only voter. To keep this node's metadata, stop "
+                f"the other node. To keep the other's, {replacement(own, layout)}"
+            )
+        if each.counter:
+            raise Waiting(
+                f"node {each.node} at {each.address} has not heard that the cluster was recovered or moved. If this "
+                f"lasts, stop it, and add {own.address} to its cluster.peers"
+            )
+
+
+def check_move(own: Hello, layout: Layout, answers: Answers, seeds: Collection[str], *, needs_leader: bool) -> None:
+    """Check that a node with a new address may tell the others. It might belong to a copy of the whole cluster.
+
+    The `cluster.peers` of a copy name only other copies, so only the members at the addresses `seeds` count.
+    """
+    homes = {each.incarnation: each.address for each in layout.nodes}
+    if homes.get(own.incarnation, own.address) == own.address or len(homes) == 1:
+        return
+    peers = members(own, layout, answers)
+    named = members(own, layout, {address: answers.get(address) for address in seeds})
+    change = f"this node's address has changed from {homes[own.incarnation]}"
+    settled = [each for each in peers if each.address == homes[each.incarnation]]
+    if settled and {each.run for each in settled}.isdisjoint(each.run for each in named):
+        raise Waiting(
+            f"{change}, and cluster.peers names none of the running members. Unless this node is a copy, add "
+            f"{settled[0].address} to that setting"
+        )
+    if not (any(each.has_leader for each in peers) if needs_leader else settled or len(named) == len(homes) - 1):
+        raise Waiting(
+            f"{change}, and it is waiting for the other nodes. If half of them or more have new addresses too, list "
+            "those in cluster.peers, start all nodes, and run `bleepstore cluster move` on one"
+        )
 
 
 def check_witnesses(own: NodeState, peers: Sequence[Hello], answers: Answers) -> None:

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import os
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import rqlited, state
-from bleepstore.cluster.nodes import ask_nodes
-from bleepstore.cluster.state import Refusal, StateFile, raft_id
+from bleepstore.cluster import moving, state, takeover
+from bleepstore.cluster.hello import REFUSED
+from bleepstore.cluster.state import Refusal, StateFile
 from bleepstore.cluster.voter import Voter
 
 if TYPE_CHECKING:
@@ -23,17 +21,23 @@ def make_only_voter(config: Config) -> list[str]:
     """
     directory = config.cluster.data_dir
     own, layout = state.load(directory), managed_rqlite.load_layout(directory)
-    if own is None or layout is None or not own.raft_address:
-        raise Refusal(f"{directory} holds no metadata of a cluster. Run this command on a node that has its data")
-    if own.is_outdated:
-        raise Refusal(f"{directory} was restored from a snapshot. Run this command on a node that has its current data")
-    reports = ask_nodes(config, layout).reports
-    if running := [each.node.id for each in reports if each.has_data or (each.greeting and each.node.id == own.node)]:
+    no_metadata = Refusal(f"{directory} holds no metadata of a cluster. Run this command on a node that has its data")
+    if own is None or layout is None or all(each.id != own.node for each in layout.nodes):
+        raise no_metadata
+    found = moving.running_nodes(config, layout.pool, [each.address for each in layout.nodes])
+    if running := [each.node for each in found if each.status != REFUSED or each.node == own.node]:
         raise Refusal(
-            f"nodes that have their data are running: {', '.join(running)}. If the cluster has a quorum, use "
-            "`bleepstore cluster replace`. Otherwise stop all nodes first"
+            f"nodes that have their data are running: {', '.join(running)}. If the cluster has a quorum, start this "
+            "node, which then says what it needs. Otherwise stop all nodes first"
         )
-    Voter(config, StateFile(directory, own)).check_directory()
-    rqlited.force_members(os.path.join(directory, state.RAFT_DIRECTORY), {raft_id(own): config.cluster.advertise_addr})
-    state.save(directory, replace(own, voters=(raft_id(own),)))
+    file = StateFile(directory, own)
+    takeover.restore_former(file)
+    if not file.state.raft_address:
+        raise no_metadata
+    if file.state.is_outdated:
+        raise Refusal(f"{directory} was restored from a snapshot. Run this command on a node that has its current data")
+    Voter(config, file).check_directory()
+    file.update(is_formed=True)  # the node serves without waiting for a second voter
+    takeover.begin(file, moving.readdressed(layout, {own.node: config.cluster.advertise_addr}))
+    takeover.complete(file)
     return [node.id for node in layout.nodes if node.id != own.node]

@@ -13,11 +13,13 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster import hello
+from bleepstore.cluster.arrival import ANSWER_WAIT_S, patiently, wait_until_serving
+from bleepstore.cluster.drain import draining, wait_until_drained
 from bleepstore.cluster.nodes import NodeReport, Nodes
-from bleepstore.cluster.state import Refusal, raft_id
+from bleepstore.cluster.state import Refusal, Waiting, raft_id, replace_advice
 from bleepstore.cluster.status import current_nodes
 from bleepstore.healing import layout_changes, survey_state
-from bleepstore.healing.status import AWAITED_ADVICE, PoolStatus, pool_status
+from bleepstore.healing.status import PoolStatus, pool_status
 from bleepstore.healing.survey_state import SurveyState
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.metadata.rqlite_admin import RqliteAdmin
@@ -31,7 +33,6 @@ if TYPE_CHECKING:
 
 POLL_S: Final = 0.5
 LEADER_WAIT_S: Final = 60.0
-START_WAIT_S: Final = 600.0  # a new node first receives the whole database
 
 
 class Membership:
@@ -50,38 +51,15 @@ class Membership:
     def join(self, address: str) -> Node:
         """Add the node that waits at `address`, and return it once it is serving."""
         self._require_quorum()
-        layout = self._layout()
-        greeting = self._greet(address, layout)
-        node = _find(layout, greeting.node)
-        if node is None:
-            _require_free_address(layout, greeting.address, greeting.node)
-            new, disks = hello.prepare(self._config, address)
-            layout_changes.change(self._metadata, self._pool, lambda layout: joined(layout, new, disks))
-            node = new
-        elif node.incarnation != greeting.incarnation or greeting.status == hello.REFUSED:
-            raise _id_in_use(node)
-        self._wait_until_serving(node)
+        stale_until_s = time.monotonic() + ANSWER_WAIT_S
+        node = patiently(lambda: self._add(address, stale_until_s), self._report)
+        wait_until_serving(self._config, node, self._report)
         return node
 
     def replace(self, node_id: str, address: str = "") -> Node:
         """Put the node that waits at `address`, by default the member's own, in the place of a member."""
-        member = _report_of(self._require_quorum(), node_id)
-        node = member.node
-        if member.has_data:
-            # An interrupted replacement looks the same, but has work left.
-            if not self._remove_former_members() and member.state == hello.SERVING:
-                raise Refusal(f"{node_id} is running with its data at {node.address}, so there is nothing to replace")
-        else:
-            address, layout = address or node.address, self._layout()
-            greeting = self._greet(address, layout)
-            if greeting.node != node_id:
-                raise Refusal(f"the node at {address} has the id {greeting.node}: set its cluster.node_id to {node_id}")
-            _require_free_address(layout, greeting.address, node_id)
-            node, disks = hello.prepare(self._config, address)
-            self._doubt(_ids(disks) & _ids(layout.disks))
-            layout_changes.change(self._metadata, self._pool, lambda layout: replaced(layout, member.node, node, disks))
-            self._remove_former_members()
-        self._wait_until_serving(node)
+        node = patiently(lambda: self._substitute(node_id, address), self._report)
+        wait_until_serving(self._config, node, self._report)
         return node
 
     def leave(self, node_id: str, *, reduces_redundancy: bool = False) -> None:
@@ -94,11 +72,54 @@ class Membership:
         layout_changes.change(
             self._metadata, self._pool, lambda layout: draining(layout, node_id, reduces_redundancy=reduces_redundancy)
         )
-        self._wait_until_drained(node_id)
+        wait_until_drained(self._metadata, self._pool, node_id, self._report)
         nodes = self._require_quorum()  # the move may have taken hours
         require_quorum_without(nodes, _report_of(nodes, node_id).node)
         layout_changes.change(self._metadata, self._pool, lambda layout: removed(layout, node_id))
         self._remove_former_members()
+
+    def _add(self, address: str, stale_until_s: float) -> Node:
+        """Make one attempt to list a new node in the layout. Raises: also Waiting."""
+        layout = self._layout()
+        greeting = self._greet(address, layout)
+        if (known := _find(layout, greeting.node)) is None:
+            node, disks = self._prepare(address, greeting, layout)
+            layout_changes.change(self._metadata, self._pool, lambda layout: joined(layout, node, disks))
+            return node
+        if known.incarnation != greeting.incarnation or greeting.status == hello.REFUSED:
+            raise _id_in_use(known, greeting.address)
+        if address != known.address and time.monotonic() < stale_until_s:
+            raise Waiting(f"the member {known.id} answers at {address}, which may be an old answer from DNS")
+        return known
+
+    def _substitute(self, node_id: str, address: str) -> Node:
+        """Make one attempt to list a node in the place of a member. Raises: also Waiting."""
+        member = _report_of(self._require_quorum(), node_id)
+        old = member.node
+        if member.has_data and member.greeting and member.greeting.counter:
+            # An interrupted replacement looks the same, but has work left.
+            if not self._remove_former_members() and member.state == hello.SERVING:
+                raise Refusal(f"{node_id} is running with its data at {old.address}, so there is nothing to replace")
+            return old
+        layout = self._layout()
+        address = old.address if member.has_data else address or old.address
+        greeting = self._greet(address, layout)
+        if greeting.node != node_id:
+            raise Waiting(f"the node at {address} has the id {greeting.node}: set its cluster.node_id to {node_id}")
+        node, disks = self._prepare(address, greeting, layout)
+        self._doubt(_ids(disks) & _ids(layout.disks))
+        layout_changes.change(self._metadata, self._pool, lambda layout: replaced(layout, old, node, disks))
+        self._remove_former_members()
+        return node
+
+    def _prepare(self, address: str, greeting: hello.Hello, layout: Layout) -> tuple[Node, list[Member]]:
+        _require_free_address(layout, greeting.address, greeting.node)
+        if greeting.pool and greeting.status != hello.REFUSED:  # it may yet find that its data directory is unusable
+            raise Waiting(f"{greeting.node} has its data, and is {greeting.status}: {greeting.reason}".rstrip(": "))
+        node, disks = hello.prepare(self._config, address)
+        if node.id != greeting.node:
+            raise Waiting(f"both {node.id} and {greeting.node} answer at {address}")
+        return node, disks
 
     def _layout(self) -> Layout:
         return layout_changes.synchronise(self._metadata, self._pool)
@@ -108,25 +129,26 @@ class Membership:
         if not nodes.has_quorum:
             raise Refusal(
                 "the members cannot be changed, because the cluster has no quorum. Start the nodes that are down. If "
-                "a majority has lost its data for good, see `bleepstore cluster recover --help`"
+                "half of them or more have lost their data for good, stop all nodes, and run "
+                "`bleepstore cluster recover --accept-data-loss` on the survivor that ran last"
             )
         # The last operation may have been interrupted before any disk had its layout.
         is_current = self._layout().nodes == tuple(each.node for each in nodes.reports)
         return nodes if is_current else current_nodes(self._config, self._pool)
 
     def _greet(self, address: str, layout: Layout) -> hello.Hello:
-        """Greet a node that is to become a member."""
+        """Greet a node that is to become a member. Raises: Waiting, because DNS may still give an old address."""
         try:
             greeting = hello.greet(self._config, address)
         except PeerUnavailable as error:
-            raise Refusal(
+            raise Waiting(
                 f"{error.message.rstrip('.')}. Start the new node first, with the cluster's secret. The address must "
                 "be its cluster.advertise_addr, not that of its S3 port"
             ) from None
         if greeting.pool not in ("", layout.pool):
-            raise Refusal(f"the node {greeting.node} at {address} belongs to another cluster")
+            raise Waiting(f"the node {greeting.node} at {address} belongs to another cluster")
         if greeting.address != address and hello.greet(self._config, greeting.address).run != greeting.run:
-            raise Refusal(f"{address} has the cluster.advertise_addr {greeting.address}, where another node answers")
+            raise Waiting(f"{address} has the cluster.advertise_addr {greeting.address}, where another node answers")
         return greeting
 
     def _doubt(self, disk_ids: Collection[str]) -> None:
@@ -159,34 +181,6 @@ class Membership:
                     raise
                 time.sleep(POLL_S)
 
-    def _wait_until_serving(self, node: Node) -> None:
-        until_s = time.monotonic() + START_WAIT_S
-        while True:
-            try:
-                greeting = hello.greet(self._config, node.address)
-                state, reason = greeting.status, greeting.reason
-            except PeerUnavailable as error:
-                state, reason = "down", error.message
-            if state == hello.SERVING:
-                return
-            if time.monotonic() > until_s:
-                raise Refusal(f"{node.id} has become a member, but is still {state}. {reason}".strip())
-            self._report(f"waiting for {node.id} to start serving")
-            time.sleep(POLL_S)
-
-    def _wait_until_drained(self, node_id: str) -> None:
-        """Wait until the healer has taken the node's disks out of the layout, which proves that no blob needs them."""
-        while any(disk.node == node_id for disk in self._layout().disks):
-            status = pool_status(self._pool, self._metadata)
-            hindrances = "".join(
-                f"; the disk {disk.member.path} of {disk.member.node} is {disk.condition}"
-                for disk in status.disks
-                if disk.condition in ("missing", "full")
-            )
-            hindrances += f". {AWAITED_ADVICE}" if status.awaited else ""
-            self._report(f"moving blobs: {status.survey_sets_left} sets left, {status.waiting} blobs wait{hindrances}")
-            time.sleep(POLL_S)
-
 
 # -- Changes of the layout. Each may be applied to a layout that another command has changed meanwhile. ------------
 
@@ -195,7 +189,7 @@ def joined(layout: Layout, node: Node, disks: Sequence[Member]) -> Layout:
     """Return the layout with a new member. Raises: Refusal, PoolRefused."""
     if (known := _find(layout, node.id)) is not None:
         if known != node:
-            raise _id_in_use(known)
+            raise _id_in_use(known, node.address)
         return layout
     _require_free_address(layout, node.address, node.id)
     return placement.rebalanced(layout, (*layout.disks, *disks), (*layout.nodes, node), _ids(layout.draining))
@@ -219,24 +213,6 @@ def replaced(layout: Layout, old: Node, new: Node, disks: Sequence[Member]) -> L
     for before, after in zip(gone, added, strict=True):  # no fragment has to move between the other nodes
         layout = layout_changes.replacing(layout, before, after)
     return layout
-
-
-def draining(layout: Layout, node_id: str, *, reduces_redundancy: bool) -> Layout:
-    """Return the layout in which a node's disks are in no set. Raises: Refusal, PoolRefused."""
-    leaving = [each for each in layout.disks if each.node == node_id and each not in layout.draining]
-    if not leaving:
-        return layout
-    others = {each.node for each in layout.disks if each not in layout.draining} - {node_id}
-    if not others:
-        raise Refusal(f"{node_id} holds the last copy of every blob, because no other node stores any")
-    result = placement.rebalanced(layout, layout.disks, layout.nodes, _ids((*layout.draining, *leaving)))
-    if (len(others) < 3 or result.target != layout.target) and not reduces_redundancy:
-        raise Refusal(
-            f"without {node_id}, the cluster would have {len(others)} nodes and store blobs as {result.target}, so it "
-            "would survive fewer failures. Add a node first, use `bleepstore cluster replace`, or accept this with "
-            "--reduce-redundancy"
-        )
-    return result
 
 
 def removed(layout: Layout, node_id: str) -> Layout:
@@ -267,7 +243,7 @@ def require_other_copies(status: PoolStatus, node_id: str) -> None:
     if status.has_unreadable and any(disk.member.node == node_id and disk.state is None for disk in status.disks):
         raise Refusal(
             f"{node_id} may hold the last copy of some blobs, and its disks do not answer. Start it, or bring back "
-            "the other disks that are missing"
+            f"the other disks that are missing. If it is lost, start an empty node with its id, and {replace_advice(node_id)}"
         )
 
 
@@ -280,10 +256,11 @@ def _require_free_address(layout: Layout, address: str, node_id: str) -> None:
             )
 
 
-def _id_in_use(node: Node) -> Refusal:
+def _id_in_use(node: Node, address: str) -> Refusal:
+    advice = replace_advice(node.id, "" if address == node.address else address)
     return Refusal(
-        f"the cluster has a member with the id {node.id} at {node.address}. Give the new node another cluster.node_id, "
-        f"or run `bleepstore cluster replace {node.id}` if that member has lost its data"
+        f"the cluster has a member with the id {node.id} at {node.address}. Give the new node another cluster.node_id. "
+        f"If that member has lost its data, {advice}"
     )
 
 

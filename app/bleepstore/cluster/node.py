@@ -13,12 +13,12 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import admission, hello, neighbours, rqlited, state
+from bleepstore.cluster import admission, hello, log_end, neighbours, rqlited, state, takeover
 from bleepstore.cluster.gaps import Operation
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.neighbours import Answers, Neighbours, greetings
 from bleepstore.cluster.state import Refusal, StateFile, Waiting
-from bleepstore.cluster.voter import REPLACE_ADVICE, Voter, set_aside
+from bleepstore.cluster.voter import Voter, set_aside
 from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import S3Error
 from bleepstore.storage.erasure import placement
@@ -27,7 +27,7 @@ from bleepstore.storage.erasure.disks import routes
 from bleepstore.storage.erasure.layout import Layout, Member, Node, UnreadableLayout
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.local import files
-from bleepstore.storage.peers.errors import RemoteError
+from bleepstore.storage.peers.errors import PeerUnavailable, RemoteError
 from bleepstore.storage.peers.server import Identity, PeerServer
 from bleepstore.version import __version__
 
@@ -60,15 +60,19 @@ class ClusterNode:
         self._settings = hello.shared_settings(config)
         self._neighbours = Neighbours(config, self._identity, self._hello)
         self._answers: Answers = {}
+        self._seeds: list[str] = []
         self._founders: tuple[str, ...] = ()
         self._seen = dict(self._file.state.seen)
         self._is_admitted = self._is_replaceable = False
+        self._is_checked = False  # whether the nodes that answer have nothing against this data directory
         self._tick_due_s = 0.0
         self._lock = threading.Lock()  # held by `step`, and to change the node's incarnation
         self.server = PeerServer(config, self._identity)
         self.server.route("node.hello", lambda _: asdict(self._hello()))
         self.server.route("node.layout", self._layout_route, (Refusal,))
         self.server.route("node.prepare", self._prepare_route, (Refusal,))
+        self.server.route("node.log_end", self._log_end_route, (Refusal,))
+        self.server.route("node.take_over", self._take_over_route, (Refusal,))
         routes.add_routes(self.server, self._pool)
 
     def step(self) -> None:
@@ -80,6 +84,7 @@ class ClusterNode:
         answers = {**self._neighbours.greet(addresses), **{each: each for each in failures}}
         with self._lock:
             self._answers = answers
+            self._consider(takeover.complete(self._file))
             self._follow_layout(answers)
             if not self._file.state.pool:
                 self._form(answers)
@@ -95,25 +100,30 @@ class ClusterNode:
                     return self._take_part(layout, peers)
                 self._is_replaceable = self._voter is None or self._voter.leave(peers)
             except Refusal:
-                self._is_admitted = False
-                if self._voter is not None:
-                    self._voter.stop()
+                self._withdraw()
                 raise
-            raise Refusal("this node has left the cluster, or was replaced. Stop it, or add it with `cluster join`")
+            raise Refusal(admission.former_member_advice(self._hello(), layout))
 
     def stop(self) -> None:
         if self._voter is not None:
             self._voter.stop()
         self.server.stop()
 
+    def _withdraw(self) -> None:
+        """Stop voting until the node has been admitted again."""
+        if self._voter is not None:
+            self._voter.stop()
+        self._is_admitted = self._is_checked = False
+
     def _addresses(self) -> tuple[list[str], list[str]]:
         """Return the addresses to greet, and a sentence for each name that cannot be resolved."""
         layout = self._layout if self._file.state.pool else self._found
         addresses = [each.address for each in layout.nodes] if layout else []
-        if self._is_admitted and any(each.run != self._run for each in greetings(self._answers)):
+        is_working = self._is_admitted and (self._voter is None or self._voter.has_leader)
+        if is_working and any(each.run != self._run for each in greetings(self._answers)):
             return addresses, []
-        seeds, failures = neighbours.seeds(self._config)
-        return list(dict.fromkeys([*addresses, *seeds, self._config.cluster.advertise_addr])), failures
+        self._seeds, failures = neighbours.seeds(self._config)
+        return list(dict.fromkeys([*addresses, *self._seeds, self._config.cluster.advertise_addr])), failures
 
     def _follow_layout(self, answers: Answers) -> None:
         """Take the newest layout from the local disks or another node, and become a member if it lists this node."""
@@ -146,13 +156,22 @@ class ClusterNode:
                 "cluster.data_dir and storage.erasure.disks"
             )
         if own.pool and self._layout is not None and layout.version <= self._layout.version:
+            self._follow_takeover(self._layout)  # the node may have crashed after it had stored the layout
             return
         state.save_layout(self._directory, layout)
+        self._follow_takeover(layout)
         self._layout = layout
         self._pool.publish(layout)
-        self._file.update(pool=layout.pool)
+        if not own.pool:
+            self._file.update(pool=layout.pool)
         nodes = ",".join(each.id for each in layout.nodes)
         _log.info("cluster.layout", extra={"cluster": layout.pool, "version": layout.version, "nodes": nodes})
+
+    def _follow_takeover(self, layout: Layout) -> None:
+        if incarnation := takeover.successor(self._file.state, layout):
+            self._withdraw()
+            takeover.follow(self._file, incarnation)
+            self._found = layout
 
     def _form(self, answers: Answers) -> None:
         """Form a new cluster if all nodes are empty and this one has the lowest id. Raises: Waiting, Refusal."""
@@ -163,7 +182,8 @@ class ClusterNode:
             if self._found is not None:
                 raise Waiting(admission.outsider_advice(own, self._found, answers))
             if rqlited.has_log(os.path.join(self._directory, state.RAFT_DIRECTORY)):
-                raise Waiting(f"{self._directory} holds metadata of a cluster. To rejoin that, {REPLACE_ADVICE}")
+                advice = state.replace_advice(own.node)
+                raise Waiting(f"{self._directory} holds metadata of a cluster. To rejoin that, {advice}")
             nodes = admission.founders(own, answers, cluster.expected_nodes if cluster.discovery == "dns" else 1)
         finally:
             self._founders = tuple(each.incarnation for each in nodes)
@@ -187,7 +207,7 @@ class ClusterNode:
             admission.check_address(self._hello(), answers)
             admission.check_copies(self._hello(), layout, answers)
         self._is_replaceable = True
-        self._check_counter(admission.highest_seen(self._file.state, answers))
+        self._check_counter(layout, admission.highest_seen(self._file.state, answers))
         is_due = not self._is_admitted or time.monotonic() >= self._tick_due_s
         if self._voter is not None and is_due:
             with self._voter.watching_disk():
@@ -195,9 +215,7 @@ class ClusterNode:
         self._is_replaceable = False
         self._remember(layout, peers)
         if not self._is_admitted:
-            admission.check_answers(peers, answers)
-            if self._voter is not None:
-                admission.check_witnesses(self._file.state, peers, answers)
+            self._check_others(layout, peers, answers)
             self._tick()
             files.unlink(os.path.join(self._directory, ACCEPT_RESTORED))
             self._is_admitted = True
@@ -208,7 +226,22 @@ class ClusterNode:
                 _log.warning("cluster.state_not_saved", extra={"reason": str(error)})
                 self._tick_due_s = time.monotonic() + TICK_RETRY_S
 
-    def _check_counter(self, highest: int) -> None:
+    def _check_others(self, layout: Layout, peers: Sequence[Hello], answers: Answers) -> None:
+        """Check that this node may begin to work with the nodes that answer. Raises: Waiting, Refusal."""
+        own, greeting = self._file.state, self._hello()
+        admission.check_answers(peers, answers)
+        try:
+            admission.check_takeover(greeting, layout, answers)
+        except Refusal:
+            self._is_replaceable = True
+            raise
+        self._is_checked = True
+        if own.raft_address != managed_rqlite.raft_address(greeting.address):
+            admission.check_move(greeting, layout, answers, self._seeds, needs_leader=self._voter is not None)
+        if self._voter is not None:
+            admission.check_witnesses(own, peers, answers)
+
+    def _check_counter(self, layout: Layout, highest: int) -> None:
         own = self._file.state
         if highest <= own.counter and not own.is_outdated:
             return
@@ -219,7 +252,7 @@ class ClusterNode:
         self._file.update(is_outdated=True)  # the node that knows this may be down at the next start
         raise Refusal(
             f"{self._directory} is older than what the other nodes have seen of it, so it was restored from a snapshot "
-            f"or copied. Put the current directory back, or {REPLACE_ADVICE}"
+            f"or copied. Put the current directory back, or {admission.replacement(self._hello(), layout)}"
         )
 
     def _remember(self, layout: Layout, peers: Sequence[Hello]) -> None:
@@ -247,6 +280,9 @@ class ClusterNode:
         joined = len(peers) + 1 if self._voter is None else len(self._voter.members)
         if joined < len(layout.nodes) and layout.version == 1 and not any(each.is_formed for each in peers):
             raise Waiting(f"waiting for all nodes of the new cluster. {admission.silences(self._answers)}".strip())
+        if self._voter is not None and len(self._file.state.voters) < min(len(layout.nodes), 2):
+            raise Waiting("waiting for a second voter to receive the metadata")
+        takeover.retire_former(self._file)
         self._file.update(is_formed=True)
 
     def _is_listed(self, layout: Layout) -> bool:
@@ -288,9 +324,37 @@ class ClusterNode:
             raise Refusal(f"node {self._file.state.node} has no layout")
         return {"layout": layout.dump().decode()}
 
+    def _log_end_route(self, _: dict[str, Any]) -> dict[str, Any]:
+        with self._lock:
+            self._stop_for_move()
+            own = self._file.state
+            return (log_end.read(self._config, own) if own.raft_address else log_end.LogEnd(0, 0, {}))._asdict()
+
+    def _take_over_route(self, fields: dict[str, Any]) -> dict[str, Any]:
+        layout = Layout.load(fields["layout"].encode())
+        with self._lock:
+            if self._layout is None or self._layout.version > layout.version or not self._is_listed(layout):
+                raise PeerUnavailable("Another command has just changed the members.")
+            self._stop_for_move()
+            self._withdraw()
+            self._file.update(is_formed=bool(fields["is_alone"]))
+            takeover.begin(self._file, layout)
+            self._consider(takeover.complete(self._file))
+        return {}
+
+    def _stop_for_move(self) -> None:
+        """Stop rqlited until the next step. Raises: PeerUnavailable unless the node is sound and has no leader."""
+        own = self._hello()
+        if not self._is_checked or own.has_leader:
+            raise PeerUnavailable(f"Node {own.node} is not waiting to move ({own.reason or own.status}).")
+        if self._voter is not None:
+            self._voter.stop()
+
     def _prepare_route(self, _: dict[str, Any]) -> dict[str, Any]:
         with self._lock:
             own = self._hello()
+            if not self._answers or None in self._answers.values():  # it could not compare its settings
+                raise PeerUnavailable(f"Node {own.node} is still starting.")
             if own.pool and not self._is_replaceable:
                 raise Refusal(f"node {own.node} belongs to a cluster already ({own.reason or own.status})")
             for each in greetings(self._answers):
@@ -304,7 +368,7 @@ class ClusterNode:
             set_aside(self._directory)
             if own.pool:
                 self._file.store(state.new(own.node))
-                self._is_admitted = self._is_replaceable = False
+                self._is_admitted = self._is_replaceable = self._is_checked = False
             node, disks = self._prepared()
         return {"node": asdict(node), "disks": [asdict(each) for each in disks]}
 

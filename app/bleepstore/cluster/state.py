@@ -78,6 +78,13 @@ def raft_id(node: Node | NodeState) -> str:
     return f"{node.node if isinstance(node, NodeState) else node.id}-{node.incarnation[:8]}"
 
 
+def replace_advice(node_id: str, new_address: str = "") -> str:
+    """Return the end of a sentence that says how to replace a node."""
+    if new_address:
+        return f"run `bleepstore cluster replace {node_id} --address {new_address}` on another node"
+    return f"run `bleepstore cluster replace {node_id}` on another node"
+
+
 def load(directory: str) -> NodeState | None:
     """Return the state in a data directory, or None if there is none. Raises: Refusal, OSError."""
     path = os.path.join(directory, STATE_FILE)
@@ -93,9 +100,7 @@ def load(directory: str) -> NodeState | None:
         if any(type(value) is not type(getattr(example, name)) for name, value in values.items()):
             raise TypeError
     except (ValueError, TypeError, KeyError):
-        raise Refusal(
-            f"{path} is damaged. Move it away, start the node, and run `bleepstore cluster replace` on another node"
-        ) from None
+        raise Refusal(f"{path} is damaged. Rename it and start the node, which then says how to rejoin") from None
     return state
 
 

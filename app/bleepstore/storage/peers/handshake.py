@@ -87,7 +87,7 @@ def check_expected(expected: Identity, found: Identity) -> None:
     if expected.incarnation and found.incarnation != expected.incarnation:
         raise PeerRejected(
             f"node {found.node} does not have the data directory that the cluster knows: "
-            "mount that directory, or run `bleepstore cluster replace` if it is lost",
+            f"mount that directory, or run `bleepstore cluster replace {found.node}` if it is lost",
             "incarnation",
         )
 

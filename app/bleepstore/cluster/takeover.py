@@ -1,0 +1,118 @@
+"""Continues a cluster from the metadata of one node, the *source*, for `cluster recover` and `cluster move`.
+
+rqlite's recovery commits a node's whole log, including entries that no majority had. Nodes that each recovered their
+own log could therefore disagree for ever, so only the source does. Its new layout gives every other member a *related*
+incarnation, which ends like the old one. A node that finds such an entry sets its log aside and joins as a new voter.
+
+DATA_DIR/takeover      on the source: the new layout, until the other files agree with it
+DATA_DIR/raft.former/  on another node: its Raft directory and node.json from before, until it has joined
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+from dataclasses import replace
+from logging import getLogger
+from typing import Final
+
+from bleepstore.cluster import rqlited, state
+from bleepstore.cluster.state import NodeState, Refusal, StateFile, raft_id
+from bleepstore.cluster.voter import set_aside
+from bleepstore.managed_rqlite import raft_address
+from bleepstore.storage.erasure.layout import Layout, Node, UnreadableLayout
+from bleepstore.storage.local import files
+
+PLAN_FILE: Final = "takeover"
+FORMER_DIRECTORY: Final = "raft.former"
+VERSION_STEP: Final = 1_000_000  # the new layout must outrank any that an absent node has
+KEPT_DIGITS: Final = 16  # of an incarnation; the Raft id is made of other digits
+
+_log = getLogger("bleepstore.cluster")
+
+
+def are_related(one: str, other: str) -> bool:
+    """Return whether two incarnations belong to one data directory, before and after a takeover."""
+    return one != other and one[-KEPT_DIGITS:] == other[-KEPT_DIGITS:]
+
+
+def begin(file: StateFile, layout: Layout) -> None:
+    """Make this node the source for the nodes and addresses in `layout`. Its rqlited must be stopped. Raises: OSError."""
+    own = file.state
+
+    def renewed(node: Node) -> Node:
+        related = secrets.token_hex(8) + node.incarnation[-KEPT_DIGITS:]
+        return replace(node, incarnation=own.incarnation if node.id == own.node else related)
+
+    version = (layout.version // VERSION_STEP + 1) * VERSION_STEP
+    plan = replace(layout, version=version, nodes=tuple(map(renewed, layout.nodes)))
+    state.write(os.path.join(file.directory, PLAN_FILE), plan.dump())
+
+
+def complete(file: StateFile) -> Layout | None:
+    """Carry out the takeover that `begin` has stored, if any, and return its layout. Raises: Refusal, OSError."""
+    own, path = file.state, os.path.join(file.directory, PLAN_FILE)
+    if (plan := state.read(path)) is None:
+        return None
+    try:
+        layout = Layout.load(plan)
+    except UnreadableLayout as error:
+        raise Refusal(f"{path}: {error}. Repeat the command that recovered or moved the cluster") from error
+    if own.raft_address:
+        address = next(each.address for each in layout.nodes if each.id == own.node)
+        rqlited.force_members(os.path.join(file.directory, state.RAFT_DIRECTORY), {raft_id(own): address})
+        file.update(voters=(raft_id(own),), raft_address=raft_address(address))
+    state.save_layout(file.directory, layout)
+    files.unlink(path)
+    files.sync_directory(file.directory)
+    return layout
+
+
+def successor(own: NodeState, layout: Layout) -> str | None:
+    """Return the incarnation that another node's takeover has given this one, unless it has adopted that already."""
+    return next((each.incarnation for each in layout.nodes if are_related(each.incarnation, own.incarnation)), None)
+
+
+def follow(file: StateFile, incarnation: str) -> None:
+    """Set the node's log aside, and adopt a new incarnation. Its rqlited must be stopped. Raises: OSError."""
+    own, (raft, former) = file.state, _directories(file)
+    if _has_metadata(file):
+        retire_former(file)
+        state.save(raft, own)
+        _rename(raft, former)
+    set_aside(file.directory)
+    if own.is_outdated or (own.raft_address and not os.path.exists(former)):
+        file.store(state.new(own.node))  # its disks may have been restored too, so it needs `cluster replace`
+    else:
+        file.store(NodeState(own.node, incarnation, own.pool, seen=own.seen))
+    _log.warning("cluster.rejoining", extra={"reason": "the cluster was recovered or moved"})
+
+
+def retire_former(file: StateFile) -> None:
+    """Keep the log from before a takeover, if there is one, under a name that is never read. Raises: OSError."""
+    raft, former = _directories(file)
+    if os.path.exists(former):
+        _rename(former, kept := f"{raft}.old-{secrets.token_hex(4)}")
+        _log.warning("cluster.raft_set_aside", extra={"directory": kept})
+
+
+def restore_former(file: StateFile) -> None:
+    """Undo `follow` if the source was lost before this node had received its metadata. Raises: Refusal, OSError."""
+    raft, former = _directories(file)
+    if not _has_metadata(file) and (before := state.load(former)) is not None:
+        set_aside(file.directory)
+        file.store(before)
+        _rename(former, raft)
+
+
+def _has_metadata(file: StateFile) -> bool:
+    return bool(file.state.raft_address) and rqlited.has_log(_directories(file)[0])
+
+
+def _directories(file: StateFile) -> tuple[str, str]:
+    return os.path.join(file.directory, state.RAFT_DIRECTORY), os.path.join(file.directory, FORMER_DIRECTORY)
+
+
+def _rename(source: str, target: str) -> None:
+    os.rename(source, target)
+    files.sync_directory(os.path.dirname(target))

@@ -1,0 +1,14 @@
+"""The `bleepstore` command line, with cluster commands that give up at once where they would wait for a while."""
+
+from __future__ import annotations
+
+import sys
+
+from bleepstore.cli import main
+from bleepstore.cluster import arrival, drain
+from tests.cluster.hurried import patch
+
+if __name__ == "__main__":
+    patch(arrival, ANSWER_WAIT_S=0.0)
+    patch(drain, HINDERED_MAX_S=0.0)
+    sys.exit(main())
