@@ -1149,6 +1149,15 @@ components:
         workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}
         parts: {type: object, additionalProperties: {$ref: '#/components/schemas/Part'}}
         background: {type: [object, 'null'], description: "The state of each background task (sweep, lifecycle). Null if metrics are disabled.", additionalProperties: {$ref: '#/components/schemas/Task'}}
+        integrity:
+          type: [object, 'null']
+          description: What verified reads and scrubs have found. Null if the metadata cannot be read.
+          additionalProperties: false
+          required: [damaged, last_scrub, is_scrubbing]
+          properties:
+            damaged: {type: integer, minimum: 0, description: Blobs and inline objects that are known to be damaged.}
+            last_scrub: {type: [string, 'null'], format: date-time, description: The end of the last complete scrub.}
+            is_scrubbing: {type: boolean, description: Whether a background scrub has begun and not yet ended.}
 
     Event:
       type: object

@@ -235,6 +235,18 @@ tests:
       - {series: 'bleepstore_background_last_run_timestamp_seconds{job="bleepstore", instance="s3:9000", task="sweep"}', values: '0+60x200'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreSweepStands", alertstate="firing"})', eval_time: 190m, exp_samples: []}
+  - name: BleepStoreHasDamagedObjects fires
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_damaged_objects{job="bleepstore", instance="s3:9000"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasDamagedObjects", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="BleepStoreHasDamagedObjects", severity="critical", instance="s3:9000"}', value: 1}]}
+  - name: BleepStoreHasDamagedObjects is silent
+    interval: 1m
+    input_series:
+      - {series: 'bleepstore_damaged_objects{job="bleepstore", instance="s3:9000"}', values: '1x10 0x20'}
+    promql_expr_test:
+      - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasDamagedObjects", alertstate="firing"})', eval_time: 20m, exp_samples: []}
   - name: BleepStoreHasManyOrphans fires
     interval: 1m
     input_series:

@@ -50,7 +50,7 @@ class Site:
     """
 
     def __init__(self, folder: Path, engine: type[Database] | None, stack: ExitStack, backend: str) -> None:
-        self._is_erasure = backend == ERASURE
+        self.is_erasure = backend == ERASURE
         self.service = stack.enter_context(storages.running("aws", folder)) if backend == TIERED else None
         self.folder, self._engine, self._stack = folder, engine, stack
         self.database: Database | None = None
@@ -62,7 +62,7 @@ class Site:
         self.s3 = self.server.start().client()
         kinds.fill(self.s3)
         self.expected: Held = kinds.read_all(self.s3)
-        if self._is_erasure:
+        if self.is_erasure:
             (folder / "data-disk1").rename(folder / "unplugged")
         if self.service:
             tiers.command(self.server, "tier", "flush")
@@ -84,7 +84,7 @@ class Site:
         if self.service:
             own = {"BLEEPSTORE_STORAGE_AWS_PREFIX": f"{name}/", "BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "65536"}
             self._set(tiers.tiered(self.service, keep_hours=0) | own)
-        if self._is_erasure:
+        if self.is_erasure:
             disks = f"{self.server.data_dir}-disk{{1...6}}"
             self._set({"BLEEPSTORE_STORAGE_BACKEND": "erasure", "BLEEPSTORE_STORAGE_ERASURE_DISKS": disks})
 
@@ -281,9 +281,18 @@ def fsck(site: Site) -> None:
     assert "salvaged 0" in site.run("fsck", "--adopt", *NO_GRACE)
 
 
+def scrub(site: Site) -> None:
+    """Run the scrub, which must verify every version and report none."""
+    if site.is_erasure:  # the command succeeds only with full redundancy
+        (site.folder / "unplugged").rename(site.folder / "data-disk1")
+    report = json.loads(site.run("scrub", "--json"))["objects"]
+    assert report["findings"] == []
+    assert report["versions_verified"] == sum(len(kinds.versions(site.s3, bucket)) for bucket in BUCKETS)
+
+
 TOOLS: tuple[Callable[[Site], None], ...] = (
     export_and_import, import_over_itself, backup_and_restore, move_bucket, mv, lifecycle_transition, lifecycle_expiry,
-    inventory, notify, replicate, batch_copy, fsck,
+    inventory, notify, replicate, batch_copy, fsck, scrub,
 )  # fmt: skip
 IN_EVERY_RUN = ("sqlite", export_and_import)
 

@@ -176,7 +176,6 @@ def test_scrub_repairs_damage_and_its_exit_code_tells_of_loss(start_server: Star
 def test_a_local_store_is_converted_through_a_backup(start_server: StartServer, tmp_path: Path) -> None:
     old, disks = start_server(), Disks(tmp_path, 4, is_created=False)
     objects = fill(old)
-    assert "needs the erasure backend" in run(old, "scrub", status=2)
     old.terminate()
     run(old, "backup", tmp_path / "backup")
     new = RunningServer(tmp_path / "new", flags(disks))

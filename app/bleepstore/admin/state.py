@@ -17,7 +17,8 @@ from bleepstore.admin.call import allowed, call, date
 from bleepstore.admin.errors import NotFound
 from bleepstore.config.display import shown
 from bleepstore.config.locations import describe_locations
-from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.core.integrity import damage
+from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.observe.metrics.process_collector import read_process, start_time_s
 from bleepstore.observe.metrics.registry import Metrics, live_workers
@@ -47,6 +48,7 @@ def get_status() -> dict[str, Any]:
         "workers": _workers(),
         "parts": parts,
         "background": _background(),
+        "integrity": _integrity() if parts["metadata"]["status"] == "ok" else None,
     }
 
 
@@ -108,6 +110,22 @@ def get_storage_stats() -> dict[str, Any]:
             {"name": each.bucket, "objects": each.objects, "versions": each.versions, "size_bytes": each.size_bytes}
             for each in usage.largest
         ],
+    }
+
+
+def _integrity() -> dict[str, Any] | None:
+    """Return the known damage, or None if the metadata cannot be read.
+
+    It names no keys, because this route's permission does not allow listing objects.
+    """
+    try:
+        record = damage.read(call().store.metadata)
+    except S3Error:
+        return None
+    return {
+        "damaged": record.damaged,
+        "last_scrub": None if record.finished_ms is None else date(record.finished_ms),
+        "is_scrubbing": record.cursor is not None,
     }
 
 

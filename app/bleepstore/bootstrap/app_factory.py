@@ -51,6 +51,7 @@ def assemble_app(
     """Return the application for a store. `bleepstore.testing` brings its own clock and pipeline."""
     from bleepstore.bootstrap.request_logging import request_recorder
     from bleepstore.config.addresses import domains_in
+    from bleepstore.core.integrity.schedule import Schedule
     from bleepstore.s3.access.rate_limits import LoginLimit
     from bleepstore.s3.fast_path import FastPath
     from bleepstore.s3.routing.service_paths import METRICS_PATHS
@@ -86,6 +87,7 @@ def assemble_app(
     fast_path = FastPath(pipeline) if config.server.short_way else None
     tasks = _tasks(config, store, metrics, record)
     lifecycle = Lifecycle(store, fast_path, prepare, metrics, traces, start_healing, tasks)
+    lifecycle.scrub_schedule = Schedule(config.storage.scrub_every_days, config.storage.scrub_bytes_per_s)
     if config.server.state_file:
         from bleepstore.bootstrap.state_file import Provisioner
 
@@ -183,9 +185,11 @@ def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
     """Register the metrics that are computed at each Prometheus scrape: those about the store and the processes."""
     from bleepstore.core.clock.store_clock import StoreClock
     from bleepstore.core.gc.quarantine import quarantines
+    from bleepstore.core.integrity import damage
     from bleepstore.observe.metrics.process_collector import ProcessCollector
     from bleepstore.observe.metrics.store_collector import (
         ClockCollector,
+        DamageCollector,
         OrphanCollector,
         Sources,
         StoreCollector,
@@ -195,6 +199,7 @@ def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
     metadata, labels_max = store.metadata, config.observability.bucket_labels_max
     metrics.register(StoreCollector(Sources(metadata.usage, metadata.file_bytes, disks_of(config), labels_max)))
     metrics.register(OrphanCollector(partial(quarantines, store)))
+    metrics.register(DamageCollector(partial(damage.read, metadata)))
     metrics.register(ClockCollector(lambda: StoreClock(store).difference_s()))
     metrics.register(ProcessCollector())
     if config.storage.backend == "erasure":

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from bleepstore.bootstrap.state_file import Provisioner
     from bleepstore.core.access_logs.spool import Spool
     from bleepstore.core.gc.sweep_steps import StepObserver
+    from bleepstore.core.integrity.schedule import Schedule
     from bleepstore.core.store import Store
     from bleepstore.observe.metrics.registry import Metrics
     from bleepstore.observe.traces import Traces
@@ -57,6 +58,7 @@ class Lifecycle:
         self._tasks = tasks or {}
         self.short_way = short_way  # the fast path, which serves data requests without WSGI
         self.provisioner: Provisioner | None = None  # applies `server.state_file`
+        self.scrub_schedule: Schedule | None = None
         self.is_reload = False  # if so, clients are waiting, and the worker serves while that file is applied
 
     def open(self) -> None:
@@ -100,6 +102,8 @@ class Lifecycle:
         for name, worker in (("sweep", Sweeper), ("lifecycle", LifecycleRunner)):
             watch = None if counters is None else counters.background(name)
             runtime.spawn(worker(self.store, holder, watch=watch).run_forever)
+        if self.scrub_schedule is not None and self.store.metadata.keeps_notes:
+            runtime.spawn(_scrub, self.store, self.scrub_schedule, holder, counters)
         if self.store.tiered is not None:
             self.store.tiered.start_serving()
         if self._start_healing is not None:
@@ -181,6 +185,14 @@ def _prepare_identities(store: Store) -> None:
     with suppress(ServiceUnavailable, SlowDown):  # the metadata server may be unavailable
         if metadata.keeps_identities and metadata.keeps_notes and metadata.note("identity_key") is not None:
             runtime.spawn(store.identities().prepare)
+
+
+def _scrub(store: Store, schedule: Schedule, holder: str, counters: Metrics | None) -> None:
+    schedule.wait_for_work(store)
+    from bleepstore.core.integrity.schedule import TASK
+    from bleepstore.core.maintenance.scrubber import Scrubber
+
+    Scrubber(store, holder, schedule, None if counters is None else counters.background(TASK)).run_forever()
 
 
 def _deliver_access_logs(store: Store, spool: Spool, holder: str, watch: StepObserver | None) -> None:

@@ -286,7 +286,7 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -
         "when their quarantine ends",
     )
     add(
-        "scrub", scrub, "Verify and repair the disks of the erasure backend. Exits with 3 if data is lost."
+        "scrub", scrub, "Verify the stored data, and repair it from other copies. Exits with 3 if data is lost."
     ).add_argument("--json", action="store_true", help="print the result as JSON")
     group = commands.add_parser("disk", help="Inspect and change the disks of the erasure backend.", allow_abbrev=False)
     if "disk" in groups:

@@ -10,6 +10,7 @@ from bleepstore.cli.disk import opened_pool, summary
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.progress import Display, size
+from bleepstore.cli.scrub_objects import ObjectScrub
 from bleepstore.cli.store import opened
 from bleepstore.config import ConfigError
 from bleepstore.domain.errors import S3Error
@@ -22,34 +23,56 @@ DATA_LOST = 3
 
 
 def scrub(invocation: Invocation) -> int:
-    """Return 0 if all blobs have their full redundancy, DATA_LOST if some cannot be repaired, and otherwise 1."""
+    """Return 0 if all data is intact and fully redundant, DATA_LOST if some cannot be repaired, and otherwise 1."""
     try:
-        return _scrub(invocation)
+        return _scrub(invocation) if invocation.config.storage.backend == "erasure" else _scrub_without_pool(invocation)
     except ConfigError as error:
         if not isinstance(error.__cause__, MetadataUnavailable):
             raise
         return print_error(error, "scrub")  # the configuration may be right, and a later run may succeed
 
 
+def _scrub_without_pool(invocation: Invocation) -> int:
+    with opened(invocation.config) as store, Display() as display:
+        objects = ObjectScrub(store, display, is_json=invocation.options.json)
+        try:
+            objects.run()
+        except S3Error as error:
+            display.end()
+            return print_error(error, "scrub")
+    print(json.dumps(objects.to_json(), indent=2) if invocation.options.json else objects.summary())
+    return DATA_LOST if objects.damaged else OK
+
+
 def _scrub(invocation: Invocation) -> int:
     with opened_pool(invocation.config) as pool, opened(invocation.config) as store, Display() as display:
         work = FullScrub(store, pool, partial(_show, display))
+        objects = ObjectScrub(store, display, is_json=invocation.options.json)
         try:
             work.run()
+            objects.run()
             status = pool_status(pool, store.metadata)
         except S3Error as error:
             display.end()
             return print_error(error, "scrub")
     unverified = [each.path for each in work.unverified if each in status.layout.disks]
     if invocation.options.json:
-        print(json.dumps(asdict(work.report) | {"unverified_disks": unverified} | status.to_json(), indent=2))
+        print(
+            json.dumps(
+                asdict(work.report) | objects.to_json() | {"unverified_disks": unverified} | status.to_json(), indent=2
+            )
+        )
     else:
         print(f"scrub: {_counts(work.report)}")
+        print(objects.summary())
         for path in unverified:
             print(f"{path} could not be verified. See `bleepstore disk status`.")
         print("\n".join(summary(status)))
-    if status.lost:
+    # Other voters may have intact copies of damaged inline data.
+    if status.lost or objects.damaged_blobs or (objects.damaged and not invocation.config.manages_rqlite):
         return DATA_LOST
+    if objects.damaged:
+        return PROBLEMS
     return OK if status.is_healthy and not unverified else PROBLEMS
 
 

@@ -167,6 +167,14 @@ groups:
           summary: The sweep (garbage collection) of BleepStore at {{ $labels.instance }} has stopped
           description: The last successful sweep was {{ $value | humanizeDuration }} ago. Deleted data stays on disk until the sweep runs again.
           runbook: specs/alerts.md#bleepstoresweepstands
+      - alert: BleepStoreHasDamagedObjects
+        expr: bleepstore_damaged_objects > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} has found damaged objects
+          description: The data of {{ $value }} objects or parts is missing or does not match its checksum, so downloads of them fail.
+          runbook: specs/alerts.md#bleepstorehasdamagedobjects
       - alert: BleepStoreHasManyOrphans
         expr: bleepstore_orphan_deletion_suspended == 1
         labels: {severity: critical}

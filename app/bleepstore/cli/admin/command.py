@@ -118,7 +118,13 @@ def _status(client: AdminClient, options: Options) -> None:
     minutes = found["uptime_s"] // 60
     uptime = f"{minutes // 1440} d {minutes // 60 % 24} h {minutes % 60} min"
     general = {name: found[name] for name in ("status", "version", "region", "started")}
-    sys.stdout.write(tables.record(general | {"uptime": uptime, "workers": len(found["workers"])}) + "\n")
+    general |= {"uptime": uptime, "workers": len(found["workers"])}
+    if integrity := found.get("integrity"):  # an older server does not report it
+        running = " (in progress now)" if integrity["is_scrubbing"] else ""
+        advice = " (`bleepstore scrub` and the log event object.damaged name them)" if integrity["damaged"] else ""
+        general["scrub"] = f"{integrity['last_scrub'] or 'never'}{running}"
+        general["damaged"] = f"{integrity['damaged']}{advice}"
+    sys.stdout.write(tables.record(general) + "\n")
     parts = [{"part": name, **part} for name, part in found["parts"].items()]
     sys.stdout.write(tables.table(parts, ("part", "status", "engine", "place", "detail")))
     if found["background"]:

@@ -162,6 +162,8 @@ class Backup:
                     problems[str(row.sequence)] = problem
             sequence = page[-1].sequence
             self.tick()
+        if problems:
+            self._store.metadata.suspect_damage()
         return problems
 
     def _blobs(self, copy: MetadataCopy) -> Iterator[tuple[CopiedBlob, bool]]:

@@ -18,7 +18,8 @@ from bleepstore.metadata.base import MetadataStore, attempts_at
 
 NOTE: Final = "damage"
 LISTED_MAX: Final = 100
-KEY_MAX_BYTES: Final = 256  # longer keys are shortened, so that the property fits into a row of every engine
+
+Subject = BlobRef | int  # a blob, or the sequence number of a version whose damage is in the metadata
 
 _log = getLogger("bleepstore.scrub")
 
@@ -32,14 +33,13 @@ class Finding(NamedTuple):
     sequence: int
     blob: BlobRef | None
     reason: str
-    scrub: int = 0
 
     @classmethod
     def of(cls, version: Version, blob: BlobRef | None, reason: str) -> Finding:
         return cls(version.bucket, version.key, version.version_id, version.sequence, blob, reason)
 
     @property
-    def subject(self) -> BlobRef | int:
+    def subject(self) -> Subject:
         return self.blob or self.sequence
 
     def to_json(self) -> dict[str, str | None]:
@@ -56,7 +56,7 @@ class Cursor(NamedTuple):
 
 
 class Record(NamedTuple):
-    findings: tuple[Finding, ...] = ()  # the newest LISTED_MAX
+    findings: dict[Subject, int]  # the newest LISTED_MAX, each with the number of a scrub
     unlisted: int = 0  # at least this many more were found
     scrubs: int = 0
     finished_ms: int | None = None
@@ -67,12 +67,8 @@ class Record(NamedTuple):
         return len(self.findings) + self.unlisted
 
     def with_findings(self, new: Sequence[Finding]) -> Record:
-        merged = {each.subject: each for each in self.findings}
-        for each in new:
-            key = each.key.encode()[:KEY_MAX_BYTES].decode(errors="ignore")
-            merged[each.subject] = each._replace(key=key if key == each.key else f"{key}…", scrub=self.scrubs)
-        unlisted = max(self.unlisted, len(merged) - LISTED_MAX)
-        return self._replace(findings=tuple(merged.values())[-LISTED_MAX:], unlisted=unlisted)
+        merged = list((self.findings | {each.subject: self.scrubs for each in new}).items())
+        return self._replace(findings=dict(merged[-LISTED_MAX:]), unlisted=max(self.unlisted, len(merged) - LISTED_MAX))
 
 
 def read(metadata: MetadataStore) -> Record:
@@ -87,7 +83,7 @@ def update(metadata: MetadataStore, change: Callable[[Record], Record]) -> Recor
         new = change(old)
         if new == old or not metadata.keeps_notes:
             break
-        if metadata.put_note(NOTE, json.dumps(new._asdict(), ensure_ascii=False), text):
+        if metadata.put_note(NOTE, json.dumps(new._asdict() | {"findings": list(new.findings.items())}), text):
             break
     return new
 
@@ -98,19 +94,22 @@ def is_listed(metadata: MetadataStore, ref: BlobRef) -> bool:
 
 def report(metadata: MetadataStore, finding: Finding) -> None:
     """Log and record the damage that a read has found."""
-    log(finding)
+    announce(metadata, finding)
     with suppress(S3Error):  # the caller is about to raise the more important error
         update(metadata, lambda record: record.with_findings([finding]))
 
 
-def log(finding: Finding) -> None:
+def announce(metadata: MetadataStore, finding: Finding) -> None:
+    """Log a finding. If the damage is in the metadata, tell the engine, which may have other copies."""
     _log.error("object.damaged", extra=finding.to_json())
+    if finding.blob is None:
+        metadata.suspect_damage()
 
 
 def _loaded(text: str | None) -> Record:
     if text is None:
-        return Record()
+        return Record({})
     fields = json.loads(text)
-    findings = tuple(Finding(*each) for each in fields["findings"])
+    findings = dict(fields["findings"])
     cursor = fields["cursor"] and Cursor(*fields["cursor"])
     return Record(findings, fields["unlisted"], fields["scrubs"], fields["finished_ms"], cursor)

@@ -48,6 +48,7 @@ def get(store: Store, version: Version, name: str, data_key: bytes | None) -> tu
     if annotation.seal is None or data_key is None:
         is_long = len(stored) > ON_HUB_MAX_BYTES
         if not (runtime.offload(is_intact, stored, annotation) if is_long else is_intact(stored, annotation)):
+            store.metadata.suspect_damage()
             raise DamagedData
         return annotation, stored
     from bleepstore.core.encryption.cipher import open_inline  # imported lazily: most servers encrypt nothing

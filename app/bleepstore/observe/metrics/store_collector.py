@@ -188,6 +188,31 @@ class OrphanCollector:
         ]
 
 
+class Damage(Protocol):
+    @property
+    def damaged(self) -> int: ...
+    @property
+    def finished_ms(self) -> int | None: ...
+
+
+class DamageCollector:
+    """Reports what reads and scrubs have recorded in the metadata. All servers of a store report the same values."""
+
+    def __init__(self, read: Callable[[], Damage]) -> None:
+        self._read = read
+
+    def collect(self) -> Iterator[Metric]:
+        yield from collect_or_skip("damage", self._damage)
+
+    def _damage(self) -> list[Metric]:
+        record = self._read()
+        finished_s = (record.finished_ms or 0) / 1_000
+        return [
+            gauge("damaged_objects", "Blobs and inline objects that are known to be damaged", {(): record.damaged}),
+            gauge("last_scrub_timestamp_seconds", "End of the last complete scrub; 0: none yet", {(): finished_s}),
+        ]
+
+
 class ClockCollector:
     """Reports how many seconds this machine's clock is ahead of the store's estimate of the real time.
 

@@ -1,0 +1,61 @@
+"""The part of `bleepstore scrub` that every backend has: inline data, and the blobs of backends on one disk."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Any, Final
+
+from bleepstore.cli.progress import Display, size
+from bleepstore.core.integrity.damage import Finding
+from bleepstore.core.maintenance.scrub import Scrub, ScrubReport
+from bleepstore.core.store import Store
+
+JSON_FINDINGS_MAX: Final = 100_000
+
+
+class ObjectScrub:
+    """Runs the scrub at full speed. Unless `is_json` is set, it prints each finding immediately."""
+
+    def __init__(self, store: Store, display: Display, *, is_json: bool) -> None:
+        self.damaged = self.damaged_blobs = 0
+        self._store, self._display, self._is_json = store, display, is_json
+        self._report = ScrubReport()
+        self._findings: list[Finding] = []
+        self._last_sequence = 0
+
+    def run(self) -> None:
+        """Raises: S3Error."""
+        self._store.metadata.suspect_damage()  # the scrub reads one copy of the metadata; this checks the others
+        total = max(self._store.metadata.usage(0).versions, 1)
+        for _ in Scrub(self._store, self._report, self._found).steps():
+            share = min(self._report.versions_verified / total, 1.0)
+            self._display.show("objects", share, lambda _: self._counts())
+
+    def to_json(self) -> dict[str, Any]:
+        findings = [each.to_json() for each in self._findings]
+        return {"objects": asdict(self._report) | {"versions_damaged": self.damaged, "findings": findings}}
+
+    def summary(self) -> str:
+        lines = [f"scrub: {self._counts()}"]
+        for name, storage in self._store.storage.members().items():
+            if not storage.needs_scrub and storage.name != "erasure":
+                lines.append(f"The blobs of the backend {name} were not read. `bleepstore fsck` verifies them.")
+        return "\n".join(lines)
+
+    def _counts(self) -> str:
+        report = self._report
+        repaired = f", blobs repaired {report.blobs_repaired}" if report.blobs_repaired else ""
+        read = f"versions {report.versions_verified}, verified {size(report.bytes_verified)}"
+        return f"{read}, damaged versions {self.damaged}{repaired}"
+
+    def _found(self, finding: Finding) -> None:
+        self.damaged += finding.sequence != self._last_sequence
+        self.damaged_blobs += finding.blob is not None
+        self._last_sequence = finding.sequence
+        if not self._is_json:
+            name = f"{finding.bucket}/{finding.key}"
+            where = f"version {finding.version_id}, " + (f"blob {finding.blob}" if finding.blob else "in the metadata")
+            self._display.end()
+            print(f"damaged: {name if name.isprintable() else ascii(name)} ({where}): {finding.reason}")
+        elif len(self._findings) < JSON_FINDINGS_MAX:
+            self._findings.append(finding)

@@ -1,0 +1,44 @@
+"""Damages stored data, and downloads it with a client that verifies nothing itself."""
+
+from __future__ import annotations
+
+import http.client
+import os
+import ssl
+import urllib.error
+import urllib.request
+from pathlib import Path
+from typing import Any
+
+from tests.support.data_files import blob_files
+from tests.support.waiting import PATIENCE_S
+
+
+def flip(path: Path, offset: int = 0, bit: int = 0) -> None:
+    with path.open("r+b", buffering=0) as file:
+        os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, offset)[0] ^ 1 << bit]), offset)
+
+
+def put_damaged(s3: Any, data_dir: Path, **request: Any) -> Path:
+    """Send a PutObject, flip the first bit of the blob that it has created, and return that blob's path."""
+    before = blob_files(data_dir)
+    s3.put_object(**request)
+    (path,) = blob_files(data_dir) - before
+    flip(path)
+    return path
+
+
+def download(s3: Any, bucket: str, key: str, range_: str = "", context: ssl.SSLContext | None = None) -> bytes | None:
+    """Return an object's bytes, or None if the server has answered with 500 or has cut the body short."""
+    url = s3.generate_presigned_url("get_object", {"Bucket": bucket, "Key": key})
+    request = urllib.request.Request(url, headers={"Range": f"bytes={range_}"} if range_ else {})
+    try:
+        with urllib.request.urlopen(request, timeout=PATIENCE_S, context=context) as response:
+            return bytes(response.read())
+    except urllib.error.HTTPError as error:
+        error.close()
+        if error.code != 500:
+            raise
+    except (http.client.IncompleteRead, ConnectionResetError):
+        pass
+    return None
