@@ -92,7 +92,7 @@ class Scan:
         """Repeat a batch until it finds nothing, or rqlited has left the files alone. Raises: BlockingIOError."""
         for _ in range(ATTEMPTS_MAX):
             before, result = self._file_times(), None
-            with suppress(FileNotFoundError, apsw.CantOpenError, apsw.BusyError, apsw.ReadOnlyError):
+            with suppress(FileNotFoundError, apsw.CantOpenError, apsw.BusyError, apsw.ReadOnlyError, apsw.InterruptError):
                 result = batch(position)
                 if not result[0]:
                     return result
@@ -114,11 +114,14 @@ class Scan:
         return max(found, key=os.path.getmtime)
 
     def _connect(self, pattern: str) -> closing[apsw.Connection]:
-        uri = f"file:{quote(self._path(pattern))}?{'readonly_shm' if pattern == DATABASE else 'immutable'}=1"
+        path, is_live, until_s = self._path(pattern), pattern == DATABASE, time.monotonic() + LOCK_MAX_S
+
+        def must_end() -> bool:  # rqlited renames a snapshot before it changes it
+            return time.monotonic() > until_s if is_live else not os.path.exists(path)
+
+        uri = f"file:{quote(path)}?{'readonly_shm' if is_live else 'immutable'}=1"
         connection = apsw.Connection(uri, apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI)
-        if pattern == DATABASE:
-            until_s = time.monotonic() + LOCK_MAX_S
-            connection.set_progress_handler(lambda: time.monotonic() > until_s, 100_000)
+        connection.set_progress_handler(must_end, 100_000)
         return closing(connection)
 
     def _read(self, pattern: str, check: Callable[[apsw.Connection, int], Batch], position: int) -> Batch:
@@ -168,7 +171,7 @@ def _is_intact(row: rows.Row) -> bool:
 
 
 def _structure(connection: apsw.Connection, _: int) -> Batch:
-    with suppress(apsw.InterruptError):  # the comparison with the snapshot covers a large live database
+    with suppress(apsw.InterruptError):  # the comparison of pages covers a large database
         if connection.execute("PRAGMA integrity_check(1)").get != "ok":
             return {PAGES}, None
     return set(), None

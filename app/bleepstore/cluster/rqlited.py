@@ -14,7 +14,7 @@ from contextlib import suppress
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import hung_disk, rqlite_files, state, voter_reports, voter_space
+from bleepstore.cluster import hung_disk, rqlite_files, state, voter_reports
 from bleepstore.cluster.back_off import STABLE_S, BackOff
 from bleepstore.cluster.damage_check import DamageCheck
 from bleepstore.cluster.gaps import GapCheck, Operation
@@ -41,8 +41,6 @@ SILENCE_MAX_S: Final = 60.0  # a process that does not respond for this long is 
 FAILURES_MAX: Final = 4  # after this many failed runs in a row that blame the voter's files, it needs new ones
 REFUSAL_S: Final = 60.0  # a voter that needs the operator tries again after this time
 REBUILD_AGAIN_AFTER_S: Final = 3_600.0  # applies to a new copy that has never passed a check
-FREE_MIN_BYTES: Final = voter_space.FREE_MIN_BYTES
-INCOMPLETE: Final = rqlite_files.INCOMPLETE
 
 _ADVICE: Final = (
     f"Install rqlite {TESTED}, and put rqlited on PATH or name it in cluster.rqlited. In a container, use the image that "
@@ -328,9 +326,10 @@ class Rqlited:
 
     def _retire(self) -> None:
         """Make sure that the stopped voter never runs with these files again."""
-        state.write(os.path.join(self.directory, INCOMPLETE), b"")
+        state.write(os.path.join(self.directory, rqlite_files.INCOMPLETE), b"")
         rqlite_files.delete_derived(self.directory)
         self._gaps = GapCheck(self._api)
+        self._check.live = self._check.snapshot = frozenset()
         self._file_failures, self._has_asked_for_source = 0, False
 
     def _common_flags(self) -> list[str]:

@@ -9,6 +9,7 @@ binary value.
 
 from __future__ import annotations
 
+import os
 import re
 import secrets
 import time
@@ -93,7 +94,7 @@ class RqliteStore(RemoteSqlStore):
         self._client = client
         self._config = config
         self._trouble = ""
-        self._flags = config.cluster.data_dir if config is not None and config.manages_rqlite else ""
+        self._flags = config.cluster.data_dir if config is not None and _is_supervised(config) else ""
         self._is_full, self._full_due_s = False, 0.0
         client.on_damage = self.suspect_damage
 
@@ -294,6 +295,11 @@ def client_of(settings: Raft) -> RqliteClient:
         )
     except OSError as error:
         raise ConfigError(f"metadata.raft.ca_file: cannot read certificates from {settings.ca_file}: {error}") from None
+
+
+def _is_supervised(config: Config) -> bool:
+    """Return whether `serve` runs this rqlite. `manages_rqlite` is false once managed_rqlite.py has set the URLs."""
+    return os.path.dirname(config.metadata.raft.ca_file) == os.path.join(config.cluster.data_dir, "tls")
 
 
 def _rows(sql: str, found: list[Any]) -> list[Any]:
