@@ -21,7 +21,7 @@ from tests.support.components import MISSING, require
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
-PREVIOUS_RELEASE = "8d98f0c2a5a15e04a4f996f8d7a7f3406d5c2bc3"  # the commit of 0.7.0
+PREVIOUS_RELEASE = "04733c38b0e812907a3cb92d1bef594c37c84d20"  # the commit of 0.11.2
 WRITES_EACH = 3
 
 

@@ -1,6 +1,6 @@
 """Tests that the current code continues, and rebuilds, a tiered store that a released version wrote.
 
-`python -m tests.released.test_cold_tier` writes the archive with the code of this checkout. Its `data/cold` has the
+`python -m tests.released.test_cold_tier` writes the last archive with the code of this checkout. Its `data/cold` has the
 objects of the cold tier.
 """
 
@@ -16,7 +16,7 @@ from tests.released.make import pack
 from tests.released.stores import unpack
 from tests.tiering.simulation import KEEP_MS, Clock, Machine, UnreliableService, rebuild_in
 
-NAME = "tier-v0.9/schema8-tiered"
+NAMES = ("tier-v0.9/schema8-tiered", "tier-v0.11/schema8-tiered")
 SHIPPED = {"a": b"in the checkpoint", "b": b"in a segment", "c": b"inline, on a second timeline"}
 UNSHIPPED = {"d": b"only in the hot tier"}
 
@@ -36,12 +36,13 @@ def make() -> Path:
         for name, content in service.objects.items():
             (data / "cold" / name).parent.mkdir(parents=True, exist_ok=True)
             (data / "cold" / name).write_bytes(content)
-        return pack(NAME, Path(folder))
+        return pack(NAMES[-1], Path(folder))
 
 
 @pytest.mark.parametrize("is_machine_lost", [False, True])
-def test_a_released_tiered_store_goes_on_and_can_be_rebuilt(is_machine_lost: bool, tmp_path: Path) -> None:
-    data, service, clock = unpack(NAME, tmp_path).data_dir, UnreliableService(), Clock()
+@pytest.mark.parametrize("name", NAMES)
+def test_a_released_tiered_store_goes_on_and_can_be_rebuilt(name: str, is_machine_lost: bool, tmp_path: Path) -> None:
+    data, service, clock = unpack(name, tmp_path).data_dir, UnreliableService(), Clock()
     clock.ms += KEEP_MS
     cold = data / "cold"
     service.objects = {str(path.relative_to(cold)): path.read_bytes() for path in cold.rglob("*") if path.is_file()}
