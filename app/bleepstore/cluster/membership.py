@@ -20,7 +20,6 @@ from bleepstore.cluster.state import Refusal, Waiting, raft_id, replace_advice
 from bleepstore.cluster.status import current_nodes
 from bleepstore.healing import layout_changes, survey_state
 from bleepstore.healing.status import PoolStatus, pool_status
-from bleepstore.healing.survey_state import SurveyState
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.metadata.rqlite_admin import RqliteAdmin
 from bleepstore.storage.erasure import placement
@@ -107,7 +106,8 @@ class Membership:
         if greeting.node != node_id:
             raise Waiting(f"the node at {address} has the id {greeting.node}: set its cluster.node_id to {node_id}")
         node, disks = self._prepare(address, greeting, layout)
-        self._doubt(_ids(disks) & _ids(layout.disks))
+        kept = _ids(disks) & _ids(layout.disks)  # they may have been restored with the node
+        survey_state.update(self._metadata, self._layout(), lambda survey: survey.doubting(kept))
         layout_changes.change(self._metadata, self._pool, lambda layout: replaced(layout, old, node, disks))
         self._remove_former_members()
         return node
@@ -150,15 +150,6 @@ class Membership:
         if greeting.address != address and hello.greet(self._config, greeting.address).run != greeting.run:
             raise Waiting(f"{address} has the cluster.advertise_addr {greeting.address}, where another node answers")
         return greeting
-
-    def _doubt(self, disk_ids: Collection[str]) -> None:
-        """Make the healer survey disks that a node keeps, because they may have been restored with it."""
-
-        def edit(survey: SurveyState) -> SurveyState:
-            return replace(survey, doubted=tuple(sorted({*survey.doubted, *disk_ids}))).restarted()
-
-        if disk_ids:
-            survey_state.update(self._metadata, self._layout(), edit)
 
     def _remove_former_members(self) -> bool:
         """Remove the Raft members that the layout does not list. Return whether there were any."""

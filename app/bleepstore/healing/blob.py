@@ -5,12 +5,13 @@ Every step may be interrupted, repeated, or run by several healers at once. DESI
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
 
-from bleepstore.domain.errors import InternalError, ServiceUnavailable
+from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.healing.fenced_disks import FencedDisks, StaleLayout
 from bleepstore.healing.rebuild import rebuild
@@ -22,6 +23,8 @@ from bleepstore.storage.erasure.locate import Located, is_intact, locate
 from bleepstore.storage.erasure.reader import BlobReader
 
 Files = Collection[tuple[Member, Code]]  # a disk has at most one file for each blob and code
+
+_log = logging.getLogger("bleepstore.heal")
 
 
 class Outcome(Enum):
@@ -55,6 +58,8 @@ def heal(disks: FencedDisks, ref: BlobRef, listed: Files | None = None) -> Resul
         # The survey of the newer layout may have passed this blob before this attempt wrote or deleted a fragment.
         disks.add_pending(ref)
         raise
+    except Exception:  # the blob stays pending, and must not keep the survey from reaching the others
+        _log.exception("heal.blob_failed", extra={"blob": ref})
     return healing.result
 
 
@@ -94,7 +99,7 @@ class _Healing:
             written |= self._write(self._target, self._at(self._damaged - wanted.keys()))
         except StaleLayout:
             raise
-        except ServiceUnavailable:
+        except (ServiceUnavailable, SlowDown):
             return Outcome.FAILED
         except InternalError:
             return Outcome.LOST if self._answered == {*self._disks.layout.disks} else Outcome.UNREADABLE

@@ -120,4 +120,4 @@ def _observed(state: SurveyState, found: Mapping[str, int], changed: set[str]) -
         awaited=tuple(each for each in state.awaited if each in ids),
         ticks={disk: tick for disk, tick in state.ticks.items() if disk in ids - changed},
     )
-    return state.restarted() if returned else state
+    return state.restarted().doubting(changed) if returned else state

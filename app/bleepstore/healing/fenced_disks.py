@@ -13,7 +13,6 @@ from bleepstore.storage.erasure.layout import Layout, Member, UnreadableLayout, 
 
 R = TypeVar("R")
 
-PENDING_COPIES: Final = 2
 SILENCE_MAX_S: Final = 120.0  # longer than a request would wait, because listing a set on a cold disk is slow
 
 
@@ -72,12 +71,12 @@ class FencedDisks:
         return self.ask([member], lambda disk: disk.fragments(set_number, after)).get(member)
 
     def add_pending(self, ref: BlobRef) -> None:
-        """Put a blob on the pending lists of two disks. Raises: ServiceUnavailable if no disk accepts it."""
+        """Put a blob on the pending lists of some disks. Raises: ServiceUnavailable if no disk accepts it."""
         places = self.layout.disks_of(set_of(ref))
         added = 0
         for member in sorted(self.ready, key=lambda each: each not in places):
             added += len(self.ask([member], lambda disk: disk.add_pending(ref)))
-            if added == PENDING_COPIES:
+            if added == self.layout.pending_copies:
                 break
         if not added:
             raise ServiceUnavailable(f"No disk can record that the blob {ref} needs healing.")

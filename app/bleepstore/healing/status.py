@@ -91,9 +91,21 @@ class PoolStatus:
         return [each for each in missing if self.survey is not None and each.id in self.survey.awaited]
 
     @property
+    def doubt(self) -> str:
+        """Why the layout does not tell how much redundancy the blobs have, or "" if it does."""
+        if self.survey is not None and self.survey.is_from_older_release:
+            return "the fragments have not been checked since the upgrade"
+        if self.waiting:
+            return "blobs that wait for healing may have no fragment to spare"
+        # A write needs only two failure domains, and only their disks record that the blob needs healing.
+        if self.awaited or len({self.layout.domain(each.member) for each in self.disks if each.state is None}) > 1:
+            return "some blobs may have reached only the missing disks"
+        return ""
+
+    @property
     def is_healthy(self) -> bool:
         """Whether every blob has its full redundancy, and every disk is in normal use."""
-        is_known = self.survey is not None and self.survey.is_known
+        is_known = self.survey is not None and self.survey.is_known and not self.survey.is_from_older_release
         return is_known and not self.waiting and not self.lost and all(each.condition == "up" for each in self.disks)
 
     def to_json(self) -> dict[str, Any]:
@@ -131,10 +143,11 @@ def pool_status(pool: Pool, metadata: MetadataStore | None) -> PoolStatus:
     gone = lost.read(metadata, layout.pool)
     waiting = _waiting(disks, gone)
     has_unreadable = any(tolerance(_layouts(survey, number), number, up) < 0 for number in range(SETS))
-    tolerated = partial(_tolerated, survey, disks, has_waiting=waiting > 0)
-    return PoolStatus(
-        layout, disks, waiting, has_unreadable, gone, survey, tolerated(layout.domain), tolerated(BY_DISK)
-    )
+    status = PoolStatus(layout, disks, waiting, has_unreadable, gone, survey, 0, 0)
+    if status.doubt:
+        return status
+    tolerated = partial(_tolerated, survey, up)
+    return replace(status, tolerated=tolerated(layout.domain), tolerated_disks=tolerated(BY_DISK))
 
 
 def located(pool: Pool, member: Member) -> Member:
@@ -186,18 +199,11 @@ def _waiting(disks: Sequence[DiskStatus], gone: Collection[BlobRef]) -> int:
     return max([len(listed), *(each.state.pending - len(gone) for each in disks if each.state is not None)])
 
 
-def _tolerated(survey: SurveyState, disks: Sequence[DiskStatus], domain: Domain, *, has_waiting: bool) -> int:
-    holders = {
-        each.member.id for each in disks if each.state is not None and (each.state.is_writable or not has_waiting)
-    } - {*survey.absent}
-    everything = {each.member.id for each in disks}
-    bounds = []
+def _tolerated(survey: SurveyState, up: set[str], domain: Domain) -> int:
+    holders, bounds = up - {*survey.absent}, []
     for number in range(SETS):
         if survey.is_surveyed(number):
             bounds.append(tolerance(survey.layouts[-1:], number, holders, domain))
         else:
             bounds.append(tolerance(survey.layouts, number, holders - {*survey.doubted}, domain) * survey.is_known)
-        if has_waiting:
-            # A waiting blob lacks at least one fragment, and its write guaranteed only that it survives one loss.
-            bounds += [1, tolerance(survey.layouts[-1:], number, everything, domain) - 1]
     return max(min(bounds), 0)

@@ -6,7 +6,8 @@ It finds what the pending lists cannot know of: the blobs that a new layout move
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
 from bleepstore.core.clock.moment import Moment
@@ -15,11 +16,13 @@ from bleepstore.healing import survey_state
 from bleepstore.healing.fenced_disks import FencedDisks
 from bleepstore.healing.repairs import BATCH_BLOBS_MAX, Repairs
 from bleepstore.healing.survey_state import Cursor, SurveyState
-from bleepstore.storage.erasure.disk import Listed, is_full
+from bleepstore.storage.erasure.code import Code
+from bleepstore.storage.erasure.disk import Disk, FragmentDamaged, FragmentMissing, Listed, is_full
 from bleepstore.storage.erasure.layout import SETS, Layout, Member, set_of
 
 BATCH_BYTES_MAX: Final = 1 << 30  # the size of one fragment of each blob, added up
 BATCH_LISTED_MAX: Final = 100_000
+POSITIONS_AT_ONCE: Final = 100  # read in one call, which must end long before its disk counts as hung
 
 Entries = Sequence[tuple[Member, Listed]]  # the files of one blob
 
@@ -43,7 +46,7 @@ class Survey:
     def run(self, now: Moment) -> bool:
         """Compare and heal one batch of blobs, and return whether the survey continues."""
         disks = self._repairs.disks()
-        state = survey_state.update(self._repairs.metadata, disks.layout)
+        state = survey_state.update(self._repairs.metadata, disks.layout, SurveyState.upgraded)
         if state.layouts[-1].version != disks.layout.version:
             return True  # the layout has just changed again
         if not state.cursor.sets_left:
@@ -51,7 +54,7 @@ class Survey:
         absent = {each.id for each in disks.absent}
         rest, self._rest = self._rest, None
         page = rest[2] if rest is not None and rest[:2] == (state.round, state.cursor) else None
-        differences, cursor, page = self._next_batch(disks, state.cursor, page)
+        differences, cursor, page = self._next_batch(disks, state, page)
         needed = self._needed(disks, state.layouts, differences, now)
         files = {ref: [(member, each.code) for member, each in differences[ref]] for ref in needed}
         self._repairs.heal_or_queue(disks, files)
@@ -66,13 +69,13 @@ class Survey:
         return saved.cursor.sets_left > 0
 
     def _next_batch(
-        self, disks: FencedDisks, cursor: Cursor, page: _Page | None
+        self, disks: FencedDisks, state: SurveyState, page: _Page | None
     ) -> tuple[dict[BlobRef, Entries], Cursor, _Page | None]:
         """Return the next blobs that differ from the layout, the cursor after them, and the rest of their page."""
         differences: dict[BlobRef, Entries] = {}
-        size_bytes = listed = 0
+        cursor, size_bytes, listed = state.cursor, 0, 0
         while cursor.sets_left and listed < BATCH_LISTED_MAX:
-            page = page or _compare(disks, cursor)
+            page = page or _compare(disks, cursor, state.checked or ())
             while page.differences:
                 if len(differences) >= BATCH_BLOBS_MAX or size_bytes >= BATCH_BYTES_MAX:
                     return differences, cursor, page
@@ -112,7 +115,7 @@ def _looks_deleted(disks: FencedDisks, layouts: Sequence[Layout], ref: BlobRef, 
     return bool(lacking) and len(holders) <= min(each.code for _, each in entries).data
 
 
-def _compare(disks: FencedDisks, cursor: Cursor) -> _Page:
+def _compare(disks: FencedDisks, cursor: Cursor, checked: Collection[str]) -> _Page:
     """List the next page of a set on every disk. A disk that fails counts as absent for the rest of the batch."""
     pages = disks.ask(disks.ready, lambda disk: disk.fragments(cursor.set_number, cursor.after))
     disks.ready = list(pages)
@@ -123,14 +126,14 @@ def _compare(disks: FencedDisks, cursor: Cursor) -> _Page:
         for each in page:
             if last is None or each.ref <= last:
                 blobs[each.ref].append((member, each))
-    differences = sorted(_differences(disks, cursor.set_number, blobs), key=lambda each: each[0], reverse=True)
+    refs = {*_differences(disks, cursor.set_number, blobs)}
+    refs |= _misplaced(disks, cursor.set_number, sorted(blobs.keys() - refs), checked)
+    differences: list[tuple[BlobRef, Entries]] = [(ref, blobs[ref]) for ref in sorted(refs, reverse=True)]
     next_set = Cursor((cursor.set_number + 1) % SETS, "", cursor.sets_left - 1)
     return _Page(differences, next_set if last is None else cursor._replace(after=last), sum(map(len, pages.values())))
 
 
-def _differences(
-    disks: FencedDisks, set_number: int, blobs: Mapping[BlobRef, Entries]
-) -> Iterator[tuple[BlobRef, Entries]]:
+def _differences(disks: FencedDisks, set_number: int, blobs: Mapping[BlobRef, Entries]) -> Iterator[BlobRef]:
     places = [each.id for each in disks.layout.disks_of(set_number) if each in disks.ready]
     code = disks.layout.target.stored
     for ref, entries in blobs.items():
@@ -139,4 +142,31 @@ def _differences(
             member.id not in places or each.code != code or each.is_legacy or each.size_bytes != size_bytes
             for member, each in entries
         ):
-            yield ref, entries
+            yield ref
+
+
+def _misplaced(disks: FencedDisks, set_number: int, refs: Sequence[BlobRef], checked: Collection[str]) -> set[BlobRef]:
+    """Return the blobs of which a disk has another position than the layout says.
+
+    A listing does not show positions. Reading them costs a seek for each fragment, so `checked` disks are skipped.
+    """
+    code, places = disks.layout.target, disks.layout.disks_of(set_number)
+    positions = {each.id: at for at, each in enumerate(places) if code.data > 1 and each.id not in checked}
+
+    def wrong(some: Sequence[BlobRef], disk: Disk) -> list[BlobRef]:
+        return [ref for ref in some if _position(disk, ref, code) != positions[disk.id]]
+
+    found: set[BlobRef] = set()
+    for start in range(0, len(refs), POSITIONS_AT_ONCE):
+        asked = [each for each in disks.ready if each.id in positions]
+        answers = disks.ask(asked, partial(wrong, refs[start : start + POSITIONS_AT_ONCE]))
+        disks.ready = [each for each in disks.ready if each in answers or each not in asked]
+        found.update(*answers.values())
+    return found
+
+
+def _position(disk: Disk, ref: BlobRef, code: Code) -> int | None:
+    try:
+        return disk.read(ref, code, 0, 0)[0].position
+    except (FragmentMissing, FragmentDamaged):
+        return None

@@ -38,6 +38,13 @@ class SurveyState:
     doubted: tuple[str, ...] = ()  # ids of the disks that were away or rolled back, and so may lack fragments
     ticks: Mapping[str, int] = field(default_factory=dict)  # by disk id: the counter that was last written to the disk
     awaited: tuple[str, ...] = ()  # ids of the disks that were missing when the operator gave up another failure domain
+    # The ids of the disks that are known to have no fragment at a wrong position. Releases before 0.12 drop this field.
+    checked: tuple[str, ...] | None = ()
+
+    @property
+    def is_from_older_release(self) -> bool:
+        """Whether the last survey only counted fragments, so that any blob may have a position twice."""
+        return self.checked is None and any(each.target.data > 1 for each in self.layouts)
 
     @property
     def is_settled(self) -> bool:
@@ -54,6 +61,17 @@ class SurveyState:
         """Schedule all sets again. The survey continues with its current set, so that restarts cannot starve any."""
         return replace(self, cursor=Cursor(self.cursor.set_number), round=self.round + 1)
 
+    def doubting(self, ids: Collection[str]) -> SurveyState:
+        """Survey these disks again, and rely neither on their fragments nor on their positions until then."""
+        if not ids:
+            return self
+        return replace(self, doubted=tuple(sorted({*self.doubted, *ids})))._unchecking(ids).restarted()
+
+    def upgraded(self) -> SurveyState:
+        """Take the survey over from an older release. Only a process that goes on to survey may call this."""
+        state = self.doubting(_ids(self.layouts[-1])) if self.is_from_older_release else self
+        return replace(state, checked=state.checked or ())
+
     def following(self, layout: Layout) -> SurveyState:
         """Take a newer layout into account, and restart the survey if that layout moves fragments or adds disks."""
         last = self.layouts[-1]
@@ -64,15 +82,18 @@ class SurveyState:
             # A survey that ended without a result may have lacked only a disk that the operator has now given up.
             return state if self.cursor.sets_left or self.is_settled else state.restarted()
         is_known = self.is_known and len(self.layouts) < LAYOUTS_MAX
-        return replace(self, layouts=(*self.layouts, layout)[-LAYOUTS_MAX:], is_known=is_known).restarted()
+        state = replace(self, layouts=(*self.layouts, layout)[-LAYOUTS_MAX:], is_known=is_known)
+        # A disk that gets a position may still have the fragments of one that it had in an earlier layout.
+        return state._unchecking({disk for _, _, disk in _placement(layout) - _placement(last)}).restarted()
 
     def including(self, rivals: Collection[Layout]) -> SurveyState:
         """Record that blobs may be stored by any of several layouts that have the version of the last one."""
+        state = self._unchecking(self.checked or ()).restarted()
         if any(each.version != self.layouts[-1].version for each in rivals):
-            return replace(self, is_known=False).restarted()
+            return replace(state, is_known=False)
         layouts = (*self.layouts, *(each for each in rivals if each not in self.layouts))
         is_known = self.is_known and len(layouts) <= LAYOUTS_MAX
-        return replace(self, layouts=layouts[-LAYOUTS_MAX:], is_known=is_known).restarted()
+        return replace(state, layouts=layouts[-LAYOUTS_MAX:], is_known=is_known)
 
     def awaiting(self, ids: Collection[str]) -> SurveyState:
         """Record that these disks must not leave the layout by themselves while they are missing."""
@@ -83,9 +104,15 @@ class SurveyState:
         state = replace(self, cursor=cursor, absent=tuple(sorted({*self.absent, *absent})))
         if cursor.sets_left:
             return state
+        if self.checked is not None:
+            unchecked = {*state.absent} - {*self.checked}
+            state = replace(state, checked=tuple(sorted(_ids(self.layouts[-1]) - unchecked)))
         if state._may_have_missed_blobs():
             return replace(state, doubted=())
         return replace(state, doubted=(), layouts=self.layouts[-1:], is_known=True)
+
+    def _unchecking(self, ids: Collection[str]) -> SurveyState:
+        return replace(self, checked=self.checked and tuple(each for each in self.checked if each not in ids))
 
     def _may_have_missed_blobs(self) -> bool:
         if not self.absent:
@@ -112,6 +139,7 @@ def _loaded(record: records.Record, layout: Layout) -> SurveyState:
     layouts = tuple(Layout.load(each.encode()) for each in record["layouts"])
     absent, doubted, cursor = tuple(record["absent"]), tuple(record["doubted"]), Cursor(*record["cursor"])
     state = SurveyState(layouts, record["is_known"], cursor, record["round"], absent, doubted, record["ticks"])
+    state = replace(state, checked=None if record.get("checked") is None else tuple(record["checked"]))
     return state.awaiting(record.get("awaited", ())).following(layout)
 
 
@@ -120,8 +148,9 @@ def _dumped(state: SurveyState) -> records.Record:
     return record | {"layouts": [each.dump().decode() for each in state.layouts]}
 
 
-def _placement(layout: Layout) -> list[list[str]]:
-    return [[layout.disks[index].id for index in each] for each in layout.sets]
+def _placement(layout: Layout) -> set[tuple[int, int, str]]:
+    """Return the set, the position and the disk's id of every place."""
+    return {(number, at, disk.id) for number in range(SETS) for at, disk in enumerate(layout.disks_of(number))}
 
 
 def _ids(layout: Layout) -> set[str]:

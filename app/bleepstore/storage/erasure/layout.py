@@ -84,6 +84,11 @@ class Layout:
         used = set().union(*self.sets)
         return tuple(disk for index, disk in enumerate(self.disks) if index not in used)
 
+    @property
+    def pending_copies(self) -> int:
+        """How many disks record that a blob needs healing. While all of them are away, no tolerance is promised."""
+        return max(2, self.code.parity)
+
     def disks_of(self, set_number: int) -> tuple[Member, ...]:
         """Return the disks of a set, in the order of their fragments."""
         return tuple(self.disks[index] for index in self.sets[set_number])

@@ -71,7 +71,7 @@ class BlobReader(Iterator[bytes]):
         sources: Sequence[Located] | None = None,
     ) -> None:
         self.blob_bytes = UNKNOWN
-        self.damaged: set[Located] = set()  # the sources that were damaged or missing
+        self.damaged: set[Located] = set()  # the sources that were damaged or missing, or had another position
         self._calls = calls
         self._ref = ref
         self._at = start
@@ -224,6 +224,8 @@ class BlobReader(Iterator[bytes]):
         if fragment.blob_bytes != self.blob_bytes or len(data) != min(left_bytes, window.stripes * BLOCK_BYTES):
             self._reject(source, FragmentDamaged())
             return
+        if fragment.position != source.fragment.position:
+            self.damaged.add(source)  # another disk may have the same position, and then none has the expected one
         blocks[fragment.position] = data  # the fragment knows its position better than the layout does
         self._sources[self._sources.index(source)] = Located(source.member, fragment)
 
@@ -247,15 +249,17 @@ class BlobReader(Iterator[bytes]):
             raise InternalError(f"blob {self._ref} has {blob_bytes} bytes, asked for [{self._at}, {self._end})")
 
     def _report(self, holders: Sequence[Member]) -> None:
-        """Add the blob to the pending lists of two disks that have a fragment, without waiting for them."""
+        """Add the blob to the pending lists of some disks that have a fragment, without waiting for them."""
         if not self._is_reported:
-            self._is_reported, ref = True, self._ref
-            for member in list(filter(self._calls.pool.is_up, holders))[:2]:
+            self._is_reported, ref, pool = True, self._ref, self._calls.pool
+            for member in list(filter(pool.is_up, holders))[: pool.layout.pending_copies]:
                 self._calls.post(member, lambda disk: disk.add_pending(ref))
 
     def _failure(self) -> Exception:
         if self._faults.damaged:
             self._report(self._faults.damaged)
+        elif holders := [each.member for each in self.damaged if each.member in dict(self._sources)]:
+            self._report(holders)  # they have the blob, but not as the layout says
         if self._faults.silent:
             return ServiceUnavailable("Too many of the disks that may have the object's data are not available.")
         if self._faults.damaged:
