@@ -54,7 +54,9 @@ def test_waiting_blobs_lower_the_tolerance(new_rig) -> None:
     ref = rig.put()
     rig.plug(0)
     status = rig.status()
-    assert (status.tolerated, rig.spare(ref), status.waiting, status.is_healthy) == (1, 1, 1, False)
+    assert (status.tolerated, rig.spare(ref), status.waiting, status.is_healthy) == (0, 1, 1, False)
+    rig.unplug(1)  # two of three disks are up, but only one has the blob
+    assert (rig.status().tolerated, rig.spare(ref)) == (0, 0)
 
 
 @pytest.mark.ci

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+import json
+import os
+from contextlib import nullcontext, suppress
 from itertools import count
 
 import pytest
@@ -11,6 +13,7 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.healing import disk_changes, disk_watch, survey
 from bleepstore.storage.erasure import disk as disk_interface
 from bleepstore.storage.erasure.disks import local
+from tests.support.waiting import wait_until
 from tests.unit.healing.rig import Process, killed_at
 
 
@@ -51,6 +54,51 @@ def test_adding_and_draining_move_the_blobs_and_never_lower_the_tolerance(new_ri
     healer.finish()
     assert [each.path for each in rig.pool.refresh().disks] == [str(each) for each in rig.paths[1:]]
     assert all(map(rig.is_in_place, refs))
+
+
+@pytest.mark.ci
+def test_positions_are_checked_once_after_an_upgrade_and_on_a_disk_that_was_away_then(new_rig) -> None:
+    rig = new_rig(2, 2)
+    rig.arrange(0, 1, 2, 3)
+    refs, healer = [rig.put(), rig.put()], surveyed(rig)
+    for number, ref in enumerate(refs):
+        rig.put_position(rig.member(number), ref, 3)
+    older = {name: value for name, value in json.loads(rig.metadata.note("survey")).items() if name != "checked"}
+    assert rig.metadata.put_note("survey", json.dumps(older), rig.metadata.note("survey"))
+    assert (rig.status().tolerated, rig.status().is_healthy) == (0, False)
+    rig.unplug(1)
+    healer.finish()
+    assert (rig.status().tolerated, min(map(rig.spare, refs))) == (1, 1)
+    rig.plug(1)
+    surveyed(rig)
+    assert all(map(rig.is_in_place, refs))
+    assert not healer.survey.run(rig.now())
+
+
+@pytest.mark.parametrize("is_readable", [True, False])
+def test_a_read_reports_a_fragment_at_a_wrong_position(new_rig, is_readable) -> None:
+    rig = new_rig(2, 1)
+    ref = rig.put()
+    rig.put_position(rig.holders(ref)[1], ref, 0)
+    if not is_readable:
+        rig.unplug(rig.holders(ref)[2])
+    with nullcontext() if is_readable else pytest.raises(ServiceUnavailable):
+        assert rig.reads_everything()
+    wait_until(lambda: rig.pending(ref), "the report")
+
+
+@pytest.mark.ci
+def test_a_blob_that_does_not_fit_on_its_disk_stops_no_other(new_rig, monkeypatch) -> None:
+    rig = new_rig(2, 1)
+    large, small = rig.put(200_000, set_number=1), rig.put(set_number=2)
+    surveyed(rig)
+    rig.wipe(0)
+    rig.replace_disk(0)
+    monkeypatch.setattr(os, "statvfs", lambda _: os.statvfs_result((1, 1, 10**9, *[50_000] * 7)))
+    Process(rig).finish()
+    status = rig.status()
+    assert (status.survey_sets_left, status.waiting, status.tolerated) == (0, 1, 0)
+    assert (rig.is_in_place(small), rig.pending(large)) == (True, 2)
 
 
 def test_the_survey_resumes_at_its_cursor_in_another_process(new_rig, monkeypatch) -> None:

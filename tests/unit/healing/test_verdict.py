@@ -1,0 +1,64 @@
+"""C-17: whenever the status says that nodes or disks can be lost, every object is read without them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+
+import pytest
+
+from bleepstore.healing import survey
+from bleepstore.storage.erasure import calls
+from bleepstore.storage.erasure.code import Code
+from tests.unit.healing.history import FULL, History, Shape
+
+SHAPES = (
+    Shape(Code(2, 1), 3, 1),
+    Shape(Code(1, 2), 3, 1),
+    Shape(Code(4, 2), 0, 6),
+    Shape(Code(2, 1), 0, 4),
+    Shape(Code(4, 2), 3, 2),
+    Shape(Code(1, 2), 0, 4),
+    Shape(Code(4, 2), 6, 1),
+)
+SEEDS = [
+    pytest.param(seed, marks=pytest.mark.ci if seed < 4 else pytest.mark.full if seed < 21 else pytest.mark.nightly)
+    for seed in range(500)
+]
+
+
+@pytest.fixture
+def new_history(tmp_path, monkeypatch, new_rig) -> Iterator[Callable[[int], History]]:
+    """`new_rig` lengthens the timeouts. A failed test prints its history."""
+    statvfs, histories = os.statvfs, []
+
+    def statvfs_or_full(path):
+        found = statvfs(path)
+        return os.statvfs_result((*found[:3], 0, 0, *found[5:])) if os.path.exists(f"{path}/{FULL}") else found
+
+    def new(seed: int) -> History:
+        histories.append(History(tmp_path, SHAPES[seed % len(SHAPES)], seed))
+        return histories[-1]
+
+    monkeypatch.setattr(os, "statvfs", statvfs_or_full)
+    monkeypatch.setattr(survey, "BATCH_BLOBS_MAX", 3)  # a kill then leaves the survey halfway
+    monkeypatch.setattr(calls, "THREAD_IDLE_MAX_S", 0.2)  # each step stands for new processes
+    yield new
+    for history in histories:
+        history.close()
+        print("\n".join(history.log))
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_every_promise_of_the_status_holds(new_history, seed: int) -> None:
+    new_history(seed).run()
+
+
+@pytest.mark.ci
+def test_a_dead_node_leaves_after_another_has_joined(new_history) -> None:
+    """A surviving disk leaves some sets and returns to them at another position, with its old fragments."""
+    history = new_history(0)
+    history.begin()
+    for action in (history.lose_node, history.join, history.heal, history.leave, history.heal):
+        history.step(action)
+    assert (history.status.is_healthy, history.status.tolerated) == (True, 1)
