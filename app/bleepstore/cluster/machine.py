@@ -6,13 +6,13 @@ import os
 import secrets
 import time
 from collections.abc import Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import hello, rqlited, state, voter_reports
+from bleepstore.cluster import hello, own_pool, rqlited, state, voter_reports
 from bleepstore.cluster.joining import Joiner
 from bleepstore.cluster.roster import Roster, Seat, VoterDisk
 from bleepstore.cluster.rqlite_api import RaftMember
@@ -56,16 +56,13 @@ class Machine:
                 f"{path} holds metadata, but with these settings the metadata belongs on the disks. To keep using the "
                 "file, set metadata.engine to sqlite. To start without it, move it away"
             )
-        self._pool.create()
+        with suppress(Waiting):  # each step tries again
+            own_pool.find_or_create(config, self._pool)
         state.ensure_secret(config.cluster.data_dir)
         self._config = config = managed_rqlite.on_loopback(config)
         self._addresses = managed_rqlite.seat_addresses(config)
         self._port = host_and_port(config.cluster.bind_addr)[1]
-        if roster is not None and roster.port != self._port:
-            raise Refusal(
-                f"the voters on these disks know each other by the ports from {roster.port}, which cannot be "
-                f"changed. Set cluster.bind_addr to :{roster.port}"
-            )
+        self._check_port(roster)
         self._processes: dict[str, rqlited.Rqlited] = {}  # by Raft id
         self._joiners: dict[str, Joiner] = {}
         self._progress_due_s = 0.0
@@ -75,7 +72,9 @@ class Machine:
 
     def step(self) -> None:
         """Look at the disks, and run or replace the voters. Return if the S3 server may start. Raises: Waiting."""
-        roster = self._look()
+        if not self._has_counted_start:
+            own_pool.find_or_create(self._config, self._pool)
+        self._check_port(roster := self._look())
         if roster is None or (not roster.is_formed and len(self._homes(roster)) < VOTERS):
             roster = self._first_roster()
         homes = self._homes(roster)
@@ -125,6 +124,13 @@ class Machine:
         for process in self._processes.values():
             process.stop()
         self.server.stop()
+
+    def _check_port(self, roster: Roster | None) -> None:
+        if roster is not None and roster.port != self._port:
+            raise Refusal(
+                f"the voters on these disks know each other by the ports from {roster.port}, which cannot be "
+                f"changed. Set cluster.bind_addr to :{roster.port}"
+            )
 
     def _look(self) -> Roster | None:
         """Read every disk, write the roster to the pool's disks that lack it, and return the newest roster."""
