@@ -210,7 +210,7 @@ CLUSTER = Row(
 HEALING = Row(
     "Redundancy and healing",
     (
-        _stat("Failures tolerated", "min(bleepstore_erasure_tolerated_failures{SELECT})", text="The number of disks, or of nodes in a cluster, that can be lost without the loss of a blob.", steps=GREEN_FROM_ONE),
+        _stat("Failures tolerated", "min(bleepstore_tolerated_failures{SELECT})", text="The number of disks, or of nodes in a cluster, that can be lost while every object stays readable.", steps=GREEN_FROM_ONE),
         _stat("Lost blobs", "max(bleepstore_erasure_blobs_lost{SELECT})", steps=RED_FROM_ONE),
         Panel("Disks by state", (Query("max by (state) (bleepstore_erasure_disks{SELECT})", "{{state}}"),), "short", "stat", 16, 4, options={"textMode": "value_and_name"}),
         Panel(

@@ -5,7 +5,7 @@ openapi: 3.1.0
 info:
   title: BleepStore Administration API
   summary: Users, groups, policies, access keys, buckets, and the state of the server.
-  version: 0.11.2
+  version: 0.12.0
   license: {name: MIT, identifier: MIT}
   description: |
     The server offers this API only at the address in `server.admin_bind`.
@@ -1415,14 +1415,17 @@ components:
       type: object
       description: The disks of all nodes. What is unknown without the metadata is null.
       additionalProperties: false
-      required: [pool, layout_version, code, healthy, tolerated_disks, tolerated_nodes, has_unreadable_blobs, blobs_waiting, lost_blobs, survey_sets_left, disks]
+      required: [pool, layout_version, code, healthy, spare_disks, spare_nodes, problems, tolerated_disks, tolerated_nodes, has_unreadable_blobs, blobs_waiting, lost_blobs, survey_sets_left, disks]
       properties:
         pool: {type: string, description: "The id of the cluster."}
         layout_version: {type: integer}
         code: {type: string, description: "Data and parity fragments. Three copies are 1+2."}
         healthy: {type: boolean}
-        tolerated_disks: {type: [integer, 'null']}
-        tolerated_nodes: {type: [integer, 'null']}
+        spare_disks: {type: [integer, 'null'], description: "How many more disks can be lost while every object stays readable."}
+        spare_nodes: {type: [integer, 'null'], description: "The same for nodes. Null on a single machine."}
+        problems: {type: array, items: {type: string}, description: "What is wrong with the voters and the links between nodes."}
+        tolerated_disks: {type: [integer, 'null'], description: "Like spare_disks, but for the blobs alone."}
+        tolerated_nodes: {type: [integer, 'null'], description: "Like spare_nodes, but for the blobs alone."}
         has_unreadable_blobs: {type: boolean}
         blobs_waiting: {type: integer, description: "Blobs that wait for healing."}
         lost_blobs: {type: [array, 'null'], items: {type: string}}

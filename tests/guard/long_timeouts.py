@@ -23,6 +23,7 @@ TIMEOUTS = {
     "cli.health": ("TIMEOUT_S",),
     "cluster.hung_disk": ("HUNG_S",),
     "cluster.hello": ("HELLO_MAX_S", "PREPARE_MAX_S"),
+    "cluster.links": ("TEST_MAX_S",),
     "cluster.machine": ("DISK_MAX_S",),
     "cluster.rqlited": ("VERSION_MAX_S", "SILENCE_MAX_S"),
     "cluster.voter": ("DISK_MAX_S", "SINGLE_START_MAX_S"),

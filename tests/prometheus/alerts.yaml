@@ -346,13 +346,13 @@ tests:
   - name: BleepStoreHasNoRedundancy fires
     interval: 1m
     input_series:
-      - {series: 'bleepstore_erasure_tolerated_failures{job="bleepstore", instance="s3:9000"}', values: '1x10 0x60'}
+      - {series: 'bleepstore_tolerated_failures{job="bleepstore", instance="s3:9000"}', values: '1x10 0x60'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasNoRedundancy", alertstate="firing"})', eval_time: 45m, exp_samples: [{labels: '{alertname="BleepStoreHasNoRedundancy", severity="critical", instance="s3:9000"}', value: 1}]}
   - name: BleepStoreHasNoRedundancy is silent
     interval: 1m
     input_series:
-      - {series: 'bleepstore_erasure_tolerated_failures{job="bleepstore", instance="s3:9000"}', values: '1x10 0x20 1x40'}
+      - {series: 'bleepstore_tolerated_failures{job="bleepstore", instance="s3:9000"}', values: '1x10 0x20 1x40'}
     promql_expr_test:
       - {expr: 'sum by (alertname, severity, instance) (ALERTS{alertname="BleepStoreHasNoRedundancy", alertstate="firing"})', eval_time: 45m, exp_samples: []}
   - name: BleepStoreHealingStands fires

@@ -203,17 +203,13 @@ def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
     metrics.register(ClockCollector(lambda: StoreClock(store).difference_s()))
     metrics.register(ProcessCollector())
     if config.storage.backend == "erasure":
-        from bleepstore.healing.metrics import PoolCollector
+        from bleepstore.cluster.metrics import ClusterCollector
 
-        metrics.register(PoolCollector(config, store))
+        metrics.register(ClusterCollector(config, metadata))
     if store.tiered is not None:
         from bleepstore.tiering.status import TierCollector
 
         metrics.register(TierCollector(store))
-    if config.is_cluster:
-        from bleepstore.cluster.metrics import ClusterCollector
-
-        metrics.register(ClusterCollector(config))
 
 
 def _health_checks(config: Config, store: Store) -> HealthChecks:

@@ -9,7 +9,6 @@ import time
 from argparse import Namespace
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, closing, contextmanager
-from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
@@ -198,7 +197,6 @@ _COMMANDS: Final[dict[str, Callable[[Config, Namespace], int]]] = {
 def rendered(status: ClusterStatus) -> str:
     """Return the status for people: the verdict, the nodes, and the state of the metadata and the blobs."""
     document, nodes = status.to_json(), status.nodes
-    pool = status.pool
     verdict = "No node should be stopped now:" if status.obstacles else "Any one node can be stopped now."
     lines = [f"The cluster is {document['health']}. {verdict}", *(f"  {each}" for each in status.obstacles), ""]
     columns = ["node", "address", "state", "release", *(["raft", "lag"] if nodes.has_raft else []), "clock"]
@@ -206,13 +204,7 @@ def rendered(status: ClusterStatus) -> str:
     if nodes.has_raft and nodes.has_quorum:
         following, voters = len(nodes.following), len(nodes.voters)
         lines.append(f"{following} of {voters} voters are in the quorum, which needs {voters // 2 + 1}.")
-        # Any node may be a voter, and any disk may hold a voter's log.
-        pool = replace(
-            pool,
-            tolerated=pool.tolerated and min(pool.tolerated, nodes.spare_voters),
-            tolerated_disks=pool.tolerated_disks and min(pool.tolerated_disks, nodes.spare_voters),
-        )
-    return "\n".join([*lines, *summary(pool), *status.warnings])
+    return "\n".join([*lines, *summary(status), *status.warnings])
 
 
 def _row(node: dict[str, Any], status: ClusterStatus) -> dict[str, Any]:

@@ -13,13 +13,14 @@ from bleepstore.cli import tables
 from bleepstore.cli.failures import print_error, reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.store import opened
+from bleepstore.cluster.status import ClusterStatus, cluster_status
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing import disk_changes
 from bleepstore.healing.lost import LOST_MAX
-from bleepstore.healing.status import AWAITED_ADVICE, DiskStatus, PoolStatus, located, pool_status
+from bleepstore.healing.status import AWAITED_ADVICE, DiskStatus, located
 from bleepstore.storage.erasure.layout import SETS, Member
 from bleepstore.storage.erasure.pool import Pool
 
@@ -33,12 +34,12 @@ def status(invocation: Invocation) -> int:
     with opened_pool(config) as pool:
         try:
             with opened(config) as store:
-                found = pool_status(pool, store.metadata)
+                found = cluster_status(config, pool, store.metadata)
         except (ConfigError, S3Error) as error:
             print(f"bleepstore: only the disks can be shown: {reason_of(error)}", file=sys.stderr)
-            found = pool_status(pool, None)
+            found = cluster_status(config, pool, None)
         _print_warnings(pool)
-    print(json.dumps(found.to_json(), indent=2) if invocation.options.json else rendered(found))
+    print(json.dumps(found.storage_json(), indent=2) if invocation.options.json else rendered(found))
     if config.manages_rqlite and not config.is_cluster and not invocation.options.json:
         print(f"The metadata is on {VOTERS} of the disks, and survives the loss of only one of them at a time.")
     return OK if found.is_healthy else PROBLEMS
@@ -92,15 +93,17 @@ def opened_pool(config: Config) -> Iterator[Pool]:
         yield pool
 
 
-def rendered(found: PoolStatus) -> str:
-    """Return a table of the disks, followed by what the operator needs to know about the blobs."""
+def rendered(verdict: ClusterStatus) -> str:
+    """Return a table of the disks, followed by what the operator needs to know about the blobs and the metadata."""
+    found = verdict.pool
     columns = ["node", "disk", "id", "state", "size_bytes", "free_bytes", "last_scrub"][not found.layout.nodes :]
     problems = [f"{_name(each.member)} ({each.member.id[:8]}): {each.reason}" for each in found.disks if each.reason]
-    return "\n".join([tables.table(map(_row, found.disks), columns), *problems, *summary(found)])
+    return "\n".join([tables.table(map(_row, found.disks), columns), *problems, *verdict.problems, *summary(verdict)])
 
 
-def summary(found: PoolStatus) -> Iterator[str]:
-    """Yield sentences about the redundancy of the blobs and about the work that remains."""
+def summary(verdict: ClusterStatus) -> Iterator[str]:
+    """Yield sentences about the failures that the store survives, and about the work that remains."""
+    found = verdict.pool
     code = found.layout.target
     how = f"as {_count(code.width, 'copy', 'copies')}" if code.data == 1 else f"with the code {code}"
     if found.has_unreadable:
@@ -108,9 +111,13 @@ def summary(found: PoolStatus) -> Iterator[str]:
     elif found.tolerated is None or found.tolerated_disks is None:
         yield f"Blobs are stored {how}. Without the metadata, it is unknown how many more failures they survive."
     else:
-        disks = _count(found.tolerated_disks, "more disk")
-        nodes = f"{_count(found.tolerated, 'more node')}, or " if found.tolerated_unit == "node" else ""
+        disks = _count(verdict.spare_disks or 0, "more disk")
+        nodes = f"{_count(verdict.spare or 0, 'more node')}, or " if found.tolerated_unit == "node" else ""
         yield f"Blobs are stored {how}. {nodes}{disks} can be lost now."
+        if found.doubt:
+            yield f"No redundancy is assumed, because {found.doubt}."
+    if verdict.metadata_disk:
+        yield f"{verdict.metadata_disk} holds the only copy of the metadata."
     if found.survey is not None and found.survey_sets_left:
         caveat = "" if found.survey.is_known else " Until it has finished, no redundancy is assumed."
         yield f"The survey has compared {SETS - found.survey_sets_left} of {SETS} sets.{caveat}"

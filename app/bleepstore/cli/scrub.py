@@ -12,11 +12,11 @@ from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.progress import Display, size
 from bleepstore.cli.scrub_objects import ObjectScrub
 from bleepstore.cli.store import opened
+from bleepstore.cluster.status import cluster_status
 from bleepstore.config import ConfigError
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing.full_scrub import FullScrub
 from bleepstore.healing.repairs import HealReport
-from bleepstore.healing.status import pool_status
 from bleepstore.metadata.base import MetadataUnavailable
 
 DATA_LOST = 3
@@ -51,15 +51,16 @@ def _scrub(invocation: Invocation) -> int:
         try:
             work.run()
             objects.run()
-            status = pool_status(pool, store.metadata)
+            status = cluster_status(invocation.config, pool, store.metadata)
         except S3Error as error:
             display.end()
             return print_error(error, "scrub")
-    unverified = [each.path for each in work.unverified if each in status.layout.disks]
+    unverified = [each.path for each in work.unverified if each in status.pool.layout.disks]
     if invocation.options.json:
         print(
             json.dumps(
-                asdict(work.report) | objects.to_json() | {"unverified_disks": unverified} | status.to_json(), indent=2
+                asdict(work.report) | objects.to_json() | {"unverified_disks": unverified} | status.storage_json(),
+                indent=2,
             )
         )
     else:
@@ -67,9 +68,9 @@ def _scrub(invocation: Invocation) -> int:
         print(objects.summary())
         for path in unverified:
             print(f"{path} could not be verified. See `bleepstore disk status`.")
-        print("\n".join(summary(status)))
+        print("\n".join([*status.problems, *summary(status)]))
     # Other voters may have intact copies of damaged inline data.
-    if status.lost or objects.damaged_blobs or (objects.damaged and not invocation.config.manages_rqlite):
+    if status.pool.lost or objects.damaged_blobs or (objects.damaged and not invocation.config.manages_rqlite):
         return DATA_LOST
     if objects.damaged:
         return PROBLEMS

@@ -1,4 +1,4 @@
-"""The metrics of a cluster's nodes and quorum. Each node reports its own view, so a partition is visible."""
+"""The metrics of a pool, its nodes and its quorum. Each node reports its own view, so a partition is visible."""
 
 from __future__ import annotations
 
@@ -6,49 +6,62 @@ from collections.abc import Iterator
 from functools import cache
 from typing import TYPE_CHECKING
 
+from bleepstore.healing.metrics import pool_metrics
 from bleepstore.observe.metrics.store_collector import Samples, collect_or_skip, gauge
 from bleepstore.storage.erasure.pool import Pool
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
 
+    from bleepstore.cluster.nodes import Nodes
     from bleepstore.config import Config
+    from bleepstore.metadata.base import MetadataStore
 
 
 class ClusterCollector:
-    """Asks all nodes at each scrape. Runs in a thread."""
+    """Asks all nodes, voters and disks at each scrape. Runs in a thread."""
 
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: Config, metadata: MetadataStore) -> None:
         self._config = config
+        self._metadata = metadata
         self._pool = cache(lambda: Pool.from_config(config))  # built after the fork
 
     def collect(self) -> Iterator[Metric]:
-        yield from collect_or_skip("cluster", self._read)
+        yield from collect_or_skip("erasure", lambda: list(self._read()))
 
-    def _read(self) -> list[Metric]:
-        from bleepstore.cluster.hello import SERVING  # a worker that is never scraped does not need these modules
-        from bleepstore.cluster.status import current_nodes
+    def _read(self) -> Iterator[Metric]:
+        from bleepstore.cluster.status import cluster_status  # a worker that is never scraped does not need it
 
-        nodes = current_nodes(self._config, self._pool())
-        reports = {(each.node.id,): each for each in nodes.reports}
-        up = sum(each.state == SERVING for each in nodes.reports)
-        states: Samples = {("up",): up, ("down",): len(reports) - up}
-        offsets: Samples = {
-            key: each.clock_offset_ms / 1_000 for key, each in reports.items() if each.clock_offset_ms is not None
-        }
-        metrics = [
-            gauge("cluster_nodes", "Members of the cluster that are serving (up) or not (down)", states, "state"),
-            gauge("cluster_clock_offset_seconds", "A node's clock minus this node's", offsets, "node"),
-        ]
-        if not nodes.has_raft:
-            return metrics
+        status = cluster_status(self._config, self._pool(), self._metadata)
+        yield from pool_metrics(status.pool)
+        if status.spare is not None:
+            text = "Further disks, or nodes in a cluster, whose loss leaves every object readable"
+            yield gauge("tolerated_failures", text, {(): status.spare})
+        if status.nodes.reports:
+            yield from _of_nodes(status.nodes)
+        if status.nodes.has_raft:
+            yield from _of_quorum(status.nodes)
+
+
+def _of_nodes(nodes: Nodes) -> Iterator[Metric]:
+    from bleepstore.cluster.hello import SERVING
+
+    reports = {(each.node.id,): each for each in nodes.reports}
+    up = sum(each.state == SERVING for each in nodes.reports)
+    states: Samples = {("up",): up, ("down",): len(reports) - up}
+    offsets: Samples = {
+        key: each.clock_offset_ms / 1_000 for key, each in reports.items() if each.clock_offset_ms is not None
+    }
+    yield gauge("cluster_nodes", "Members of the cluster that are serving (up) or not (down)", states, "state")
+    yield gauge("cluster_clock_offset_seconds", "A node's clock minus this node's", offsets, "node")
+    if nodes.has_raft:
         leads: Samples = {key: int(each is nodes.leader) for key, each in reports.items()}
         lags: Samples = {key: lag for key, each in reports.items() if (lag := nodes.lag(each)) is not None}
-        terms = [each.raft.term for each in nodes.reports if each.raft]
-        return [
-            *metrics,
-            gauge("cluster_spare_voters", "Voters that may fail; negative without a quorum", {(): nodes.spare_voters}),
-            gauge("cluster_raft_leader", "1 for the node that leads", leads, "node"),
-            gauge("cluster_raft_lag_entries", "Committed entries that a node has yet to apply", lags, "node"),
-            gauge("cluster_raft_term", "The newest Raft term", {(): max(terms)} if terms else {}),
-        ]
+        yield gauge("cluster_raft_leader", "1 for the node that leads", leads, "node")
+        yield gauge("cluster_raft_lag_entries", "Committed entries that a node has yet to apply", lags, "node")
+
+
+def _of_quorum(nodes: Nodes) -> Iterator[Metric]:
+    terms = [view.term for view in nodes.views]
+    yield gauge("cluster_spare_voters", "Voters that may fail; negative without a quorum", {(): nodes.spare_voters})
+    yield gauge("cluster_raft_term", "The newest Raft term", {(): max(terms)} if terms else {})

@@ -13,7 +13,7 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import admission, hello, log_end, neighbours, rqlited, state, takeover
+from bleepstore.cluster import admission, hello, links, log_end, neighbours, rqlited, state, takeover
 from bleepstore.cluster.gaps import Operation
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.neighbours import Answers, Neighbours, greetings
@@ -73,6 +73,7 @@ class ClusterNode:
         self.server.route("node.prepare", self._prepare_route, (Refusal,))
         self.server.route("node.log_end", self._log_end_route, (Refusal,))
         self.server.route("node.take_over", self._take_over_route, (Refusal,))
+        self.server.route(links.ROUTE, links.LinkTests(config, lambda: self._layout))
         routes.add_routes(self.server, self._pool)
 
     def step(self) -> None:

@@ -1,4 +1,7 @@
-"""The state of a cluster's nodes and of their Raft cluster, as seen from this machine. It needs no quorum."""
+"""The state of a cluster's nodes and of their Raft cluster, as seen from this machine. It needs no quorum.
+
+A single machine whose disks hold the metadata has no nodes, but its voters are judged by the same rules.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +26,7 @@ if TYPE_CHECKING:
 
 DOWN: Final = "down"
 ANSWER_MAX_S: Final = hello.HELLO_MAX_S + STATUS_MAX_S
+LAG_MAX_ENTRIES: Final = 1_000  # the nodes are not asked at the same instant, so a busy follower seems a little behind
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,32 +53,43 @@ class Nodes:
 
     reports: tuple[NodeReport, ...]
     has_raft: bool
+    seats: tuple[RaftStats, ...] = ()  # the views of a single machine's voters, as far as they answer
+    faults: tuple[str, ...] = ()  # a sentence for each broken link, and for each voter that is full or damaged
+
+    @cached_property
+    def views(self) -> tuple[RaftStats, ...]:
+        return (*self.seats, *(each.raft for each in self.reports if each.raft))
+
+    @cached_property
+    def leading(self) -> RaftStats | None:
+        """The view of the voter that leads in the newest term, if one does."""
+        term = max((view.term for view in self.views), default=0)
+        return next((view for view in self.views if (view.role, view.term) == ("leader", term)), None)
 
     @cached_property
     def leader(self) -> NodeReport | None:
-        """The node that leads in the newest term, if one does."""
-        term = max((each.raft.term for each in self.reports if each.raft), default=0)
-        return next(
-            (each for each in self.reports if each.raft and (each.raft.role, each.raft.term) == ("leader", term)), None
-        )
+        return next((each for each in self.reports if each.raft and each.raft is self.leading), None)
 
     @cached_property
     def voters(self) -> tuple[str, ...]:
         """The Raft ids of the voters, according to the leader or else to the node with the longest log."""
-        views = [each.raft for each in ([self.leader] if self.leader else self.reports) if each.raft]
-        return max(views, key=lambda view: view.last_log_index).voters if views else ()
+        view = self.leading or max(self.views, key=lambda view: view.last_log_index, default=None)
+        return view.voters if view else ()
 
     @cached_property
     def following(self) -> tuple[str, ...]:
         """The Raft ids of the voters that are the leader or are in contact with it."""
-        leader = raft_id(self.leader.node) if self.leader else None
-        views = [each.raft for each in self.reports if each.raft]
-        return tuple(view.id for view in views if view.id in self.voters and view.leader == leader)
+        leader = self.leading and self.leading.id
+        return tuple(view.id for view in self.views if view.id in self.voters and view.leader == leader)
 
     @property
     def spare_voters(self) -> int:
         """How many more voters can fail without the loss of the quorum. It is negative if there is no quorum."""
-        return len(self.following) - (len(self.voters) // 2 + 1)
+        spare = len(self.following) - (len(self.voters) // 2 + 1)
+        if spare <= 0 or self.leading is None or self.faults:
+            return min(spare, 0)
+        least = self.leading.commit_index - LAG_MAX_ENTRIES
+        return max(spare - sum(view.id in self.following and view.applied_index < least for view in self.views), 0)
 
     @property
     def has_quorum(self) -> bool:
@@ -106,10 +121,14 @@ class Nodes:
 
 def ask_nodes(config: Config, layout: Layout) -> Nodes:
     """Ask all members at once. This blocks for some seconds if one hangs, so never call it in the hub's thread."""
+    if config.manages_rqlite and not config.is_cluster:
+        settings = managed_rqlite.connected(config).metadata.raft
+        views = in_parallel(lambda url: _view(RqliteAdmin(settings, url)), settings.urls, timeout_s=ANSWER_MAX_S)
+        return Nodes((), True, tuple(filter(None, views.values())))
     answers = in_parallel(partial(_ask, config), layout.nodes, timeout_s=ANSWER_MAX_S)
     silent = f"It did not answer within {ANSWER_MAX_S:g} seconds."
     reports = tuple(answers.get(node) or NodeReport(node, reason=silent) for node in layout.nodes)
-    return Nodes(reports, config.is_cluster and config.manages_rqlite)
+    return Nodes(reports, config.manages_rqlite)
 
 
 def rqlite_of(config: Config, node: Node) -> RqliteAdmin:
@@ -129,9 +148,14 @@ def _ask(config: Config, node: Node) -> NodeReport:
         if state not in (hello.WAITING, hello.REFUSED):
             state, reason = DOWN, f"The node at {node.address} has another data directory than this machine expects."
     elif config.manages_rqlite:
-        with suppress(MetadataUnavailable):  # the missing role shows it
-            raft = rqlite_of(config, node).stats()
+        raft = _view(rqlite_of(config, node))
     return NodeReport(node, state, reason, greeting, offset_ms, raft)
+
+
+def _view(rqlite: RqliteAdmin) -> RaftStats | None:
+    with suppress(MetadataUnavailable):
+        return rqlite.stats()
+    return None
 
 
 def _greet_and_compare_clocks(config: Config, node: Node) -> tuple[Hello, int]:

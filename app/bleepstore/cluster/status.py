@@ -1,28 +1,38 @@
-"""The status of a cluster: its nodes, its disks, and whether a node can be stopped."""
+"""The one verdict on how many nodes or disks can be lost, for a cluster and for the disks of a single machine.
+
+Commands, probes, metrics, the admin API and the console all take it from `cluster_status`.
+"""
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from dataclasses import asdict, dataclass, replace
+from operator import attrgetter
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from bleepstore.cluster import hello
+from bleepstore.cluster import hello, voter_reports
+from bleepstore.cluster.links import broken_links
 from bleepstore.cluster.neighbours import differences
-from bleepstore.cluster.nodes import DOWN, Nodes, ask_nodes, rqlite_of
+from bleepstore.cluster.nodes import DOWN, LAG_MAX_ENTRIES, Nodes, ask_nodes, rqlite_of
 from bleepstore.cluster.state import Refusal, raft_id
-from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.config.cluster_checks import VOTERS
+from bleepstore.config.paths import METADATA_PATHS
+from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.healing.status import PoolStatus, pool_status
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.storage.erasure.layout import Layout
 from bleepstore.storage.erasure.pool import Pool
+from bleepstore.version import __version__
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-LAG_MAX_ENTRIES: Final = 1_000  # the nodes are not asked at the same instant, so a busy follower seems a little behind
 CLOCK_OFFSET_MAX_MS: Final = 5_000
 
+_NO_QUORUM: Final = "The metadata has no quorum, so requests fail."
 _NODE_DOWN: Final = "Its node is down."
 
 
@@ -30,6 +40,32 @@ _NODE_DOWN: Final = "Its node is down."
 class ClusterStatus:
     nodes: Nodes
     pool: PoolStatus
+    metadata_disk: str = ""  # the disk of the pool that holds the only copy of the metadata, if one does
+
+    @property
+    def spare(self) -> int | None:
+        """How many more nodes, or disks of a single machine, can be lost while every object stays readable."""
+        return self._limited(self.pool.tolerated)
+
+    @property
+    def spare_disks(self) -> int | None:
+        return self._limited(self.pool.tolerated_disks)
+
+    @property
+    def problems(self) -> list[str]:
+        """What is wrong with the voters and with the links between the nodes."""
+        nodes = self.nodes
+        wanted = len(nodes.voters) if nodes.reports else VOTERS
+        if not nodes.has_quorum:
+            return [_NO_QUORUM, *nodes.faults]
+        if nodes.has_raft and len(nodes.following) < wanted:
+            return [f"Only {len(nodes.following)} of the metadata's {wanted} voters are in the quorum.", *nodes.faults]
+        return list(nodes.faults)
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether the blobs and the metadata have their full redundancy."""
+        return self.pool.is_healthy and not self.problems
 
     @property
     def is_available(self) -> bool:
@@ -47,8 +83,8 @@ class ClusterStatus:
     def warnings(self) -> list[str]:
         """Problems that stopping a node would not make worse."""
         reports, found = self.nodes.reports, []
-        if len(releases := {each.greeting.release for each in reports if each.greeting}) > 1:
-            found.append(f"The nodes run different releases: {', '.join(sorted(releases))}.")
+        if len(self._releases) > 1:
+            found.append(f"The nodes run different releases: {', '.join(self._releases)}.")
         greetings = [each.greeting for each in reports if each.greeting]
         if names := {name for each in greetings for name in differences(greetings[0], each)}:
             found.append(f"The nodes differ in {', '.join(sorted(names))}. Give all nodes the same settings.")
@@ -72,14 +108,34 @@ class ClusterStatus:
             "leader": nodes.leader and nodes.leader.node.id,
             "spare_voters": nodes.spare_voters if nodes.has_raft else None,
             "nodes": nodes.to_json(),
-            "storage": self.pool.to_json(),
+            "storage": self.storage_json(),
         }
+
+    def storage_json(self) -> dict[str, Any]:
+        return self.pool.to_json() | {
+            "healthy": self.is_healthy,
+            "spare_nodes": self.spare if self.pool.tolerated_unit == "node" else None,
+            "spare_disks": self.spare_disks,
+            "problems": self.problems,
+        }
+
+    @property
+    def _releases(self) -> list[str]:
+        return sorted({each.greeting.release for each in self.nodes.reports if each.greeting})
+
+    def _limited(self, tolerated: int | None) -> int | None:
+        """Limit the blobs' tolerance by the metadata's. Any node may be a voter, and any disk may hold a voter's log."""
+        nodes = self.nodes
+        if nodes.faults or self.metadata_disk or not nodes.has_quorum:
+            return 0
+        return min(tolerated, nodes.spare_voters) if tolerated and nodes.has_raft else tolerated
 
     def _node_obstacles(self) -> Iterator[str]:
         nodes = self.nodes
         if not nodes.has_quorum:
-            yield "The metadata has no quorum, so requests fail."
-        elif nodes.has_raft and not nodes.spare_voters:
+            yield _NO_QUORUM
+        yield from nodes.faults
+        if nodes.has_raft and not nodes.spare_voters and not nodes.faults:
             yield f"The quorum needs all of the running voters ({len(nodes.following)} of {len(nodes.voters)})."
         for each in nodes.reports:
             if each.state != hello.SERVING:
@@ -105,20 +161,35 @@ class ClusterStatus:
                 yield "The metadata does not answer."
         elif pool.survey_sets_left:
             yield f"The healer has yet to check {pool.survey_sets_left} of the {len(pool.layout.sets)} sets of blobs."
+        elif pool.survey.is_from_older_release:
+            # While an older release may be running the survey, waiting for the check would stall the upgrade.
+            if self._releases == [__version__]:
+                yield "The healer has yet to check the fragments after the upgrade."
         elif pool.tolerated_unit != "node" or not pool.tolerated:
             yield "Some blobs would not survive the loss of a node."
 
 
-def cluster_status(config: Config, pool: Pool, metadata: MetadataStore) -> ClusterStatus:
+def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -> ClusterStatus:
     """Ask all nodes and disks. This blocks, and changes nothing. Raises: Refusal, ServiceUnavailable.
 
     A caller that asks regularly must keep its `pool`. Each new one waits for a hung disk, and loses a thread to it.
     """
     nodes = current_nodes(config, pool)
-    if nodes.has_quorum:
-        with suppress(MetadataUnavailable):
-            return ClusterStatus(nodes, without_down_nodes(pool_status(pool, metadata), nodes))
-    return ClusterStatus(nodes, without_down_nodes(pool_status(pool, None), nodes))
+    faults = broken_links(config, [each.node for each in nodes.reports if each.has_data])
+    faults += voter_reports.problems(config.cluster.data_dir) if nodes.has_raft else []
+    try:
+        blobs = pool_status(pool, metadata if nodes.has_quorum else None)
+    except (ServiceUnavailable, SlowDown):
+        blobs = pool_status(pool, None)
+    nodes = replace(nodes, faults=tuple(faults))
+    return ClusterStatus(nodes, without_down_nodes(blobs, nodes), _metadata_disk(config, blobs))
+
+
+def _metadata_disk(config: Config, blobs: PoolStatus) -> str:
+    if (setting := METADATA_PATHS.get(config.metadata.engine)) is None:
+        return ""
+    path = Path(os.path.abspath(attrgetter(setting)(config)))
+    return next((each.member.path for each in blobs.disks if path.is_relative_to(each.member.path)), "")
 
 
 def without_down_nodes(status: PoolStatus, nodes: Nodes) -> PoolStatus:

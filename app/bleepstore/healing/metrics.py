@@ -3,37 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import cache
 from typing import TYPE_CHECKING
 
-from bleepstore.core.store import Store
-from bleepstore.domain.errors import ServiceUnavailable, SlowDown
-from bleepstore.healing.status import CONDITIONS, PoolStatus, pool_status
-from bleepstore.observe.metrics.store_collector import Samples, collect_or_skip, gauge
-from bleepstore.storage.erasure.pool import Pool
+from bleepstore.healing.status import CONDITIONS, PoolStatus
+from bleepstore.observe.metrics.store_collector import Samples, gauge
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
 
-    from bleepstore.config import Config
 
-
-class PoolCollector:
-    """Reports the status of the whole pool, so every node of a cluster reports the same values. Runs in a thread."""
-
-    def __init__(self, config: Config, store: Store) -> None:
-        self._pool = cache(lambda: Pool.from_config(config))  # built after the fork
-        self._store = store
-
-    def collect(self) -> Iterator[Metric]:
-        yield from collect_or_skip("erasure", self._read)
-
-    def _read(self) -> list[Metric]:
-        try:
-            status = pool_status(self._pool(), self._store.metadata)
-        except (ServiceUnavailable, SlowDown):
-            status = pool_status(self._pool(), None)  # the disks matter most while the metadata has no quorum
-        return [*_of_pool(status), *_of_disks(status)]
+def pool_metrics(status: PoolStatus) -> list[Metric]:
+    """Describe the whole pool, so every node of a cluster reports the same values."""
+    return [*_of_pool(status), *_of_disks(status)]
 
 
 def _of_pool(status: PoolStatus) -> Iterator[Metric]:

@@ -240,12 +240,12 @@ groups:
           description: "{{ $value }} of the pool's disks have been missing for five minutes. The blobs that belong on them have less redundancy."
           runbook: specs/alerts.md#bleepstorediskismissing
       - alert: BleepStoreHasNoRedundancy
-        expr: bleepstore_erasure_tolerated_failures < 1
+        expr: bleepstore_tolerated_failures < 1
         for: 30m
         labels: {severity: critical}
         annotations:
           summary: BleepStore at {{ $labels.instance }} would not survive the loss of another disk or node
-          description: For half an hour, some blobs have had no spare fragment. One more failure would make them unreadable.
+          description: For half an hour, the blobs or the metadata have had no redundancy to rely on. One more failure may make objects unreadable.
           runbook: specs/alerts.md#bleepstorehasnoredundancy
       - alert: BleepStoreHealingStands
         expr: (bleepstore_erasure_blobs_waiting unless on (job) sum by (job) (increase(bleepstore_background_actions_total{action="blobs_healed"}[30m])) > 0) > 0

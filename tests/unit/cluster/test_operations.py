@@ -20,6 +20,7 @@ from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disk import DiskState, PoolRefused
 from bleepstore.storage.erasure.layout import Layout, Member, Node
+from bleepstore.version import __version__
 
 
 def node(name: str, incarnation: str = "1") -> Node:
@@ -65,6 +66,7 @@ THREE = layout_of("abc")
         (nodes_of(THREE, term=3, leader=""), healed(THREE), "The metadata has no quorum, so requests fail."),
         (nodes_of(THREE, down="bc"), healed(THREE), "The metadata has no quorum, so requests fail."),
         (nodes_of(layout_of("ab")), healed(THREE), "The quorum needs all of the running voters (2 of 2)."),
+        (replace(nodes_of(THREE), faults=("b cannot reach c",)), healed(THREE), "b cannot reach c"),
         (nodes_of(THREE), healed(THREE, waiting=7), "Blobs that wait for healing: 7."),
         (nodes_of(THREE), healed(THREE, survey=None), "The metadata does not answer."),
         (nodes_of(THREE), healed(THREE, survey=SurveyState((THREE,))), "has yet to check 256 of the 256 sets"),
@@ -81,6 +83,8 @@ def test_each_obstacle_forbids_stopping_a_node(nodes: Nodes, pool: PoolStatus, o
     [
         (nodes_of(THREE), "1 more node, or 1 more disk can be lost"),
         (nodes_of(THREE, down="c"), "0 more nodes, or 0 more disks can be lost"),
+        (nodes_of(THREE, applied_index=10), "0 more nodes, or 0 more disks can be lost"),
+        (replace(nodes_of(THREE), has_raft=False, faults=("a link",)), "0 more nodes, or 0 more disks can be lost"),
         (nodes_of(layout_of("abcde")), "2 more nodes, or 2 more disks can be lost"),
         (replace(nodes_of(THREE), has_raft=False), "2 more nodes, or 2 more disks can be lost"),
     ],
@@ -89,6 +93,20 @@ def test_the_printed_tolerance_is_limited_by_the_quorum(nodes: Nodes, sentence: 
     status = ClusterStatus(nodes, healed(THREE))
     assert sentence in rendered(status)
     assert status.to_json()["storage"]["tolerated_nodes"] == 2
+    assert status.to_json()["storage"]["spare_nodes"] == int(sentence[0])
+
+
+@pytest.mark.parametrize(("last_release", "is_safe"), [("0.11.2", True), (__version__, False)])
+def test_unchecked_fragments_are_an_obstacle_once_the_upgrade_is_finished(last_release: str, is_safe: bool) -> None:
+    layout = layout_of("abc", Code(2, 1))
+    reports = tuple(
+        replace(each, greeting=replace(each.greeting, release=release))
+        for each, release in zip(nodes_of(layout).reports, (__version__, __version__, last_release), strict=True)
+    )
+    survey = SurveyState((layout,), True, Cursor(sets_left=0), checked=None)
+    status = ClusterStatus(Nodes(reports, True), healed(layout, survey=survey, tolerated=0))
+    assert status.to_json()["can_lose_node"] is is_safe
+    assert "have not been checked since the upgrade" in rendered(status)
 
 
 def test_a_disk_that_answers_counts_as_missing_if_its_node_is_down() -> None:
