@@ -11,6 +11,7 @@ from __future__ import annotations
 import argparse
 import hashlib
 import random
+import secrets
 import shutil
 import subprocess
 import sys
@@ -83,14 +84,15 @@ def compare(server: RunningServer, total: int, objects: Objects) -> None:
 
 
 @contextmanager
-def traffic(*servers: RunningServer) -> Iterator[Traffic]:
+def traffic(*servers: RunningServer, has_blobs: bool = True) -> Iterator[Traffic]:
     """Write and read objects on each server, without a pause and without retries, while the block runs."""
     seen, ended = Traffic(), threading.Event()
 
     def work(server: RunningServer) -> None:
         s3 = server.client()
         for number in count():
-            key, body, began_s = f"{server.port}-{number}", _body(number) * (1 if number % 10 else 5), time.monotonic()
+            body = _body(number) * (5 if has_blobs and number % 10 == 0 else 1)
+            key, began_s = secrets.token_hex(8), time.monotonic()
             try:
                 s3.put_object(Bucket="mixed", Key=key, Body=body)
                 seen.written[f"mixed/{key}"], written_s = body, time.monotonic()

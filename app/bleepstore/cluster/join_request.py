@@ -30,7 +30,7 @@ _JOIN: Final = 8
 _LENGTH_BYTES: Final = 8
 
 
-def send(config: Config, leader: str, raft_id: str, address: str, *, is_voter: bool) -> None:
+def add_member(config: Config, leader: str, raft_id: str, address: str, *, is_voter: bool) -> None:
     """Add the node at `address` through the node at `leader`. A member keeps its role. Raises: OSError."""
     user = _field(1, USER.encode()) + _field(2, credentials.password(config.cluster.secret).encode())
     member = _field(1, raft_id.encode()) + _field(2, raft_address(address).encode()) + _field(3, is_voter)

@@ -71,7 +71,7 @@ class Joiner:
             own = next((each for each in leader.members() if (each.id, each.address) == identity), None)
             if own is None:
                 if restore_step == JOINING or self.may_have_vote():
-                    join_request.send(self._config, leader.address, raft_id, self._address, is_voter=False)
+                    join_request.add_member(self._config, leader.address, raft_id, self._address, is_voter=False)
                 return "waiting for rqlite's leader to list this node as a member"
             if progress := self._progress(leader.position()):
                 return progress
@@ -80,7 +80,7 @@ class Joiner:
             self._is_finished = False
             state.write(self._marker, b"")
             leader.remove(raft_id)
-            join_request.send(self._config, leader.address, raft_id, self._address, is_voter=True)
+            join_request.add_member(self._config, leader.address, raft_id, self._address, is_voter=True)
             return "becoming a voter"
 
     def finish(self) -> None:
