@@ -20,6 +20,7 @@ from tests.cluster.operating import assert_serves, copies_on, fails, fill, healt
 from tests.released.dump import differences, dump
 from tests.released.identities import dump_identities
 from tests.released.stores import StoreServer, unpack
+from tests.support.advice import advised
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.databases import Postgres
 from tests.support.servers import RunningServer, ServerDied
@@ -75,19 +76,19 @@ def test_an_embedded_store_becomes_a_cluster_that_survives_the_loss_of_its_first
 ) -> None:
     """C-14. It fails on the mutant `conversion_drops_old_versions`."""
     first, second, third = cluster.nodes
-    assert "cluster init" in first.refusal()
+    init = advised(first.refusal(), "cluster init", "To convert the store")
     embedded.start()
     assert "Stop the server first" in fails(first, "cluster", "init")
     embedded.kill9()
-    succeeds(first, "cluster", "init")
-    succeeds(first, "cluster", "init")
+    output = succeeds(first, *init)
+    succeeds(first, *init)
     cluster.start(first)
     assert_has_the_released_data(first, tmp_path)
     assert "last copy" in fails(first, "cluster", "leave", "node1", "--reduce-redundancy")
     assert not status(first)["can_lose_node"]
     for node in (second, third):
         node.start(wait=False).wait_for(hello.WAITING, "cluster join")
-        succeeds(first, "cluster", "join", node.address)
+        succeeds(first, *advised(output, "cluster join", "and add it with", ADDRESS=node.address))
     healthy(first)
     assert copies_on(second) == copies_on(third) != set()
     first.wipe()
@@ -115,7 +116,7 @@ def test_a_killed_conversion_loses_nothing_and_never_lets_both_stores_start(
         kill_at(function, first, "cluster", "init")
         assert "cluster init" in first.refusal()
         assert_refuses_to_start(embedded, "converted into a cluster")
-    succeeds(first, "cluster", "init")
+    succeeds(first, *advised(first.refusal(), "cluster init", "is unfinished"))
     shutil.copy(embedded.data_dir / "metadata.db.converted", tmp_path / "old.db")
     embedded.environ = {**embedded.environ, "BLEEPSTORE_METADATA_SQLITE_PATH": str(tmp_path / "old.db")}
     assert_refuses_to_start(embedded, "converted into a cluster")
@@ -136,6 +137,22 @@ def test_a_conversion_that_cannot_succeed_leaves_the_embedded_store_usable(
     with tempfile.TemporaryDirectory(dir="/dev/shm") as elsewhere:
         assert "cannot be renamed" in fails(first, "cluster", "init", "--storage.erasure.disks", elsewhere)
     assert_has_the_released_data(embedded.start(), tmp_path)
+
+
+def test_a_store_with_suspended_deletes_is_converted_after_the_advised_check(unformed: Cluster, tmp_path: Path) -> None:
+    first = unformed.nodes[0]
+    plain = RunningNode(first.data_dir)
+    try:
+        objects = fill(plain.start(), "kept")
+    finally:
+        plain.kill9()
+    succeeds(plain, "backup", str(tmp_path / "backup"))
+    for path in plain.data_dir.glob("metadata.db*"):
+        path.unlink()
+    succeeds(plain, "restore", "--metadata-only", str(tmp_path / "backup"))
+    succeeds(plain, *advised(fails(first, "cluster", "init"), "fsck", "has suspended deletes"))
+    succeeds(first, "cluster", "init")
+    assert_serves(first.start(), objects)
 
 
 def test_backups_move_between_embedded_stores_and_clusters(embedded: StoreServer, tmp_path: Path) -> None:

@@ -19,6 +19,7 @@ from bleepstore.metadata.sqlite import rqlite_format
 from loadtests.large_metadata import compare, make_backup, prove, traffic
 from tests.cluster.operating import Objects, assert_serves, fails, fill, kill_at, status, succeeds
 from tests.cluster.test_one_machine import Machine
+from tests.support.advice import advised
 from tests.support.cluster import Cluster, RunningNode, have_ended
 from tests.support.databases import Rqlite, RqliteCluster
 from tests.support.disks import mount_tmpfs, unmount
@@ -28,12 +29,6 @@ pytestmark = pytest.mark.timeout(900)
 
 MIB = (SMALL_MAX_BYTES >> 20) + 2
 UNFINISHED = "A restore into this store has not finished"
-KILLED_IN_PROMOTION = """
-import os, sys, threading
-from bleepstore.cli import main
-threading.settrace(lambda frame, *_: os.kill(os.getpid(), 9) if frame.f_code.co_name == "add_member" else None)
-sys.exit(main())
-"""
 
 
 class Backup(NamedTuple):
@@ -61,7 +56,7 @@ def test_one_voter_serves_while_the_second_lacks_the_database_or_dies_in_its_pro
     unformed.start(first)
     python, _, _, *arguments = second.command()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(second, "command", lambda: [python, "-c", KILLED_IN_PROMOTION, *arguments])
+        patch.setattr(second, "command", lambda: [python, "-m", "tests.cluster.killed", "add_member", *arguments])
         second.start(wait=False).wait_for(hello.WAITING, "not a member")
 
     with ThreadPoolExecutor() as threads:
@@ -93,14 +88,13 @@ def test_a_restore_may_be_killed_at_any_step(unformed: Cluster, backup: Backup) 
         node.start(wait=False)
     alone = unformed.leader()
     removed = [node for node in unformed.nodes if node is not alone]
-    for node in removed:
-        node.wait_for(hello.WAITING, "a restore is loading the metadata")
+    reasons = [node.wait_for(hello.WAITING, "a restore is loading the metadata").reason for node in removed]
     wait_until(lambda: UNFINISHED in alone.log(), "the single voter to refuse")
     assert not alone.is_ready()
 
     kill_at("Loading._wait_for_members", removed[0], "restore", backup.place)
     kill_at("Loading._finish", third, "restore", backup.place)
-    succeeds(second, "restore", backup.place)
+    succeeds(second, *advised(reasons[0], "restore", "If it was interrupted", PLACE=backup.place))
     assert [each.is_voter for each in unformed.leader().raft_members()] == [True] * 3
     assert not list(unformed.folder.glob("node2/cluster/backup.tmp"))
     for node in unformed.nodes:
@@ -122,7 +116,10 @@ def test_one_machine_restores_and_serves_while_it_gets_new_voters(tmp_path: Path
 
         for disk in machine.disks[:2]:
             (disk / "raft").rename(tmp_path / f"lost-{disk.name}")
-        succeeds(machine, "cluster", "recover", "--accept-data-loss")
+        machine.start(wait=False)
+        wait_until(lambda: "lost for good" in machine.log(), "the server's advice")
+        machine.kill9()
+        succeeds(machine, *advised(machine.log(), "cluster recover", "If they are lost for good, stop the server"))
         with traffic(machine.start()) as seen:
             wait_until(lambda: len(machine.voters()) == 3, "two new voters")
         assert seen.failures == []

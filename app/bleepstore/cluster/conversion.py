@@ -110,7 +110,7 @@ class Conversion:
         if not config.manages_rqlite:
             raise Refusal(
                 "the conversion needs the cluster's own metadata engine. To move to another engine, convert the store "
-                "first, and then use `bleepstore export` and `bleepstore import`"
+                "first, and then use `bleepstore export FILE` and `bleepstore import FILE`"
             )
         if unshared := [each.name for each in config.storage.backends if each.kind in _ONE_MACHINE_KINDS]:
             raise Refusal(

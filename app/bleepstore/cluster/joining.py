@@ -149,5 +149,5 @@ def _restore_step(leader: _Api) -> str:
     """Return the step of an unfinished restore, or "". Raises: Waiting if no node may join."""
     (rows,) = leader.query([[_NOTE, LOADING]])
     if rows == [[ALONE]]:
-        raise Waiting("a restore is loading the metadata. If it was interrupted, run `bleepstore restore` again")
+        raise Waiting("a restore is loading the metadata. If it was interrupted, run `bleepstore restore PLACE` again")
     return rows[0][0] if rows else ""

@@ -36,8 +36,6 @@ DISK_MAX_S: Final = 10.0
 SINGLE_START_MAX_S: Final = 60.0
 POLL_S: Final = 0.1
 
-REPLACE_ADVICE: Final = "run `bleepstore cluster replace` on another node"
-
 _NO_LEADER: Final = "waiting for rqlite to elect a leader, which takes a majority of the voters"
 
 _log = getLogger("bleepstore.cluster")
@@ -149,14 +147,15 @@ class Voter:
         elif not counter.isdecimal() or (own.raft_address and not rqlited.has_log(self._directory)):
             problem = "has been lost"
         elif reason := self._process.refusal:
-            raise Refusal(f"{reason}: {REPLACE_ADVICE}")
+            raise Refusal(f"{reason}. To rebuild its metadata, {state.replace_advice(own.node)}")
         elif owner != raft_id(own):
             problem = f"belongs to {owner}"
         else:
             problem = "is older than node.json" if int(counter) < own.raft_counter else ""
         if problem:
             raise Refusal(
-                f"the Raft directory {self._directory} {problem}. Put the right one back, or {REPLACE_ADVICE}"
+                f"the Raft directory {self._directory} {problem}. Put the right one back, or "
+                f"{state.replace_advice(own.node)}"
             )
 
     def stamp(self) -> None:

@@ -89,4 +89,4 @@ def require_no_restore(metadata: MetadataStore) -> None:
             f"PLACE`, or {_START_AGAIN}."
         )
     if metadata.note(LOADING) is not None:
-        raise ServiceUnavailable("A restore into this store has not finished. Run the same `bleepstore restore` again.")
+        raise ServiceUnavailable("A restore into this store has not finished. Run that command again.")
