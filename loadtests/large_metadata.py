@@ -3,7 +3,7 @@
     python -m loadtests.large_metadata [--mib 3072] [--folder DIR]
 
 Prints a Markdown table. The exit code is 1 if a command or a request failed, or an object differs. The folder needs
-about thirteen times the size of the metadata.
+about ten times the size of the metadata.
 """
 
 from __future__ import annotations
@@ -44,6 +44,10 @@ GROUP = 500
 SAMPLES = 1_000  # how many of the generated objects are read; the listing covers all of them
 POLL_S = 0.1
 START_MAX_S = 600.0
+FAILURES_SHOWN = 10
+REPEATS = 16  # rqlite compresses what it sends to a node, which takes much longer for bytes that never repeat
+HEADER = """| Command | Seconds | Command, MiB | Supervisor, MiB | rqlited, MiB | Failed requests | Slowest request |
+|---|---:|---:|---:|---:|---:|---:|"""
 
 
 @dataclass
@@ -55,9 +59,8 @@ class Traffic:
     failures: list[str] = field(default_factory=list)
 
 
-def make_backup(folder: Path, mib: int) -> tuple[str, int, Objects]:
-    """Back up an embedded store with this much metadata. Return the place, the size of BUCKET, and the other objects."""
-    node = RunningNode(folder / "embedded")  # without peers, it is an embedded store
+def generate(node: RunningNode, mib: int) -> tuple[int, Objects]:
+    """Fill an embedded store with this much metadata. Return the number of objects in BUCKET, and the other objects."""
     try:
         node.start().client().create_bucket(Bucket=BUCKET)
         objects = fill(node, "mixed")
@@ -69,9 +72,7 @@ def make_backup(folder: Path, mib: int) -> tuple[str, int, Objects]:
         store.open()
         for first in range(0, total, GROUP):
             store.publish_all([_version(number) for number in range(first, min(first + GROUP, total))])
-    _run(node, "backup", place := str(folder / "generated"))
-    shutil.rmtree(node.data_dir)
-    return place, total, objects
+    return total, objects
 
 
 def compare(server: RunningServer, total: int, objects: Objects) -> None:
@@ -113,29 +114,31 @@ def traffic(*servers: RunningServer, has_blobs: bool = True) -> Iterator[Traffic
             each.result()
 
 
-def prove(folder: Path, mib: int) -> Traffic:
-    """Run all steps, and print a row of the table for each. Raises: AssertionError."""
-    generated, total, objects = make_backup(folder, mib)
-    print("| Command | Seconds | Peak RSS in MiB: command | Supervisor | rqlited |\n|---|---:|---:|---:|---:|")
-    with _restored(folder / "original", generated, "`restore` of an embedded store's backup") as cluster:
-        objects |= fill(cluster.nodes[1], "later")
-        _measure(cluster, "`backup`", "backup", backup := str(folder / "backup"))
-    with _restored(folder / "restored", backup, "`restore` of the cluster's backup") as cluster:
-        members, new = list(cluster.nodes), cluster.add_node()
-        new.start(wait=False).wait_for(hello.WAITING, "not a member")
-        with traffic(*members) as seen:
-            _measure(cluster, "`cluster join`", "cluster", "join", new.address)
-        assert sum(each.is_voter for each in new.raft_members()) == len(cluster.nodes)
-        # With this setting, the new node answers from its own copy of the metadata.
-        new.environ = {**new.environ, "BLEEPSTORE_CLUSTER_READ_CONSISTENCY": "bounded"}
-        new.kill9()
-        new.start(wait=False).wait_until_ready(START_MAX_S)
-        compare(new, total, objects | seen.written)
-    print(
-        f"\n{total} objects. During the join, {len(seen.durations_s)} requests succeeded and {len(seen.failures)} "
-        f"failed. The slowest took {max(seen.durations_s, default=0):.1f} s."
-    )
-    return seen
+def prove(folder: Path, mib: int) -> list[str]:
+    """Run all steps, and print a row of the table for each. Return the failed requests. Raises: AssertionError."""
+    original, restored, backup = Cluster(folder / "original", 1), Cluster(folder / "restored"), folder / "backup"
+    original.folder.mkdir()
+    restored.folder.mkdir()
+    first = original.nodes[0]
+    total, objects = generate(RunningNode(first.data_dir), mib)  # without peers, it is an embedded store
+    print(HEADER, flush=True)
+    try:
+        _print_row("`cluster init`", _measure(original, "cluster", "init"))
+        first.start(wait=False).wait_until_ready(START_MAX_S)
+        second = _join(original, "`cluster join` of a second node")
+        _print_row("`backup`", _measure(original, "backup", str(backup)))
+    finally:
+        original.kill9()
+    shutil.rmtree(original.folder)
+    with restored.running():
+        _print_row("`restore` into three new nodes", _measure(restored, "restore", str(backup)))
+        shutil.rmtree(backup)
+        for node in restored.nodes:
+            node.wait_until_ready(START_MAX_S)
+        fourth = _join(restored, "`cluster join` of a fourth node")
+        compare(restored.nodes[-1], total, objects | second.written | fourth.written)
+    print(f"\nThe fourth node has the {total} generated objects, and all that were written during the joins.")
+    return second.failures + fourth.failures
 
 
 def main() -> int:
@@ -145,32 +148,33 @@ def main() -> int:
     options = parser.parse_args()
     end_in_order()
     with tempfile.TemporaryDirectory(prefix="bleepstore-", dir=options.folder) as folder:
-        failures = prove(Path(folder), options.mib).failures
-    print(*failures[:10], sep="\n", file=sys.stderr)
+        failures = prove(Path(folder), options.mib)
     return 1 if failures else 0
 
 
-@contextmanager
-def _restored(folder: Path, backup: str, title: str) -> Iterator[Cluster]:
-    """Restore a backup into a new cluster. Both are deleted as soon as they have been used."""
-    folder.mkdir()
-    with Cluster(folder).running() as cluster:
-        _measure(cluster, title, "restore", backup)
-        shutil.rmtree(backup)
-        for node in cluster.nodes:
-            node.wait_until_ready(START_MAX_S)
-        yield cluster
-    shutil.rmtree(folder)
+def _join(cluster: Cluster, title: str) -> Traffic:
+    members, new = list(cluster.nodes), cluster.add_node()
+    new.environ = {"BLEEPSTORE_CLUSTER_READ_CONSISTENCY": "bounded"}  # so it reads its own copy of the metadata
+    new.start(wait=False).wait_for(hello.WAITING, "not a member")
+    with traffic(*members) as seen:
+        costs = _measure(cluster, "cluster", "join", new.address)
+    _print_row(title, costs, seen)
+    print(*seen.failures[:FAILURES_SHOWN], sep="\n", file=sys.stderr)
+    assert sum(each.is_voter for each in new.raft_members()) == len(cluster.nodes)
+    return seen
 
 
-def _measure(cluster: Cluster, title: str, *arguments: str) -> None:
-    """Run a command on the first node. Print its duration, and the peak of the largest process of each kind."""
+def _print_row(title: str, costs: list[int], seen: Traffic | None = None) -> None:
+    cells = [title, *(str(each or "–") for each in costs), "–", "–"]
+    if seen is not None:
+        failed = len(seen.failures)
+        cells[-2:] = f"{failed} of {failed + len(seen.durations_s):,}", f"{max(seen.durations_s, default=0):.1f} s"
+    print(f"| {' | '.join(cells)} |", flush=True)
+
+
+def _measure(cluster: Cluster, *arguments: str) -> list[int]:
+    """Run a command on the first node. Return its seconds, and the highest peak RSS so far of each kind of process."""
     peaks: Counter[str] = Counter()
-
-    def processes() -> Iterator[tuple[str, int]]:
-        for node in cluster.nodes:
-            yield "supervisor", node.pid
-            yield from (("rqlited", pid) for pid in node.rqlited_pids())
 
     def sample(kind: str, pid: int) -> None:
         with suppress(OSError, IndexError):  # the process has ended
@@ -179,10 +183,11 @@ def _measure(cluster: Cluster, title: str, *arguments: str) -> None:
 
     began_s = time.monotonic()
     _run(cluster.nodes[0], *arguments, watch=lambda pid: sample("command", pid))
-    for each in processes():
-        sample(*each)
-    cells = (title, round(time.monotonic() - began_s), peaks["command"], peaks["supervisor"], peaks["rqlited"])
-    print(f"| {' | '.join(map(str, cells))} |", flush=True)
+    for node in filter(RunningNode.pids, cluster.nodes):
+        sample("supervisor", node.pid)
+        for pid in node.rqlited_pids():
+            sample("rqlited", pid)
+    return [round(time.monotonic() - began_s), peaks["command"], peaks["supervisor"], peaks["rqlited"]]
 
 
 def _run(node: RunningNode, *arguments: str, watch: Callable[[int], object] = lambda _: None) -> None:
@@ -211,8 +216,7 @@ def _key(number: int) -> str:
 
 
 def _body(number: int) -> bytes:
-    """Return bytes that do not compress, because rqlite compresses what it sends to a new node."""
-    return hashlib.shake_128(b"%d" % number).digest(OBJECT_BYTES)
+    return hashlib.shake_128(b"%d" % number).digest(OBJECT_BYTES // REPEATS) * REPEATS
 
 
 if __name__ == "__main__":

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import io
 import signal
+import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
@@ -14,9 +16,9 @@ import pytest
 from bleepstore.cli.backup import engines
 from bleepstore.cluster import hello
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES
+from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
 from bleepstore.metadata.sqlite import rqlite_format
-from loadtests.large_metadata import compare, make_backup, prove, traffic
+from loadtests.large_metadata import compare, generate, prove, traffic
 from tests.cluster.operating import Objects, assert_serves, fails, fill, kill_at, status, succeeds
 from tests.cluster.test_one_machine import Machine
 from tests.support.advice import advised
@@ -39,11 +41,14 @@ class Backup(NamedTuple):
 
 @pytest.fixture(scope="module")
 def backup(tmp_path_factory: pytest.TempPathFactory) -> Backup:
-    return Backup(*make_backup(tmp_path_factory.mktemp("backup"), MIB))
+    folder = tmp_path_factory.mktemp("large")
+    made = Backup(str(folder / "backup"), *generate(embedded := RunningNode(folder / "embedded"), MIB))
+    succeeds(embedded, "backup", made.place)
+    return made
 
 
 def test_a_cluster_is_backed_up_restored_and_joined_without_a_failed_request(tmp_path: Path) -> None:
-    assert prove(tmp_path, MIB).failures == []
+    assert prove(tmp_path, MIB) == []
 
 
 def test_one_voter_serves_while_the_second_lacks_the_database_or_dies_in_its_promotion(unformed: Cluster) -> None:
@@ -157,6 +162,9 @@ def test_an_external_rqlite_takes_any_size_only_as_a_single_node(tmp_path: Path,
         rqlite_format.loader(gateway.config().metadata.raft, LOAD_MAX_BYTES + 1)
         succeeds(gateway, "restore", backup.place)
         compare(gateway.start(), backup.total, backup.objects)
+        with urllib.request.urlopen(f"{one.url}/db/backup") as unread:  # rqlite refuses a second copy until it ends
+            RqliteAdmin(gateway.config().metadata.raft, one.url).download(copy := io.BytesIO(), unread.close)
+        assert copy.tell() > SMALL_MAX_BYTES
         (small := tmp_path / "small").mkdir()
         mount_tmpfs(small, "16m")
         stack.callback(unmount, small)

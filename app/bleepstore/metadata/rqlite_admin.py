@@ -6,6 +6,7 @@ Source: "Monitoring rqlite", "Backup and restore" and "Clustering", rqlite docum
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Callable, Generator, Iterable
 from contextlib import closing
 from dataclasses import dataclass
@@ -20,9 +21,12 @@ if TYPE_CHECKING:
 STATUS_MAX_S: Final = 3.0
 CHANGE_MAX_S: Final = 10.0
 TRANSFER_MAX_S: Final = 3_600.0  # rqlite is silent while it copies or checks a database
+BUSY_PAUSE_S: Final = 2.0
 LOAD_MAX_BYTES: Final = 1 << 30  # `load` passes the database through the Raft log as one entry
 SMALL_MAX_BYTES: Final = 16 << 20  # above this, `boot` is preferred: `load` holds several copies in memory
 REPLY_MAX_BYTES: Final = 1 << 20
+
+_BUSY: Final = ("CAS conflict", "MRSW conflict", "MSRW conflict")  # another backup or a joining node holds a lock
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,11 +108,20 @@ class RqliteAdmin:
         self._json("POST", "/snapshot", b"", TRANSFER_MAX_S)
 
     def download(self, file: BinaryIO, progress: Callable[[], object]) -> None:
-        """Write a consistent copy of the node's database to `file`."""
-        with closing(self._request("GET", "/db/backup", b"", TRANSFER_MAX_S)) as pieces:
-            for piece in pieces:
-                file.write(piece)
-                progress()
+        """Write a consistent copy of the node's database to `file`. Wait while the node sends another copy."""
+        until_s = time.monotonic() + TRANSFER_MAX_S
+        while True:
+            try:
+                with closing(self._request("GET", "/db/backup", b"", TRANSFER_MAX_S)) as pieces:
+                    for piece in pieces:
+                        file.write(piece)
+                        progress()
+                return
+            except MetadataUnavailable as error:
+                if not any(each in error.advice for each in _BUSY) or time.monotonic() > until_s:
+                    raise
+            progress()
+            time.sleep(BUSY_PAUSE_S)
 
     def boot(self, path: str) -> None:
         """Replace the database of a cluster that has only this node. The file may have any size."""

@@ -110,6 +110,8 @@ class SnapshotReader:
             self.report.share = done_bytes / max(self._manifest.metadata_bytes, 1)
             self._progress(self.report)
             yield chunk
+        self.report.begin("checking the metadata")
+        self._progress(self.report)
 
     def _each(self, step: str, work: Callable[[RequiredBlob], int]) -> None:
         """Call `work` for each of the snapshot's blobs, several at a time, and record the results in `report`."""

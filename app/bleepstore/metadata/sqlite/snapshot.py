@@ -36,7 +36,7 @@ from bleepstore.util import file_modes
 from bleepstore.util.sqlite_files import file_size
 
 STEP_PAGES: Final = 1_024
-STEP_INSTRUCTIONS: Final = 1_000_000  # SQLite virtual machine steps: a few milliseconds
+STEP_INSTRUCTIONS: Final = 20_000  # SQLite virtual machine steps; an integrity check reads a whole page in one step
 TRIES_MAX: Final = 3
 LOCK_MAX_S: Final = 0.25
 # Writers are slowed down once the log has used this share of the space that it may grow by. The share rises from
