@@ -128,7 +128,7 @@ class Scan:
         try:
             with self._connect(pattern) as connection:
                 return check(connection, position)
-        except (apsw.CorruptError, apsw.NotADBError, apsw.IOError, UnicodeDecodeError):
+        except (apsw.CorruptError, apsw.NotADBError, apsw.IOError, apsw.SQLError, UnicodeDecodeError):
             return {PAGES}, None
 
     def _still_matters(self, finding: str) -> bool:
@@ -154,9 +154,10 @@ class Scan:
 
 
 def _objects(connection: apsw.Connection, after: int) -> Batch:
-    if not connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'versions'").fetchall():
+    try:
+        found: list[Any] = connection.execute(_OBJECTS, (after,)).fetchall()
+    except apsw.SQLError:  # the snapshot is older than the schema
         return set(), None
-    found: list[Any] = connection.execute(_OBJECTS, (after,)).fetchall()
     if found and found[-1][0] <= after:
         return {PAGES}, None
     return {f"{OBJECT}{row[0]}" for row in found if not _is_intact(row)}, found[-1][0] if found else None

@@ -13,6 +13,8 @@ from typing import Final, Literal, NamedTuple
 from bleepstore.cluster.rqlite_api import RqliteApi
 from bleepstore.util.voter_flags import DAMAGE_ERRORS
 
+STALLED_RUNS: Final = 30
+
 _LATEST: Final = "SELECT op_id, number FROM operations ORDER BY number DESC LIMIT 1"
 _NUMBER: Final = "SELECT number FROM operations WHERE op_id = ?"
 
@@ -28,8 +30,14 @@ class GapCheck:
     def __init__(self, api: RqliteApi) -> None:
         self.latest = Operation()
         self.has_met_damage = False  # whether the last run found the database corrupt
+        self._stalled_runs = 0
         self._api = api
         self._evidence = ""  # the operation that revealed a gap, until the voter agrees with the others again
+
+    @property
+    def has_just_stalled(self) -> bool:
+        """Whether the voter has stood still behind the others. A corrupt page can make it skip every commit."""
+        return self._stalled_runs == STALLED_RUNS
 
     def run(self, others: Sequence[Operation]) -> Literal["none", "new", "lasting"]:
         """Return whether the voter has a gap. It is lasting if another operation shows it again after a restart."""
@@ -39,7 +47,9 @@ class GapCheck:
         except OSError:
             return "none"
         self.has_met_damage = any(each in self._api.errors for each in DAMAGE_ERRORS)
-        self.latest = Operation(*latest[0]) if latest else Operation()
+        before, self.latest = self.latest, Operation(*latest[0]) if latest else Operation()
+        is_stalled = before == self.latest and any(each.number > before.number > 0 for each in others)
+        self._stalled_runs = self._stalled_runs + 1 if is_stalled else 0
         # A voter that lacks the row is only behind, or has trimmed it.
         compared = [(each, rows[0][0]) for each, rows in zip(others, found, strict=True) if rows]
         proof = next((each.id for each, own_number in compared if own_number < each.number), "")

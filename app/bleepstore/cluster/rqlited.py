@@ -182,6 +182,8 @@ class Rqlited:
         Return True if the voter has been stopped for good, and should now leave Raft and join with an empty directory.
         Raises: OSError.
         """
+        if raft_id != self.report.id:  # `cluster replace` has given the node an empty directory
+            self._forget_files()
         is_running = self.is_running()
         self._check.step([self._describe(raft_id), *others], can_scan=is_running and self._has_database())
         self.report = self._describe(raft_id)
@@ -198,7 +200,7 @@ class Rqlited:
         the last snapshot and the log. That closes the gap, unless a snapshot was taken in the meantime.
         """
         gap = self._gaps.run(others)
-        if gap != "none" or self._gaps.has_met_damage:
+        if gap != "none" or self._gaps.has_met_damage or self._gaps.has_just_stalled:
             voter_flags.put(self._config.cluster.data_dir, voter_flags.SUSPECT, value=True)
         if gap != "none":
             reason = f"the metadata in {self.directory} lacks commits, probably because its disk was full or failing"
@@ -244,7 +246,8 @@ class Rqlited:
 
     def _has_database(self) -> bool:
         """Return whether the process has opened or received its database, so that a check is meaningful."""
-        return bool(self.report.leader and (self._gaps.latest.number or self._gaps.has_met_damage))
+        is_open = self._gaps.latest.number or self._gaps.has_met_damage
+        return bool(self.report.leader and (is_open or rqlite_files.paths(self.directory, rqlite_files.SNAPSHOT)))
 
     def _describe(self, raft_id: str) -> Report:
         check, space, problem = self._check, self._space, ""
@@ -328,7 +331,10 @@ class Rqlited:
         """Make sure that the stopped voter never runs with these files again."""
         state.write(os.path.join(self.directory, rqlite_files.INCOMPLETE), b"")
         rqlite_files.delete_derived(self.directory)
-        self._gaps = GapCheck(self._api)
+        self._forget_files()
+
+    def _forget_files(self) -> None:
+        self._gaps, self._refusal = GapCheck(self._api), ("", 0.0)
         self._check.live = self._check.snapshot = frozenset()
         self._file_failures, self._has_asked_for_source = 0, False
 

@@ -45,6 +45,7 @@ BYTES_PER_ENTRY: Final = 256 * 1_024  # a snapshot keeps one entry of the Raft l
 POLL_S: Final = 1.0
 QUICK_POLL_S: Final = 0.1
 VACUUM_EVERY_S: Final = 10.0
+VACUUM_BYTES_PER_S: Final = 4 * MIB  # a low estimate, so that no VACUUM is sent while the last one still runs
 
 _PAGES: Final = (
     "SELECT page_size * page_count, page_size * freelist_count "
@@ -143,7 +144,7 @@ class VoterSpace:
             if 0 < total_bytes < database_bytes:  # the files shrink at the first snapshot after a VACUUM
                 api.snapshot(self._entries_to_keep())
             elif self._should_vacuum(total_bytes - unused_bytes, unused_bytes):
-                self._vacuum_due_s = time.monotonic() + VACUUM_EVERY_S
+                self._vacuum_due_s = time.monotonic() + VACUUM_EVERY_S + total_bytes / VACUUM_BYTES_PER_S
                 _log.info("rqlited.vacuum", extra={"directory": self._directory, "unused_bytes": unused_bytes})
                 api.vacuum()
         if free_bytes < AMPLE_BYTES and size_bytes(self._directory, WAL) > free_bytes // WAL_SHARE:

@@ -1,0 +1,163 @@
+"""A voter with damaged files is rebuilt from sound ones, and from no others."""
+
+from __future__ import annotations
+
+import os
+import resource
+import signal
+import socket
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from bleepstore.cluster.rqlited import FAILURES_MAX
+from bleepstore.config.kinds import host_and_port
+from bleepstore.managed_rqlite import raft_address
+from tests.cluster.voters import SETUPS, Voters
+from tests.support.cluster import Cluster, have_ended
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.timeout(900)
+
+BODY = Random(0).randbytes(1_000)
+LIVE, SNAPSHOT = "db.sqlite", "rsnapshots/*.db"
+
+
+@pytest.fixture(params=SETUPS)
+def voters(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Voters]:
+    """Provide voters that have the object `small` in their snapshots, and no longer in their logs."""
+    with Voters(request.param, tmp_path).running() as running:
+        running.succeed("put_object", Key="small", Body=BODY)
+        running.succeed("put_object", Key="next", Body=b"next")
+        for number in range(3):
+            wait_until(lambda: running.holds(number, b"next"), "the follower")  # noqa: B023
+            with running.api(number) as api:
+                api.snapshot(1)
+        yield running
+
+
+def spoil(voters: Voters, number: int, *patterns: str, is_whole_page: bool = False) -> None:
+    """Flip a bit of BODY, or destroy its page. Like a failing disk, this leaves the modification time alone."""
+    for pattern in patterns:
+        (path,) = voters.directory(number).glob(pattern)
+        before, offset = path.stat(), path.read_bytes().index(BODY)
+        with open(path, "r+b") as file:
+            file.seek(offset & -4_096 if is_whole_page else offset)
+            file.write(bytes(4_096) if is_whole_page else bytes([BODY[0] ^ 1]))
+        os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+    voters.succeed("create_multipart_upload", Key="any")  # a commit empties the page caches of SQLite's readers
+
+
+def wait_until_sound(voters: Voters) -> None:
+    def is_sound(number: int) -> bool:
+        assert voters.get("small") in (None, BODY)
+        with suppress(OSError, StopIteration):
+            return BODY in next(voters.directory(number).glob(SNAPSHOT)).read_bytes() and voters.holds(number, BODY)
+        return False
+
+    for number in range(3):
+        wait_until(lambda: is_sound(number), f"voter {number} to be sound")  # noqa: B023
+    voters.leader()
+    wait_until(lambda: voters.get("small") == BODY and not voters.problems(), "the end of the repair")
+
+
+def test_damage_is_repaired_one_voter_at_a_time(voters: Voters) -> None:
+    spoil(voters, voters.leader(), LIVE)
+    wait_until_sound(voters)
+    assert "remedy=rebuild" not in voters.log()
+
+    spoil(voters, (voters.leader() + 1) % 3, SNAPSHOT)
+    voters.servers[0].run("scrub")
+    wait_until_sound(voters)
+
+    leader = voters.leader()
+    sound = voters.pid((leader + 2) % 3)
+    spoil(voters, (leader + 1) % 3, LIVE, SNAPSHOT)
+    spoil(voters, leader, LIVE, SNAPSHOT, is_whole_page=True)
+    wait_until_sound(voters)
+    assert not have_ended([sound])
+    voters.kill9()
+    voters.start()
+    wait_until_sound(voters)
+
+
+@pytest.mark.parametrize("voters", ["nodes"], indirect=True)
+def test_damage_that_all_voters_share_is_only_reported(voters: Voters) -> None:
+    for number in range(3):
+        spoil(voters, number, LIVE, SNAPSHOT)
+    wait_until(lambda: not voters.get("small") and voters.log().count("rqlited.damaged") >= 9, "three rounds")
+    assert voters.problems().count("is damaged (1 small object)") == 3
+    assert "rqlited.repairing" not in voters.log()
+    voters.succeed("delete_object", Key="small")
+    voters.servers[0].run("scrub")
+    wait_until(lambda: not voters.problems(), "a clean check")
+
+
+def test_a_corrupt_log_costs_a_voter_but_a_port_in_use_does_not(voters: Voters) -> None:
+    server, directory, pid = voters.servers[-1], voters.directory(2), voters.pid(2)
+    os.kill(server.pid, signal.SIGSTOP)  # only the supervisor
+    os.kill(pid, signal.SIGKILL)
+    wait_until(lambda: have_ended([pid]), "rqlited to end")
+    with socket.create_server(host_and_port(raft_address(voters.address(2)))):
+        os.kill(server.pid, signal.SIGCONT)
+        wait_until(lambda: server.log().count("rqlited.exited") > FAILURES_MAX + 1, "repeated failures")
+        assert "already in use" in voters.problems()
+    wait_until_sound(voters)
+    assert voters.directory(2) == directory
+    assert "node.refused" not in server.log()
+
+    server.kill9()
+    with open(directory / "raft.db", "r+b") as log:
+        log.write(bytes(16_384))
+    server.start(wait=False)
+    if voters.machine is None:
+        server.wait_for("refused", "rqlited keeps failing")
+        assert "invalid database" in voters.servers[0].run("cluster", "status").stdout
+        done = voters.servers[0].run("cluster", "replace", server.name)
+        assert done.returncode == 0, done.stderr
+    wait_until_sound(voters)
+
+
+@pytest.mark.parametrize("voters", ["nodes"], indirect=True)
+def test_a_snapshot_that_prevents_the_start_is_replaced(voters: Voters) -> None:
+    voters.servers[2].kill9()
+    with open(next(voters.directory(2).glob(SNAPSHOT)), "r+b") as snapshot:
+        snapshot.write(bytes(4_096))
+    voters.servers[2].start(wait=False)
+    wait_until_sound(voters)
+
+
+@pytest.mark.parametrize("is_in_snapshot", [False, True])
+def test_a_voter_that_has_skipped_commits(formed: Cluster, is_in_snapshot: bool) -> None:
+    """rqlite skips a commit that SQLite cannot write. A limit on the size of files stands in for a failing disk."""
+    leader = formed.leader()
+    victim = next(node for node in formed.nodes if node is not leader)
+    client, (rqlited,) = leader.client(), victim.rqlited_pids()
+    for number in range(20):  # the write-ahead log must be longer than the Raft log, which the limit also affects
+        client.put_object(Bucket="sample", Key=f"before{number}", Body=b"x")
+
+    def has(key: str) -> bool:
+        return bool(victim.query(f"SELECT 1 FROM versions WHERE key = '{key}'"))
+
+    wait_until(lambda: has("before19"), "the follower to catch up")
+    os.kill(victim.pid, signal.SIGSTOP)  # only the supervisor
+    size_bytes = (victim.directory / "raft/db.sqlite-wal").stat().st_size
+    resource.prlimit(rqlited, resource.RLIMIT_FSIZE, (size_bytes, resource.RLIM_INFINITY))
+    client.put_object(Bucket="sample", Key="skipped", Body=b"x")
+    committed = leader.applied_index()
+    wait_until(lambda: victim.applied_index() >= committed, "the follower to skip the commit")
+    resource.prlimit(rqlited, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
+    client.put_object(Bucket="sample", Key="after", Body=b"x")
+    wait_until(lambda: has("after"), "the next commit")
+    assert not has("skipped")
+    if is_in_snapshot:
+        victim.take_raft_snapshot()
+    os.kill(victim.pid, signal.SIGCONT)
+
+    wait_until(lambda: "rqlited.killed" in victim.log(), "the supervisor to notice")
+    client.put_object(Bucket="sample", Key="further", Body=b"x")
+    wait_until(lambda: has("skipped"), "the database to be rebuilt")
+    victim.assert_intact()
