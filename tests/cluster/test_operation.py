@@ -125,7 +125,7 @@ def test_every_report_follows_the_loss_of_one_node_and_of_the_quorum(
     assert samples(first)["bleepstore_cluster_spare_voters"] < 0
     assert json.loads(mc("--json", "admin", "info", "b"))["info"]["mode"] == "offline"
     wait_until(lambda: first.probe("/minio/health/cluster") == 503, "the probe to fail")
-    assert "no quorum" in fails(first, "cluster", "replace", "node3")
+    assert "no quorum" in gives_up(first, "cluster", "replace", "node3")
 
     cluster.start(second, third)
     assert healthy(first)["storage"]["blobs_waiting"] == 0

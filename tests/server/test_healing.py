@@ -18,6 +18,7 @@ from random import Random
 import pytest
 
 from tests.conftest import StartServer
+from tests.support.advice import advised
 from tests.support.cluster import Cluster
 from tests.support.pools import Disks, flip_bit
 from tests.support.servers import RunningServer
@@ -85,8 +86,7 @@ def test_after_a_wiped_disk_is_replaced_two_other_disks_can_be_lost(start_server
     objects = fill(server)
     wait_until_healthy(server, 6)
     disks.wipe(0)
-    assert "missing" in run(server, "disk", "status", status=1)
-    run(server, "disk", "replace", disks.paths[0])
+    run(server, *advised(run(server, "disk", "status", status=1), "disk replace", "so the pool runs without it"))
     wait_until_healthy(server, 6)
     assert metrics(server)['background_actions_total{action="blobs_healed",task="survey"}'] == len(objects)
     disks.wipe(1)
@@ -98,19 +98,57 @@ def test_after_a_wiped_disk_is_replaced_two_other_disks_can_be_lost(start_server
 
 @pytest.mark.full
 def test_a_disk_is_added_and_another_is_drained_without_a_restart(start_server: StartServer, tmp_path: Path) -> None:
-    disks, new = Disks(tmp_path, 4, is_created=False), tmp_path / "new"
+    disks, new = Disks(tmp_path, 4, is_created=False), tmp_path / "new disk"
     server = start_server(*flags(disks), workers=2)
     objects = fill(server)
     assert "not enough" in run(server, "disk", "remove", disks.paths[0], status=1)
     new.mkdir()
-    assert "storage.erasure.disks" in run(server, "disk", "add", new)
-    run(server, "disk", "remove", disks.paths[0])
+    exchange = run(server, "disk", "replace", disks.paths[0], status=1)
+    add = advised(exchange, "disk add", "To exchange it", PATH=new)
+    assert add == advised(run(server, "disk", "replace", new, status=1), "disk add", "to add a disk")
+    assert "storage.erasure.disks" in run(server, *add)
+    run(server, *advised(exchange, "disk remove", "To exchange it"))
     wait_until_healthy(server, 4)
     assert "2 more disks can be lost now" in run(server, "disk", "status")
     for number in range(3):
         disks.wipe(number)
     assert_serves(server, objects)
     assert_serves(server.restart(), objects)
+
+
+@pytest.mark.full
+def test_the_advice_on_damaged_and_returning_disks_loses_nothing(start_server: StartServer, tmp_path: Path) -> None:
+    """Three of four disks lose their identities, so emptying them would lose every object."""
+    disks = Disks(tmp_path, 4, is_created=False)
+    server = start_server(*flags(disks))
+    objects = fill(server)
+    server.terminate()
+    (disks.path(0) / "disk.json").unlink()
+    for number in (1, 2):
+        flip_bit(disks.path(number) / "disk.json", -5)
+    for path in disks.paths[:3]:
+        replace = advised(run(server, "disk", "status", status=1), "disk replace", "if the disk belongs to this pool")
+        assert replace == advised(run(server, "disk", "add", path, status=1), "disk replace", "or, if it is lost")
+        run(server, *replace)
+    for _ in range(3):
+        given_up = run(server, *advised(run(server, "disk", "status", status=1), "disk remove", "To give up"))
+    run(server, *advised(given_up, "scrub", "has left the pool"))
+
+    disks.paths.append(tmp_path / "new")
+    disks.paths[-1].mkdir()
+    server.args = flags(disks)
+    run(server, *advised(run(server, "disk", "status"), "disk add", "so the pool runs without it"))
+    disks.path(0).rename(tmp_path / "away")
+    (gone,) = (
+        each for each in json.loads(run(server, "disk", "status", "--json", status=1))["disks"] if each["reason"]
+    )
+    run(server, *advised(run(server, "disk", "remove", gone["id"]), "scrub", "does this in the background"))
+    (tmp_path / "away").rename(disks.path(0))  # with fragments that have since moved
+    run(server, *advised(run(server, "disk", "status"), "disk add", "was replaced or removed"))
+    run(server, "scrub")
+    disks.wipe(1)
+    disks.wipe(3)
+    assert_serves(server.start(), objects)
 
 
 @pytest.mark.full

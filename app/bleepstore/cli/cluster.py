@@ -154,8 +154,8 @@ def _recover(config: Config, options: Namespace) -> int:
         "cluster.peers. They keep their blobs, and rejoin by themselves.",
         "2. For each node that is lost, start a new one with its id, and run its command here. If it has a new "
         "address, add --address HOST:PORT.",
-        *(f"     `bleepstore cluster replace {each}`" for each in others),
-        "3. Run `bleepstore cluster status`, which says how to give up the lost disks.",
+        *(f"   If {each} is lost: `bleepstore cluster replace {each}`" for each in others),
+        "3. Run `bleepstore cluster status`, and give up the lost disks if it asks you to.",
         "4. Run `bleepstore fsck`, which names any objects that are lost.",
         sep="\n",
     )

@@ -20,7 +20,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.healing import disk_changes
 from bleepstore.healing.lost import LOST_MAX
-from bleepstore.healing.status import AWAITED_ADVICE, DiskStatus, located
+from bleepstore.healing.status import DiskStatus, awaited_advice, located
 from bleepstore.storage.erasure.layout import SETS, Member
 from bleepstore.storage.erasure.pool import Pool
 
@@ -122,7 +122,7 @@ def summary(verdict: ClusterStatus) -> Iterator[str]:
         caveat = "" if found.survey.is_known else " Until it has finished, no redundancy is assumed."
         yield f"The survey has compared {SETS - found.survey_sets_left} of {SETS} sets.{caveat}"
     if found.awaited:
-        yield AWAITED_ADVICE
+        yield awaited_advice(found.awaited)
     if found.waiting:
         yield f"Waiting for healing: {_count(found.waiting, 'blob')}."
     if found.lost:

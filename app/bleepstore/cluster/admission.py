@@ -74,7 +74,7 @@ def replacement(own: Hello, layout: Layout) -> str:
 def former_member_advice(own: Hello, layout: Layout) -> str:
     """Return what an operator can do about a node that its cluster no longer lists."""
     if any(each.id == own.node for each in layout.nodes):
-        return f"this node has left the cluster, because it was replaced. If its successor is lost, {replacement(own, layout)}"
+        return f"this node was replaced, so stop it. If its successor is lost, {replacement(own, layout)}"
     return f"this node has left the cluster. Stop it, or run `bleepstore cluster join {own.address}` on a member"
 
 

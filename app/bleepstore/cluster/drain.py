@@ -9,7 +9,7 @@ from typing import Final
 
 from bleepstore.cluster.state import Refusal, replace_advice
 from bleepstore.healing import layout_changes
-from bleepstore.healing.status import DiskStatus, PoolStatus, pool_status
+from bleepstore.healing.status import DiskStatus, PoolStatus, awaited_advice, pool_status
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.disk import PoolRefused
@@ -73,18 +73,15 @@ def hindrance(status: PoolStatus, node_id: str) -> str:
         return f"Another command has given {node_id} a disk."
     if missing := [each for each in status.disks if each.condition == "missing"]:
         return _missing_advice(status, missing[0])
-    if status.survey is None or status.survey_sets_left:
-        return ""
-    if status.waiting and (full := [each.member for each in status.disks if each.condition == "full"]):
+    full = [each.member for each in status.disks if each.condition == "full"]
+    if full and (status.waiting or status.survey_sets_left):
         names = ", ".join(f"{each.path} of {each.node}" for each in full)
         return f"These disks are full or read-only: {names}. Make room on them, or add a disk or a node."
+    if status.survey is None or status.survey_sets_left:
+        return ""
     silent = [each.member for each in status.disks if each.state is None]
     if silent and (any(each.node == node_id for each in status.awaited) or not status.survey.is_settled):
-        commands = " and ".join(f"`bleepstore disk remove --force {each.id[:8]}`" for each in silent)
-        return (
-            f"Missing disks of {', '.join(sorted({each.node for each in silent}))} may hold the only copies of some "
-            f"blobs. Bring them back. If they are gone for good, run {commands}."
-        )
+        return awaited_advice(silent)
     if status.lost and not status.waiting and any(each.state is not None for each in own):
         return (
             "Its disks may hold the remains of lost blobs. `bleepstore fsck` names their objects. Delete those or "

@@ -125,9 +125,12 @@ class Membership:
         return layout_changes.synchronise(self._metadata, self._pool)
 
     def _require_quorum(self) -> Nodes:
+        return patiently(self._nodes_with_quorum, self._report)  # the members may be starting, or electing a leader
+
+    def _nodes_with_quorum(self) -> Nodes:
         nodes = current_nodes(self._config, self._pool)
         if not nodes.has_quorum:
-            raise Refusal(
+            raise Waiting(
                 "the members cannot be changed, because the cluster has no quorum. Start the nodes that are down. If "
                 "half of them or more have lost their data for good, stop all nodes, and run "
                 "`bleepstore cluster recover --accept-data-loss` on the survivor that ran last"
@@ -200,7 +203,9 @@ def replaced(layout: Layout, old: Node, new: Node, disks: Sequence[Member]) -> L
     gone = [each for each in active if each.id not in _ids(disks)]
     added = [each for each in disks if each.id not in _ids(layout.disks)]
     if len(gone) != len(added):
-        return placement.rebalanced(layout, (*layout.disks, *added), layout.nodes, _ids((*layout.draining, *gone)))
+        # A node that returns in place of its own successor may bring disks that are still draining.
+        leaving = _ids((*layout.draining, *gone)) - _ids(disks if gone == active else ())
+        return placement.rebalanced(layout, (*layout.disks, *added), layout.nodes, leaving)
     for before, after in zip(gone, added, strict=True):  # no fragment has to move between the other nodes
         layout = layout_changes.replacing(layout, before, after)
     return layout
@@ -234,7 +239,8 @@ def require_other_copies(status: PoolStatus, node_id: str) -> None:
     if status.has_unreadable and any(disk.member.node == node_id and disk.state is None for disk in status.disks):
         raise Refusal(
             f"{node_id} may hold the last copy of some blobs, and its disks do not answer. Start it, or bring back "
-            f"the other disks that are missing. If it is lost, start an empty node with its id, and {replace_advice(node_id)}"
+            f"the other disks that are missing. If it is lost, start an empty node with its id, and "
+            f"{replace_advice(node_id)}"
         )
 
 
@@ -248,10 +254,10 @@ def _require_free_address(layout: Layout, address: str, node_id: str) -> None:
 
 
 def _id_in_use(node: Node, address: str) -> Refusal:
-    advice = replace_advice(node.id, "" if address == node.address else address)
+    new_address = "" if address == node.address else address
     return Refusal(
         f"the cluster has a member with the id {node.id} at {node.address}. Give the new node another cluster.node_id. "
-        f"If that member has lost its data, {advice}"
+        f"If that member has lost its data, {replace_advice(node.id, new_address)}"
     )
 
 

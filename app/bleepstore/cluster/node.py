@@ -183,8 +183,10 @@ class ClusterNode:
             if self._found is not None:
                 raise Waiting(admission.outsider_advice(own, self._found, answers))
             if rqlited.has_log(os.path.join(self._directory, state.RAFT_DIRECTORY)):
-                advice = state.replace_advice(own.node)
-                raise Waiting(f"{self._directory} holds metadata of a cluster. To rejoin that, {advice}")
+                raise Waiting(
+                    f"{self._directory} holds metadata of a cluster. Start that cluster's other nodes, and list them "
+                    "in cluster.peers. This node then says how to rejoin"
+                )
             nodes = admission.founders(own, answers, cluster.expected_nodes if cluster.discovery == "dns" else 1)
         finally:
             self._founders = tuple(each.incarnation for each in nodes)

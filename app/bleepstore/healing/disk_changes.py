@@ -6,6 +6,7 @@ All of them raise PoolRefused for an operator's mistake, and can be repeated aft
 from __future__ import annotations
 
 import os
+from shlex import quote
 from typing import Final
 
 from bleepstore.healing import layout_changes, survey_state
@@ -27,7 +28,8 @@ def add(metadata: MetadataStore, pool: Pool, path: str) -> Member:
         raise PoolRefused(f"{path} is already a disk of the pool")
     if member is None and any(each.path == path for each in _missing(pool, layout)):
         raise PoolRefused(
-            f"the pool's disk at {path} is missing: mount it, or run `bleepstore disk replace {path}` if it is lost"
+            f"the pool's disk at {path} is missing: mount it, or, if it is lost, run "
+            f"`bleepstore disk replace {quote(path)}`"
         )
     new = member or pool.prepare(path)
 
@@ -47,12 +49,12 @@ def replace(metadata: MetadataStore, pool: Pool, path: str) -> tuple[Member, Mem
     path, layout = _directory(path), layout_changes.synchronise(metadata, pool)
     if _mounted(pool, layout, path) is not None:
         raise PoolRefused(
-            f"{path} is a working disk of the pool. To exchange it, run `bleepstore disk add` for the new disk, and "
-            f"then `bleepstore disk remove {path}`"
+            f"{path} is a working disk of the pool. To exchange it, run `bleepstore disk add PATH` for the new disk, "
+            f"and then `bleepstore disk remove {quote(path)}`"
         )
     missing = _missing(pool, layout)
     if not missing:
-        raise PoolRefused(f"no disk of this machine is missing; to add a disk, run `bleepstore disk add {path}`")
+        raise PoolRefused(f"no disk of this machine is missing; to add a disk, run `bleepstore disk add {quote(path)}`")
     candidates = [each for each in missing if each.path == path] or missing
     if len({each.path for each in candidates}) > 1:
         paths = ", ".join(each.path for each in missing)

@@ -22,10 +22,6 @@ from bleepstore.storage.erasure.pool import Pool
 
 Condition = Literal["up", "missing", "full", "draining", "rebuilding"]
 CONDITIONS: Final[tuple[Condition, ...]] = ("up", "missing", "full", "draining", "rebuilding")
-AWAITED_ADVICE: Final = (
-    "Missing disks may hold the only copies of blobs that were written while other disks were away. Bring them back. "
-    "If they are gone for good, run `bleepstore disk remove --force ID` for each."
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,6 +144,18 @@ def pool_status(pool: Pool, metadata: MetadataStore | None) -> PoolStatus:
         return status
     tolerated = partial(_tolerated, survey, up)
     return replace(status, tolerated=tolerated(layout.domain), tolerated_disks=tolerated(BY_DISK))
+
+
+def awaited_advice(missing: Sequence[Member]) -> str:
+    """Return what an operator can do about missing disks that cannot leave the layout by themselves."""
+    commands = (
+        f"To give up {each.node}{each.node and ':'}{each.path}, run `bleepstore disk remove --force {each.id[:8]}`."
+        for each in missing
+    )
+    return (
+        "Missing disks may hold the only copies of blobs that were written while other disks were away. Bring them "
+        f"back, unless they are gone for good. {' '.join(commands)}"
+    )
 
 
 def located(pool: Pool, member: Member) -> Member:

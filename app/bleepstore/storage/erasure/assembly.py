@@ -9,6 +9,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from shlex import quote
 
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.disks.local import LocalDisk
@@ -69,13 +70,14 @@ def assemble(findings: Sequence[Finding], node: str, previous: Assembly, offered
         elif found.disk is None:
             if not found.warning and result.layout:
                 result.warnings.append(
-                    f"{found.path} is empty, so the pool runs without it: mount its disk, or, if the disk is new, run "
-                    "`bleepstore disk replace` or `bleepstore disk add`"
+                    f"{found.path} is empty, so the pool runs without it: mount its disk. If the disk is new, run "
+                    f"`bleepstore disk replace {quote(found.path)}` in place of a lost one, or else "
+                    f"`bleepstore disk add {quote(found.path)}`"
                 )
         elif result.layout and found.is_used and found.disk.id not in members:
             result.warnings.append(
                 f"{found.path} holds a disk that was replaced or removed, so the pool does not use it: unmount it, or "
-                "empty it and run `bleepstore disk add`"
+                f"take it back with `bleepstore disk add {quote(found.path)}`"
             )
         else:
             result.usable[found.disk.id] = found

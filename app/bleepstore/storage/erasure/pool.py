@@ -246,6 +246,7 @@ class Pool:
 
         Only the formation of a pool and operators' commands may call this, because an empty directory is otherwise an
         unmounted disk. If `adopts_blobs` is true, the directory may hold this store's blobs in the `local` backend.
+        A disk that has left this pool is taken back with its fragments.
 
         Raises: PoolRefused.
         """
@@ -254,17 +255,18 @@ class Pool:
         if path not in self.paths:
             self._require_findable(path)
             self._watch({path})
+        layout = self._assembly.layout
         try:
-            disk_id = directory.prepare(path, adopts_blobs=adopts_blobs)
+            disk_id = directory.prepare(path, adopts_blobs=adopts_blobs, pool=layout.pool if layout else None)
             status = os.statvfs(path)
         except OSError as error:
             raise directory.unusable(path, error) from error
         self._inspect(WAIT_MAX_S, is_strict=True)
-        found = self._assembly.usable.get(disk_id)
+        found = self._assembly.usable.get(disk_id) or self._former_disk(path)
         if found is None or (found.is_used and self._assembly.layout is None):
             raise PoolRefused(
-                f"{path} holds a disk that was replaced or removed, or that belongs to another pool or node: check "
-                "that it is the intended disk, and empty it"
+                f"{path} holds a disk of another pool or node, or one whose layout is lost: check that it is the "
+                "intended disk, or use an empty one"
             )
         return Member(disk_id, self.node, path, status.f_blocks * status.f_frsize)
 
@@ -293,6 +295,13 @@ class Pool:
         except OSError as error:
             raise directory.unusable(first, error) from error
         return self.layout
+
+    def _former_disk(self, path: str) -> Finding | None:
+        """Return what is at `path` if it is a disk of this pool that the layout no longer lists."""
+        layout, found = self._assembly.layout, next(mount.finding for mount in self._mounts if mount.path == path)
+        if not (layout and found.disk and found.layout and found.layout.pool == layout.pool):
+            return None
+        return None if any(member.id == found.disk.id for member in layout.disks) else found
 
     def _require_findable(self, path: str) -> None:
         """Raise PoolRefused unless other processes would find a disk at a path that the settings do not list."""

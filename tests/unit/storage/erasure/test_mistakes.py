@@ -123,7 +123,17 @@ def test_a_replaced_disk_that_comes_back_is_not_used(disks: Disks, has_layout: b
     pool = opened(disks, [returned, *disks.paths])
     assert (pool.layout.version, pool.is_up(old)) == (2, False)
     assert warns(pool, "unplugged holds a disk that was replaced or removed")
-    assert_refused(disks, lambda: pool.prepare(str(returned)), "was replaced or removed")
+    if has_layout:
+        assert pool.prepare(str(returned)).id == old.id  # an operator can take it back
+    else:
+        assert_refused(disks, lambda: pool.prepare(str(returned)), "whose layout is lost")
+
+
+def test_a_damaged_disk_of_another_pool_gets_no_new_identity(disks: Disks, tmp_path: Path) -> None:
+    (tmp_path / "other").mkdir()
+    with Disks(tmp_path / "other", 2) as other:
+        flip_bit(other.path(0) / "disk.json", -5)
+        assert_refused(other, lambda: disks.pool.prepare(str(other.path(0))), "is damaged")
 
 
 @pytest.mark.parametrize(

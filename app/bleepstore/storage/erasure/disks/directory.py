@@ -17,13 +17,15 @@ import fcntl
 import os
 import re
 import secrets
+import shlex
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final
 
 from bleepstore.storage.base import MARK_NAME
 from bleepstore.storage.erasure import sealed
-from bleepstore.storage.erasure.disk import DOCUMENT_MAX_BYTES, PoolRefused
+from bleepstore.storage.erasure.disk import DOCUMENT_MAX_BYTES, LAYOUT, PoolRefused
+from bleepstore.storage.erasure.layout import Layout, UnreadableLayout
 from bleepstore.storage.local import files
 from bleepstore.storage.local.temp_dir import LockedDirectory
 from bleepstore.util import file_modes
@@ -56,7 +58,7 @@ def read_id(root: str) -> str | None:
     except ValueError:
         disk_id = None
     if not disk_id or not isinstance(disk_id, str):
-        raise PoolRefused(f"{path} is damaged: empty the directory, then run `bleepstore disk replace`")
+        raise PoolRefused(f"{path} is damaged: {_renewal_advice(root)}")
     return disk_id
 
 
@@ -84,16 +86,21 @@ def is_used(root: str) -> bool:
     return any(files.names(os.path.join(root, name)) for name in (DOCUMENTS, FRAGMENTS))
 
 
-def prepare(root: str, *, adopts_blobs: bool = False) -> str:
+def prepare(root: str, *, adopts_blobs: bool = False, pool: str | None = None) -> str:
     """Make an empty or missing directory a disk, unless it is one, and return its id. Raises: OSError, PoolRefused.
 
-    If `adopts_blobs` is true, the directory may hold the blobs of the `local` backend.
+    If `adopts_blobs` is true, the directory may hold the blobs of the `local` backend. A disk of the pool with the id
+    `pool` that has lost its identity gets a new one, and keeps its fragments.
     """
     file_modes.make_directories(root)
     with locked(root):
-        if disk_id := read_id(root):
-            return disk_id
-        require_empty(root, adopts_blobs=adopts_blobs)
+        try:
+            if disk_id := read_id(root):
+                return disk_id
+            require_empty(root, adopts_blobs=adopts_blobs)
+        except PoolRefused as error:
+            if isinstance(error, NewerDisk) or pool is None or _pool_of(root) != pool:
+                raise
         make_top_level(root)
         disk_id = secrets.token_hex(16)
         own = LockedDirectory(os.path.join(root, TMP))
@@ -134,12 +141,25 @@ def make_top_level(root: str) -> None:
         files.sync_directory(root)
 
 
+def _pool_of(root: str) -> str | None:
+    """Return the id of the pool whose layout a directory holds, if it holds one."""
+    with suppress(UnreadableLayout):
+        return Layout.load(read_small(os.path.join(root, DOCUMENTS, LAYOUT)) or b"").pool
+    return None
+
+
+def _renewal_advice(root: str) -> str:
+    if _pool_of(root) is None:
+        return "restore that file, or use another disk"
+    return f"if the disk belongs to this pool, `bleepstore disk replace {shlex.quote(root)}` keeps its fragments"
+
+
 def _objection(root: str, adopts_blobs: bool) -> str | None:
     names = {name for name in files.names(root) if not _HARMLESS.fullmatch(name)}
     if ".minio.sys" in names:
         return "holds MinIO's data, which BleepStore cannot read: use an empty directory, and copy the objects over S3"
     if FRAGMENTS in names and is_used(root):
-        return f"has the files of a disk but no {IDENTITY}: restore that file, or empty the directory"
+        return f"has the files of a disk but no {IDENTITY}: {_renewal_advice(root)}"
     if adopts_blobs:
         names -= {BLOBS, MARK_NAME}
     elif BLOBS in names and TMP in names:
