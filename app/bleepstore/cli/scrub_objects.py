@@ -21,7 +21,7 @@ class ObjectScrub:
         self._store, self._display, self._is_json = store, display, is_json
         self._report = ScrubReport()
         self._findings: list[Finding] = []
-        self._last_sequence = 0
+        self._last: tuple[str, str, str | None] | None = None
 
     def run(self) -> None:
         """Raises: S3Error."""
@@ -49,12 +49,13 @@ class ObjectScrub:
         return f"{read}, damaged versions {self.damaged}{repaired}"
 
     def _found(self, finding: Finding) -> None:
-        self.damaged += finding.sequence != self._last_sequence
+        self.damaged += (finding.bucket, finding.key, finding.version_id) != self._last
         self.damaged_blobs += finding.blob is not None
-        self._last_sequence = finding.sequence
+        self._last = finding.bucket, finding.key, finding.version_id
         if not self._is_json:
             name = f"{finding.bucket}/{finding.key}"
-            where = f"version {finding.version_id}, " + (f"blob {finding.blob}" if finding.blob else "in the metadata")
+            where = f"version {finding.version_id}" if finding.version_id else "unfinished upload"
+            where += f", blob {finding.blob}" if finding.blob else ", in the metadata"
             self._display.end()
             print(f"damaged: {name if name.isprintable() else ascii(name)} ({where}): {finding.reason}")
         elif len(self._findings) < JSON_FINDINGS_MAX:

@@ -15,7 +15,7 @@ from contextlib import closing
 from itertools import chain
 from typing import Final
 
-from bleepstore.core.objects.read import OpenBody
+from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.core.select.runner import Progress
 from bleepstore.domain.errors import S3Error
 

@@ -19,7 +19,8 @@ from bleepstore import runtime
 from bleepstore.core import bodies
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.objects import read as content
-from bleepstore.core.objects.read import Chunks, OpenBody
+from bleepstore.core.objects.blobs import OpenBody
+from bleepstore.core.objects.read import Chunks
 from bleepstore.core.store import Store
 from bleepstore.domain import archives
 from bleepstore.domain.archives import ArchiveMember

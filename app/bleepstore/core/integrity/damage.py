@@ -29,7 +29,7 @@ class Finding(NamedTuple):
 
     bucket: str
     key: str
-    version_id: str
+    version_id: str | None  # None for a part of an unfinished upload
     sequence: int
     blob: BlobRef | None
     reason: str

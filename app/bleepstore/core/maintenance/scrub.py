@@ -1,26 +1,35 @@
-"""The scrub: verifies the inline data and the local blobs of every version. It never deletes anything.
+"""The scrub: verifies the inline data and the local blobs of every version and upload. It never deletes anything.
 
-It reaches parts through their versions, so that it can name the objects. The `erasure` backend scrubs its own blobs
-(healing/scrub.py). Everything here blocks.
+It reaches parts through their versions and uploads, so that it can name the objects. The `erasure` backend scrubs its
+own blobs (healing/scrub.py). Everything here blocks.
 """
 
 from __future__ import annotations
 
 import errno
 from collections.abc import Callable, Generator, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.damage import Cursor, Finding, Record
 from bleepstore.core.integrity.expected import expected_of, is_intact
 from bleepstore.core.integrity.readers import VerifyingReader
-from bleepstore.core.objects.read import part_rows
+from bleepstore.core.iterate import bucket_names, uploads_of
+from bleepstore.core.objects.read import PARTS_PAGE, part_rows
 from bleepstore.core.store import Store
 from bleepstore.domain import multipart
-from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError, ServiceUnavailable
-from bleepstore.domain.types import BlobRef, Body, Manifest, Part, Version
+from bleepstore.domain.errors import (
+    BlobMissing,
+    DamagedData,
+    InternalError,
+    NoSuchBucket,
+    NoSuchUpload,
+    ServiceUnavailable,
+)
+from bleepstore.domain.types import BlobRef, Body, Manifest, Part, Upload, UploadState, Version
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import MAIN, name_in
 
@@ -63,6 +72,9 @@ class Scrub:
                 self._report.versions_verified += not version.is_delete_marker
                 self.cursor = self.cursor._replace(sequence=version.sequence + 1, part=0)
                 yield
+        for bucket in bucket_names(self._metadata):
+            with suppress(NoSuchBucket):
+                yield from self._uploads(bucket)
         self.save(self._finished)
 
     def save(self, change: Callable[[Record], Record] = lambda record: record) -> Record:
@@ -81,7 +93,8 @@ class Scrub:
         if content.manifest is not None:
             yield from self._parts(version, content.manifest)
         elif content.blob is not None:
-            yield from self._blob(version, content.blob, version)
+            is_needed = partial(self._still_needs, version, content.blob, version)
+            yield from self._blob(Finding.of(version, content.blob, ""), version, is_needed)
         elif content.is_inline:
             self._report.bytes_verified += version.size_bytes
             if not is_intact(content.inline, version) and _is_still_damaged(self._metadata, version.sequence):
@@ -93,11 +106,28 @@ class Scrub:
         if len(parts) < len(numbers) and _version_at(self._metadata, version.sequence):
             self._found(Finding.of(version, None, "The metadata lacks some of its parts."))
         for part in parts:
-            yield from self._blob(version, part.blob, part)
+            is_needed = partial(self._still_needs, version, part.blob, part)
+            yield from self._blob(Finding.of(version, part.blob, ""), part, is_needed)
             self.cursor = self.cursor._replace(part=part.number)
             yield
 
-    def _blob(self, version: Version, ref: BlobRef, row: Version | Part) -> Iterator[None]:
+    def _uploads(self, bucket: str) -> Iterator[None]:
+        """Verify the unfinished uploads. They are few and expire, so the cursor has no position among them."""
+        for upload in uploads_of(self._metadata, bucket):
+            first = 1
+            while parts := self._metadata.parts(upload.upload_id, first, multipart.PART_NUMBER_MAX, PARTS_PAGE):
+                for part in parts:
+                    finding = Finding(bucket, upload.key, None, 0, part.blob, "")
+                    yield from self._blob(finding, part, partial(self._is_still_uploaded, upload, part))
+                    yield
+                first = parts[-1].number + 1
+            yield
+        yield
+
+    def _blob(self, finding: Finding, row: Version | Part, is_needed: Callable[[], bool]) -> Iterator[None]:
+        """Verify the blob of `finding`, and report that finding if the blob is damaged and still needed."""
+        ref = finding.blob
+        assert ref is not None
         reason = self._verdicts.get(ref)
         if reason is None:
             reason = yield from self._examine(ref, row)
@@ -105,10 +135,10 @@ class Scrub:
             self._report.blobs_repaired += 1
             reason = ""
         if reason:
-            if not self._still_needs(version, ref, row):
+            if not is_needed():
                 return
             self._store.verified.forget(ref)
-            self._found(Finding.of(version, ref, reason))
+            self._found(finding._replace(reason=reason))
         if len(self._verdicts) >= VERDICTS_MAX:
             self._verdicts.clear()
         self._verdicts[ref] = reason
@@ -156,6 +186,12 @@ class Scrub:
         if now is not None and now.content.manifest is not None and isinstance(row, Part):
             return any(part.blob == ref for part in part_rows(self._store, now.content.manifest, [row.number]))
         return now is not None and now.content.blob == ref
+
+    def _is_still_uploaded(self, upload: Upload, part: Part) -> bool:
+        with suppress(NoSuchUpload):
+            is_open = self._metadata.upload(upload.bucket, upload.key, upload.upload_id).state is UploadState.OPEN
+            return is_open and part in self._metadata.parts(upload.upload_id, part.number, part.number, 1)
+        return False
 
     def _found(self, finding: Finding) -> None:
         damage.announce(self._metadata, finding)

@@ -13,7 +13,8 @@ from bleepstore.auth.authz import resource as access
 from bleepstore.core import lookup
 from bleepstore.core.notifications import records
 from bleepstore.core.notifications.listeners import Listeners
-from bleepstore.core.objects.read import Chunks, OpenBody
+from bleepstore.core.objects.blobs import OpenBody
+from bleepstore.core.objects.read import Chunks
 from bleepstore.domain.config.notifications import MINIO_EVENTS, event_names
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, NoSuchBucket, S3Error

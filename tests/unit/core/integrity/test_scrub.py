@@ -93,13 +93,14 @@ def test_the_scrub_names_every_damaged_version_and_deletes_nothing(world):
     file_of(world, "empty").write_bytes(b"")
     file_of(world, "long").write_bytes(b"right!")
     file_of(world, "missing").unlink()
-    for key, numbers in (("parts", [1, 2]), ("omitted part", [1])):
+    for key, numbers in (("parts", [1, 2]), ("omitted part", [1]), ("unfinished", None)):
         upload_id = world.upload(key, [b"one", b"two"])
         flip(Path(world.storage.path(world.metadata.parts(upload_id, *ALL_PARTS)[1].blob)))
-        world.complete(key, upload_id, numbers)
+        if numbers:
+            world.complete(key, upload_id, numbers)
     blobs = world.blobs()
-    assert scrub(world) == ["flipped", "copy", "empty", "long", "missing", "parts"]
-    assert (damage.read(world.metadata).damaged, world.blobs()) == (5, blobs)
+    assert scrub(world) == ["flipped", "copy", "empty", "long", "missing", "parts", "unfinished"]
+    assert (damage.read(world.metadata).damaged, world.blobs()) == (6, blobs)
 
 
 def test_a_blob_that_is_freed_during_the_scrub_is_not_reported(world):
