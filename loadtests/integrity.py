@@ -36,8 +36,8 @@ BUCKET = "integrity"
 MODES = ("never", "first", "always")
 ALGORITHMS = ("CRC64NVME", "CRC32C", "CRC32", "SHA256")
 GETS_BY_SIZE = {110 << 10: 40, MIB: 12, 32 * MIB: 1}  # in one round
-STARTS = 5  # two processes with the same settings differ by a few percent
-ROUNDS = 12
+STARTS = 8  # two processes with the same settings differ by a few percent
+ROUNDS = 8
 FLIPS = 1_000
 KILLS = 10
 

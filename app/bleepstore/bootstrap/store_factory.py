@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from bleepstore.config.model import Encryption
     from bleepstore.core.encryption.data_keys import Keys
     from bleepstore.core.identities.directory import Identities
+    from bleepstore.core.integrity.converted import ConvertedPool
     from bleepstore.core.ownership.monitor import OwnershipMonitor
     from bleepstore.core.store import Store
     from bleepstore.domain.principals import Principal
@@ -96,6 +97,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         feed=FeedState(config.feed.keep_hours * 3_600_000, config.feed.backlog_max, required),
         tiered=tiered,
         verified=VerifiedBlobs(config.storage.verify_reads),
+        converted=_converted(config, metadata),
     )
 
 
@@ -179,6 +181,15 @@ def _tiered(config: Config, metadata: MetadataStore, metrics: Metrics | None) ->
     if isinstance(metadata, SqliteStore):  # `config check` tries a new store with the memory engine
         storage.log, metadata.prepare = CommitLog(metadata), partial(startup.prepare, config)
     return storage
+
+
+def _converted(config: Config, metadata: MetadataStore) -> ConvertedPool | None:
+    if not (config.is_cluster and config.storage.backend == "erasure"):
+        return None
+    from bleepstore.core.integrity.converted import ConvertedPool
+    from bleepstore.storage.erasure.disks.directory import BLOBS
+
+    return ConvertedPool(metadata, [f"{disk}/{BLOBS}" for disk in config.storage.erasure.disks])
 
 
 def _cluster_status(config: Config, metadata: MetadataStore) -> StatusReader | None:

@@ -104,6 +104,8 @@ class Lifecycle:
             runtime.spawn(worker(self.store, holder, watch=watch).run_forever)
         if self.scrub_schedule is not None and self.store.metadata.keeps_notes:
             runtime.spawn(_scrub, self.store, self.scrub_schedule, holder, counters)
+        if self.store.converted is not None:
+            runtime.spawn(self.store.converted.watch)
         if self.store.tiered is not None:
             self.store.tiered.start_serving()
         if self._start_healing is not None:

@@ -24,6 +24,7 @@ from bleepstore.storage.base import ObjectStorage
 if TYPE_CHECKING:
     from bleepstore.config.targets import TargetSettings
     from bleepstore.core.identities.directory import Identities
+    from bleepstore.core.integrity.converted import ConvertedPool
 
 PART_MIN_BYTES = 5 << 20
 PART_MAX_BYTES = 5 << 30
@@ -135,6 +136,13 @@ class Store:
     running_queries: set[object] = field(default_factory=set)  # of S3 Select, in this worker
     tiered: TieredBackend | None = None  # the main backend without its wrappers, if it is `tiered`
     verified: VerifiedBlobs = field(default_factory=VerifiedBlobs)
+    converted: ConvertedPool | None = None  # None unless this is a node of a cluster
+
+    def needs_scrub(self, storage: ObjectStorage) -> bool:
+        """Return whether a backend is on the store's own disks, and only the rows can reveal damage to its blobs."""
+        return storage.needs_scrub or (
+            self.converted is not None and self.converted.is_possible and storage.name == "erasure"
+        )
 
     def date_ms(self) -> int:
         """Return a conservative estimate of the current time, which is never later than the real time.

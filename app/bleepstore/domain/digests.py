@@ -72,7 +72,7 @@ class Digests:
         elif algorithm == "SHA256" and self._sha256 is not None:
             self._checksums[algorithm] = self._sha256
         elif algorithm not in self._checksums:
-            self._checksums[algorithm] = digest = _new(algorithm)
+            self._checksums[algorithm] = digest = new_digest(algorithm)
             self._updates.append(digest.update)
 
     def update(self, chunk: Chunk) -> None:
@@ -149,7 +149,7 @@ def checksum_type_default(algorithm: str) -> str:
 
 
 def checksum_of(algorithm: str, data: Chunk) -> str:
-    digest = _new(algorithm)
+    digest = new_digest(algorithm)
     digest.update(data)
     return _base64(digest.digest())
 
@@ -185,7 +185,7 @@ def _base64(digest: bytes) -> str:
     return binascii.b2a_base64(digest, newline=False).decode("ascii")
 
 
-def _new(algorithm: str) -> _Digest:
+def new_digest(algorithm: str) -> _Digest:
     """Return a new digest object. Raises: KeyError for an unknown algorithm."""
     if algorithm in _HASHES:
         return hashlib.new(_HASHES[algorithm], usedforsecurity=False)

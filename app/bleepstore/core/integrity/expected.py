@@ -70,17 +70,16 @@ class Verifier:
         self.size_bytes = 0
         self._expected_bytes = expected.size_bytes
         self._digest = digest = expected.digest
-        self._computed = digests.Digests(() if digest is None else (digest.algorithm,))
-        is_md5 = digest is not None and digest.algorithm == "MD5"
-        self._update = self._computed.update_md5 if is_md5 else self._computed.update_others
+        self._computed = None if digest is None else digests.new_digest(digest.algorithm)
 
     def update(self, chunk: digests.Chunk) -> None:
         self.size_bytes += len(chunk)
-        self._update(chunk)
+        if self._computed is not None:
+            self._computed.update(chunk)
 
     def finish(self) -> None:
         """Raises: DamagedData."""
         if self.size_bytes != self._expected_bytes:
             raise DamagedData(f"The stored data has {self.size_bytes} bytes instead of {self._expected_bytes}.")
-        if self._digest is not None and self._computed.checksum(self._digest.algorithm) != self._digest.value:
+        if self._digest and self._computed and base64.b64encode(self._computed.digest()).decode() != self._digest.value:
             raise DamagedData(f"The stored data does not match its {self._digest.algorithm}.")

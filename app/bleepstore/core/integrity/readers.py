@@ -129,14 +129,17 @@ def verifying(body: Body, expected: ExpectedContent, on_intact: Callable[[], obj
 
 
 def is_intact_at_once(body: Body, expected: ExpectedContent) -> bool:
-    """Verify a short file that is in the page cache, without blocking. False means that a thread has to decide."""
+    """Verify a short blob in memory or in the page cache, without blocking. False means that a thread must decide."""
     digest = expected.digest
     is_crc = digest is not None and digest.algorithm.startswith("CRC")
-    if not isinstance(body, FileSpan) or body.length > (AT_ONCE_CRC_MAX_BYTES if is_crc else AT_ONCE_HASH_MAX_BYTES):
+    if expected.size_bytes > (AT_ONCE_CRC_MAX_BYTES if is_crc else AT_ONCE_HASH_MAX_BYTES):
         return False
     verifier = Verifier(expected)
     try:
-        _hash_file(body, verifier, body.length, flags=os.RWF_NOWAIT)
+        if isinstance(body, FileSpan):
+            _hash_file(body, verifier, body.length, flags=os.RWF_NOWAIT)
+        elif isinstance(body, bytes):
+            verifier.update(body)
         verifier.finish()
     except (OSError, DamagedData):
         return False

@@ -25,7 +25,7 @@ class VerifiedBlobs:
 
     def is_due(self, ref: BlobRef) -> bool:
         """Return whether a client's read of this whole blob must verify it."""
-        return self.is_enabled and (self._is_always or not self.is_recent(ref))
+        return self.is_enabled and (self._is_always or self._monotonic() >= self._until_s.get(ref, 0.0))
 
     def is_recent(self, ref: BlobRef) -> bool:
         return self._monotonic() < self._until_s.get(ref, 0.0)

@@ -56,6 +56,8 @@ class Scrub:
         self._store, self._metadata = store, store.metadata
         self._report = report
         self._on_finding = on_finding
+        if store.converted is not None:
+            store.converted.check()
         record = damage.update(store.metadata, lambda old: old if cursor else old._replace(scrubs=old.scrubs + 1))
         self.cursor = cursor or Cursor(record.scrubs)
         self._listed = record.findings
@@ -155,6 +157,8 @@ class Scrub:
         except InternalError as error:
             return error.message
         except ServiceUnavailable as error:
+            if self._store.storage.holder(ref).name == "erasure":  # the pool's own status reports missing fragments
+                return error.message if ref in self._listed else ""
             # One file that the disk cannot open must not stop the scrub for good.
             if getattr(error.__cause__, "errno", None) not in (errno.EIO, errno.EBADMSG):
                 raise
@@ -168,7 +172,7 @@ class Scrub:
             return storage.read(ref)
         if tiered is not None and name_in(ref) == MAIN:
             return tiered.read_hot(ref)
-        return storage.read(ref) if storage.needs_scrub else None
+        return storage.read(ref) if self._store.needs_scrub(storage) else None
 
     def _read(self, reader: VerifyingReader) -> Iterator[None]:
         reader.bypass_cache()

@@ -38,7 +38,7 @@ class OpenBody(NamedTuple):
 def whole_at_once(store: Store, storage: ObjectStorage, ref: BlobRef, row: Version | Part) -> Body | None:
     """Open a whole, unencrypted blob for a client. Return None if that would block, or if anything is wrong with it."""
     body = None if storage.verifies_reads else storage.read_at_once(ref, 0, row.size_bytes)
-    if body is not None and storage.needs_scrub and store.verified.is_due(ref):
+    if body is not None and store.verified.is_due(ref) and store.needs_scrub(storage):
         if not is_intact_at_once(body, expected_of(row)):
             close(body)
             return None
@@ -116,7 +116,7 @@ class StoredBlob:
     def _is_due(self) -> bool:
         if self._storage.verifies_reads:  # any download may be damaged on its way
             return self._store.verified.is_enabled
-        return self._storage.needs_scrub and self._store.verified.is_due(self._ref)
+        return self._store.needs_scrub(self._storage) and self._store.verified.is_due(self._ref)
 
     def _is_due_for_copied_range(self) -> bool:
         if self._storage.needs_scrub and self._row.size_bytes <= EVERY_COPY_MAX_BYTES:
@@ -133,7 +133,7 @@ class StoredBlob:
         )
 
     def _is_unprotected(self) -> bool:
-        return self._storage.needs_scrub or self._storage.verifies_reads
+        return self._store.needs_scrub(self._storage) or self._storage.verifies_reads
 
     def _is_hot(self) -> bool:
         tiered = self._store.tiered
