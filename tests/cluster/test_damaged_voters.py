@@ -17,6 +17,7 @@ from bleepstore.cluster.rqlited import FAILURES_MAX
 from bleepstore.config.kinds import host_and_port
 from bleepstore.managed_rqlite import raft_address
 from tests.cluster.voters import SETUPS, Voters
+from tests.support.advice import advised
 from tests.support.cluster import Cluster, have_ended
 from tests.support.waiting import wait_until
 
@@ -115,8 +116,8 @@ def test_a_corrupt_log_costs_a_voter_but_a_port_in_use_does_not(voters: Voters) 
     server.start(wait=False)
     if voters.machine is None:
         server.wait_for("refused", "rqlited keeps failing")
-        assert "invalid database" in voters.servers[0].run("cluster", "status").stdout
-        done = voters.servers[0].run("cluster", "replace", server.name)
+        status = voters.servers[0].run("cluster", "status").stdout
+        done = voters.servers[0].run(*advised(status, "cluster replace", "invalid database"))
         assert done.returncode == 0, done.stderr
     wait_until_sound(voters)
 

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.advice import advised
 from tests.support.cluster import SAMPLE, RunningNode, free_range
 from tests.support.waiting import wait_until
 
@@ -126,16 +127,20 @@ def test_the_last_voter_recovers_the_metadata_after_two_disks_are_lost(machine: 
     for disk in machine.disks[:2]:
         disk.rename(tmp_path / f"lost-{disk.name}")
         disk.mkdir()
-    assert machine.run(*recover[:2]).returncode == 2
+    machine.start(wait=False)
+    wait_until(lambda: "lost for good" in machine.log(), "the advice")
+    machine.kill9()
+    warned = machine.run(*advised(machine.log(), "cluster recover", "stop the server and run"))
+    assert warned.returncode == 2
     for _ in range(2):
-        done = machine.run(*recover)
-        assert done.returncode == 0, done.stderr
+        recovered = machine.run(*advised(warned.stderr, "cluster recover", "the remaining voter did not receive"))
+        assert recovered.returncode == 0, recovered.stderr
     before = len(machine.log())
     machine.start(wait=False)  # with a single disk, the server accepts no writes and is not ready
     wait_until(lambda: "node.serving" in machine.log()[before:], "the server")
     assert machine.client().get_object(Bucket="sample", Key="first")["Body"].read() == SAMPLE
     for disk in machine.disks[:2]:
-        done = machine.run("disk", "replace", str(disk))
+        done = machine.run(*advised(recovered.stdout, "disk replace", "Start the server, and run", PATH=disk))
         assert done.returncode == 0, done.stderr
     wait_until(lambda: len(machine.voters()) == 3, "three voters")
     machine.run("scrub")

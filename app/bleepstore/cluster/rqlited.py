@@ -252,7 +252,7 @@ class Rqlited:
     def _describe(self, raft_id: str) -> Report:
         check, space, problem = self._check, self._space, ""
         if self._failure:
-            problem = f"rqlited does not run: {self._failure}"
+            problem = voter_reports.NOT_RUNNING + self._failure
         elif check.summary:
             problem = f"its metadata is damaged ({check.summary})"
         elif space.is_full:
@@ -334,7 +334,7 @@ class Rqlited:
         self._forget_files()
 
     def _forget_files(self) -> None:
-        self._gaps, self._refusal = GapCheck(self._api), ("", 0.0)
+        self._gaps, self._refusal, self._failure = GapCheck(self._api), ("", 0.0), ""
         self._check.live = self._check.snapshot = frozenset()
         self._file_failures, self._has_asked_for_source = 0, False
 

@@ -19,6 +19,7 @@ from bleepstore.util import voter_flags
 
 OBJECT: Final = "object "  # starts a finding that concerns only one small object; its sequence number follows
 UNCHECKED: Final = "unchecked"  # the finding of a check that has failed
+NOT_RUNNING: Final = "rqlited does not run: "  # starts a problem; the reason follows
 PROBLEMS_FILE: Final = "voters-problems"  # in `cluster.data_dir`: a line for each voter that has a problem
 
 Remedy = Literal["", "restart", "rebuild"]
