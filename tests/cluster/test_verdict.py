@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import json
 import random
 import re
 import shutil
-from contextlib import suppress
+from contextlib import closing, suppress
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -17,7 +17,7 @@ from tests.cluster.faults import operate
 from tests.cluster.operating import assert_serves, fails, fill, healthy, status
 from tests.cluster.storm import prepared
 from tests.cluster.test_one_machine import Machine
-from tests.cluster.test_operation import MAINTENANCE, samples
+from tests.cluster.test_operation import MAINTENANCE
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.namespaces import NetworkedCluster
 from tests.support.pools import flip_bit
@@ -31,12 +31,15 @@ NODES_MAX = 4
 SEEDS = [pytest.param(seed, marks=() if seed < 2 else pytest.mark.nightly) for seed in range(10)]
 
 
-def verdicts(node: RunningNode) -> set[int]:
+def verdicts(node: RunningNode) -> set[int | None]:
     """Return the numbers of disks that can be lost according to the commands and the metrics."""
     commands = [("disk", "status"), ("scrub",), *([("cluster", "status")] if node.peers else [])]
-    printed = [re.search(r"(\d+) more disks? can be lost", node.run(*each).stdout) for each in commands]
-    listed = json.loads(node.run("disk", "status", "--json").stdout)["spare_disks"]
-    return {listed, samples(node).get("bleepstore_tolerated_failures"), *(each and int(each[1]) for each in printed)}
+    found = [re.search(r"(\d+) more disks? can be lost", node.run(*each).stdout) for each in commands]
+    found.append(re.search(r'"spare_disks": (\d+)', node.run("disk", "status", "--json").stdout))
+    with closing(HTTPConnection(node.host, node.port, timeout=PATIENCE_S)) as client:
+        client.request("GET", "/metrics")
+        found.append(re.search(r"\nbleepstore_tolerated_failures (\d+)", client.getresponse().read().decode()))
+    return {each and int(each[1]) for each in found}
 
 
 def test_no_node_may_stop_while_two_followers_cannot_reach_each_other(tmp_path: Path) -> None:
@@ -48,7 +51,7 @@ def test_no_node_may_stop_while_two_followers_cannot_reach_each_other(tmp_path: 
         one.drop_packets(other)
         wait_until(lambda: f"{one.name} cannot reach {other.name}" in str(status(leader)["obstacles"]), "the obstacle")
         wait_until(lambda: leader.probe(MAINTENANCE) == 412, "a refusal of maintenance")
-        assert verdicts(leader) <= {0, None}
+        wait_until(lambda: verdicts(leader) == {0}, "every report to agree", 3 * PATIENCE_S)
         cluster.reconnect()
         healthy(leader)
         leader.kill9()

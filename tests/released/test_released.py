@@ -58,6 +58,7 @@ def test_data_stored_by_a_released_version_is_served_unchanged(
         assert list(now) == list(before)
         assert differences(before, now) == []
         _command(server, "fsck")
+        _command(server, "scrub")
 
 
 @pytest.mark.parametrize("name", _cases([name for name in NAMES if name not in WITHOUT_IDENTITIES]))
