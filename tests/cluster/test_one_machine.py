@@ -130,10 +130,13 @@ def test_the_last_voter_recovers_the_metadata_after_two_disks_are_lost(machine: 
     machine.start(wait=False)
     wait_until(lambda: "lost for good" in machine.log(), "the advice")
     machine.kill9()
-    warned = machine.run(*advised(machine.log(), "cluster recover", "stop the server and run"))
+    warned = machine.run(*recover[:2])
     assert warned.returncode == 2
-    for _ in range(2):
-        recovered = machine.run(*advised(warned.stderr, "cluster recover", "the remaining voter did not receive"))
+    for command in (
+        advised(machine.log(), "cluster recover", "stop the server and run"),
+        advised(warned.stderr, "cluster recover", "the remaining voter did not receive"),
+    ):
+        recovered = machine.run(*command)
         assert recovered.returncode == 0, recovered.stderr
     before = len(machine.log())
     machine.start(wait=False)  # with a single disk, the server accepts no writes and is not ready
