@@ -10,7 +10,7 @@ import signal
 import subprocess
 import time
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
@@ -24,7 +24,7 @@ from bleepstore.cluster.rqlited_log import LogRelay
 from bleepstore.cluster.state import Refusal, Waiting
 from bleepstore.cluster.voter_reports import Remedy, Report
 from bleepstore.cluster.voter_space import VoterSpace
-from bleepstore.managed_rqlite import USER, certificates, http_address, raft_address
+from bleepstore.managed_rqlite import USER, certificates, http_address, raft_address, with_port_offset
 from bleepstore.storage.peers import credentials
 from bleepstore.util import voter_flags
 from bleepstore.util.sqlite_files import has_bytes
@@ -41,6 +41,7 @@ SILENCE_MAX_S: Final = 60.0  # a process that does not respond for this long is 
 FAILURES_MAX: Final = 4  # after this many failed runs in a row that blame the voter's files, it needs new ones
 REFUSAL_S: Final = 60.0  # a voter that needs the operator tries again after this time
 REBUILD_AGAIN_AFTER_S: Final = 3_600.0  # applies to a new copy that has never passed a check
+SOURCE_LOG_ENTRIES: Final = 512  # what the leader keeps of its log before a voter is rebuilt
 
 _ADVICE: Final = (
     f"Install rqlite {TESTED}, and put rqlited on PATH or name it in cluster.rqlited. In a container, use the image that "
@@ -294,10 +295,15 @@ class Rqlited:
         if voter_reports.next_to_repair(reports) != own.id:
             return False
         _log.warning("rqlited.repairing", extra={"directory": self.directory, "remedy": own.remedy})
-        self.stop()
         if own.remedy == "restart":
+            self.stop()
             self._restarted_for = self._check.live
             return False
+        # A leader that still has its whole log sends that, which takes much longer to apply than a snapshot.
+        source = next(with_port_offset(each.address, -2) for each in self._members if each.is_leader)
+        with suppress(OSError), closing(self.api_at(source)) as api:
+            api.snapshot(SOURCE_LOG_ENTRIES)
+        self.stop()
         self._retire()
         return True
 
