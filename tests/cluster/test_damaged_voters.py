@@ -13,13 +13,15 @@ from random import Random
 
 import pytest
 
+from bleepstore.cluster.damage_check import FIRST_AFTER_S
+from bleepstore.cluster.damage_scan import DIFFERENT
 from bleepstore.cluster.rqlited import FAILURES_MAX
 from bleepstore.config.kinds import host_and_port
 from bleepstore.managed_rqlite import raft_address
 from tests.cluster.voters import SETUPS, Voters
 from tests.support.advice import advised
 from tests.support.cluster import Cluster, have_ended
-from tests.support.waiting import wait_until
+from tests.support.waiting import PATIENCE_S, wait_until
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -95,6 +97,18 @@ def test_damage_that_all_voters_share_is_only_reported(voters: Voters) -> None:
     voters.succeed("delete_object", Key="small")
     voters.servers[0].run("scrub")
     wait_until(lambda: not voters.problems(), "a clean check")
+
+
+@pytest.mark.parametrize("voters", ["machine"], indirect=True)
+def test_the_periodic_check_finds_a_changed_value_that_has_no_checksum(voters: Voters) -> None:
+    number = (voters.leader() + 1) % 3
+    directory = voters.directory(number)
+    with open(next(directory.glob(SNAPSHOT)), "r+b") as snapshot:
+        snapshot.seek(snapshot.read().index(b"us-east-1"))
+        snapshot.write(b"t")
+    wait_until(lambda: DIFFERENT in voters.log(), "the first check", FIRST_AFTER_S + PATIENCE_S)
+    wait_until(lambda: directory.name not in (directory.parent / "voters.json").read_text(), "a new voter")
+    wait_until_sound(voters)
 
 
 def test_a_corrupt_log_costs_a_voter_but_a_port_in_use_does_not(voters: Voters) -> None:

@@ -36,7 +36,8 @@ def fill(disk: Path, free_bytes: int = 0) -> None:
     with open(disk / "filler", "ab") as filler:
         while (size_bytes := shutil.disk_usage(disk).free - free_bytes) > 0:
             with suppress(OSError):
-                return os.posix_fallocate(filler.fileno(), filler.tell(), size_bytes)
+                os.posix_fallocate(filler.fileno(), filler.tell(), size_bytes)
+                break
 
 
 def test_a_store_that_is_full_of_small_objects(voters: Voters) -> None:

@@ -22,6 +22,7 @@ _ROUTINE: Final = re.compile(
     r"|failed to (join|read header|accept conn|transfer leadership)|failed heartbeat|TLS handshake error"
     r"|has been offline|failed to get previous log|nothing new to snapshot|no WAL data available"
     r"|checkpoint WAL"  # rqlite repeats a snapshot that a long read has prevented
+    r"|(MRSW|CAS) conflict|failed to get log: .*log not found|cannot take snapshot now"  # during a join or a backup
 )
 _NO_SPACE: Final = re.compile(r"no space left|disk is full|quota exceeded")
 _OWN_FILES: Final = re.compile(r"failed to open store|^panic:|^fatal error:")
