@@ -111,7 +111,10 @@ def test_two_survivors_of_four_keep_every_blob_and_one_has_a_new_address(tmp_pat
 
         refusal = third.start(wait=False).wait_for(hello.REFUSED).reason
         succeeds(first, *advised(refusal, "cluster replace", "were made the only voter"))
-        _wait_for_voters(first, second, third)
+        shutil.rmtree(fourth.directory / "raft")
+        fourth.start(wait=False)
+        succeeds(first, "cluster", "replace", "node4")
+        _wait_for_voters(*cluster.nodes)
         assert_serves(third, objects)
 
 

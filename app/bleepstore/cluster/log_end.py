@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from bleepstore.cluster import rqlited, state
-from bleepstore.cluster.state import NodeState, Refusal, raft_id
+from bleepstore.cluster.state import NodeState, Refusal, Waiting, raft_id
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -29,22 +29,25 @@ class LogEnd(NamedTuple):
 
 
 def read(config: Config, own: NodeState) -> LogEnd:
-    """Run the node's stopped rqlited just long enough to ask it. Raises: Refusal, Waiting, OSError."""
+    """Run the node's stopped rqlited just long enough to ask it. Raises: Refusal, OSError."""
     cluster = config.cluster
     directory = os.path.join(cluster.data_dir, state.RAFT_DIRECTORY)
     program = rqlited.find_program(config)
     process = rqlited.Rqlited(config, program, directory, cluster.bind_addr, cluster.advertise_addr)
     until_s = time.monotonic() + OPEN_MAX_S
-    process.start(raft_id(own), _ISOLATED)
+    reason = "its log says why"
     try:
+        process.start(raft_id(own), _ISOLATED)
         with closing(process.api_at(cluster.advertise_addr)) as api:
             while process.is_running() and time.monotonic() < until_s:
                 with suppress(OSError, KeyError):  # it has not opened its log yet
                     return _parsed(api.status())
                 time.sleep(POLL_S)
+    except Waiting as waiting:
+        reason = str(waiting)
     finally:
         process.stop(is_graceful=False)
-    raise Refusal(f"rqlited cannot open {directory} on node {own.node}. The node's log says why")
+    raise Refusal(f"node {own.node} cannot open its metadata: {reason}. To move without that node, stop it first")
 
 
 def _parsed(store: Any) -> LogEnd:

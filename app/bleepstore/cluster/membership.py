@@ -18,6 +18,7 @@ from bleepstore.cluster.drain import draining, wait_until_drained
 from bleepstore.cluster.nodes import NodeReport, Nodes
 from bleepstore.cluster.state import Refusal, Waiting, raft_id, replace_advice
 from bleepstore.cluster.status import current_nodes
+from bleepstore.cluster.voter_reports import NOT_RUNNING, Report
 from bleepstore.healing import layout_changes, survey_state
 from bleepstore.healing.status import PoolStatus, pool_status
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
@@ -96,6 +97,9 @@ class Membership:
         member = _report_of(self._require_quorum(), node_id)
         old = member.node
         if member.has_data and member.greeting and member.greeting.counter:
+            if Report.load(member.greeting.voter, "", has_leader=False).problem.startswith(NOT_RUNNING):
+                # The node is refused, and can be replaced, if its rqlited fails a few more times.
+                raise Waiting(f"{node_id} has its data, but is {member.state}: {member.reason}")
             # An interrupted replacement looks the same, but has work left.
             if not self._remove_former_members() and member.state == hello.SERVING:
                 raise Refusal(f"{node_id} is running with its data at {old.address}, so there is nothing to replace")

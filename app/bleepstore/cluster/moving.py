@@ -129,8 +129,8 @@ def _require_no_original(config: Config, layout: Layout, found: Sequence[Hello])
             raise PeerUnavailable(f"{each.node} has only just started.")
         if runs.get(each.node) != each.run:
             raise Refusal(
-                f"{each.node} is running at {each.address}. If these nodes are a copy of its cluster, keep them from "
-                "reaching it. Otherwise stop it, or list it in cluster.peers"
+                f"{each.node} is running at {each.address}. If these nodes are a copy of its cluster, give them their "
+                "own cluster.secret. Otherwise stop it, or list it in cluster.peers"
             )
 
 

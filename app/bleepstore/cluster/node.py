@@ -359,7 +359,9 @@ class ClusterNode:
             if not self._answers or None in self._answers.values():  # it could not compare its settings
                 raise PeerUnavailable(f"Node {own.node} is still starting.")
             if own.pool and not self._is_replaceable:
-                raise Refusal(f"node {own.node} belongs to a cluster already ({own.reason or own.status})")
+                # A node that has only just been refused may become replaceable at its next step.
+                error = PeerUnavailable if own.status == hello.REFUSED else Refusal
+                raise error(f"node {own.node} belongs to a cluster already ({own.reason or own.status})")
             for each in greetings(self._answers):
                 if each.pool and (names := neighbours.differences(own, each)):
                     raise Refusal(
