@@ -17,6 +17,8 @@ from tests.support.waiting import PATIENCE_S
 def flip(path: Path, offset: int = 0, bit: int = 0) -> None:
     with path.open("r+b", buffering=0) as file:
         os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, offset)[0] ^ 1 << bit]), offset)
+        os.fsync(file.fileno())
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # the next read goes to the disk
 
 
 def put_damaged(s3: Any, data_dir: Path, **request: Any) -> Path:

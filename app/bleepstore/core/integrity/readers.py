@@ -128,21 +128,32 @@ def verifying(body: Body, expected: ExpectedContent, on_intact: Callable[[], obj
     return body
 
 
-def is_intact_at_once(body: Body, expected: ExpectedContent) -> bool:
-    """Verify a short blob in memory or in the page cache, without blocking. False means that a thread must decide."""
+def is_quick(expected: ExpectedContent) -> bool:
+    """Return whether a blob is short enough for `verify_at_once`."""
     digest = expected.digest
     is_crc = digest is not None and digest.algorithm.startswith("CRC")
-    if expected.size_bytes > (AT_ONCE_CRC_MAX_BYTES if is_crc else AT_ONCE_HASH_MAX_BYTES):
-        return False
+    return expected.size_bytes <= (AT_ONCE_CRC_MAX_BYTES if is_crc else AT_ONCE_HASH_MAX_BYTES)
+
+
+def verify_at_once(body: Body, expected: ExpectedContent) -> bool:
+    """Verify a blob in memory or in the page cache. Return False if that would block.
+
+    Raises: DamagedData, after closing `body`.
+    """
     verifier = Verifier(expected)
     try:
         if isinstance(body, FileSpan):
             _hash_file(body, verifier, body.length, flags=os.RWF_NOWAIT)
         elif isinstance(body, bytes):
             verifier.update(body)
+        if verifier.size_bytes < expected.size_bytes:  # some kernels report uncached data as the end of the file
+            return False
         verifier.finish()
-    except (OSError, DamagedData):
+    except OSError:
         return False
+    except DamagedData:
+        bodies.close(body)
+        raise
     return True
 
 

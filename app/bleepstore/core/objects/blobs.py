@@ -4,18 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import closing
-from functools import partial
 from typing import Final, NamedTuple
 
 from bleepstore import runtime
-from bleepstore.core.bodies import close
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.expected import expected_of, seal_of
-from bleepstore.core.integrity.readers import STEP_BYTES, VerifyingReader, is_intact_at_once, verifying
+from bleepstore.core.integrity.readers import STEP_BYTES, VerifyingReader, is_quick, verify_at_once, verifying
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import DamagedData, InternalError
 from bleepstore.domain.types import BlobRef, Body, Part, Version
-from bleepstore.storage.base import CHUNK_MAX_BYTES, ObjectStorage
+from bleepstore.storage.base import CHUNK_MAX_BYTES
 
 # Each copy of a range verifies a local blob up to this size. Doing so for larger blobs would take quadratic time.
 EVERY_COPY_MAX_BYTES: Final = 64 << 20
@@ -35,17 +33,6 @@ class OpenBody(NamedTuple):
     on_damage: Callable[[DamagedData], object] = lambda _: None
 
 
-def whole_at_once(store: Store, storage: ObjectStorage, ref: BlobRef, row: Version | Part) -> Body | None:
-    """Open a whole, unencrypted blob for a client. Return None if that would block, or if anything is wrong with it."""
-    body = None if storage.verifies_reads else storage.read_at_once(ref, 0, row.size_bytes)
-    if body is not None and store.verified.is_due(ref) and store.needs_scrub(storage):
-        if not is_intact_at_once(body, expected_of(row)):
-            close(body)
-            return None
-        store.verified.add(ref)
-    return body
-
-
 class StoredBlob:
     """A blob of `version`. Its `row` is that version itself, or one of its parts."""
 
@@ -63,6 +50,24 @@ class StoredBlob:
             if not self._repair_or_report(error):
                 raise
         return self._open(start, length, data_key, is_copy)
+
+    def verified_at_once(self) -> OpenBody | None:
+        """Open a short, unencrypted blob without blocking, or return None. Raises: DamagedData, without reporting it.
+
+        A file that is not in the page cache is verified when the body is read, before its first byte is returned.
+        That would be too late to fall back to a cold tier.
+        """
+        storage, expected = self._storage, expected_of(self._row)
+        if self._store.tiered is not None or not is_quick(expected):
+            return None
+        body = storage.read_at_once(self._ref, 0, expected.size_bytes)
+        if body is None:
+            return None
+        if verify_at_once(body, expected):
+            self._remember()
+        else:
+            body = VerifyingReader(body, expected, self._remember)
+        return OpenBody(body, storage.threads, False, self._repair_or_report)
 
     def verify(self) -> None:
         """Read and verify the whole blob. Concurrent callers share one successful read. Raises: as `open`."""
@@ -99,19 +104,24 @@ class StoredBlob:
             return OpenBody(plain, threads, True, self._repair_or_report)
         if not is_whole and (self._is_due_for_copied_range() if is_copy else self._may_resume_damage(start + length)):
             self.verify()
+        body = None if storage.verifies_reads else storage.read_at_once(ref, start, length)
+        threads = storage.threads_for(ref) if body is None else storage.threads
         if is_due:
-            body = None if is_copy else whole_at_once(self._store, storage, ref, self._row)
-        else:
-            body = None if storage.verifies_reads else storage.read_at_once(ref, start, length)
-        threads = storage.threads
-        if body is None:
-            threads = storage.threads_for(ref)
-            body = threads.offload(self._read_whole) if is_due else threads.offload(storage.read, ref, start, length)
+            expected = expected_of(self._row)
+            if body is not None and is_quick(expected) and verify_at_once(body, expected):
+                self._remember()
+            else:
+                body = threads.offload(self._verifying, body)
+        elif body is None:
+            body = threads.offload(storage.read, ref, start, length)
         return OpenBody(body, threads, storage.reads_ahead, self._repair_or_report)
 
-    def _read_whole(self) -> Body:
-        body = self._storage.read(self._ref, 0, self._row.size_bytes)
-        return verifying(body, expected_of(self._row), partial(self._store.verified.add, self._ref))
+    def _verifying(self, opened: Body | None) -> Body:
+        body = self._storage.read(self._ref, 0, self._row.size_bytes) if opened is None else opened
+        return verifying(body, expected_of(self._row), self._remember)
+
+    def _remember(self) -> None:
+        self._store.verified.add(self._ref)
 
     def _is_due(self) -> bool:
         if self._storage.verifies_reads:  # any download may be damaged on its way

@@ -9,7 +9,7 @@ from bleepstore.core.bodies import close, close_iterator
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.integrity.readers import VerifyingReader
-from bleepstore.core.objects.blobs import OpenBody, StoredBlob, whole_at_once
+from bleepstore.core.objects.blobs import OpenBody, StoredBlob
 from bleepstore.core.store import Store
 from bleepstore.domain import multipart
 from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
@@ -44,12 +44,7 @@ def open_content(
     if length == 0:
         return b""
     if content.blob is not None:
-        opened = StoredBlob(store, version, content.blob, version).open(start, length, data_key, is_copy)
-        if isinstance(opened.body, bytes | FileSpan):
-            return opened.body
-        if isinstance(opened.body, VerifyingReader) and opened.body.span is not None:
-            return UnverifiedFile(opened, opened.body)
-        return Chunks(opened, iter(()))
+        return _body_of(StoredBlob(store, version, content.blob, version).open(start, length, data_key, is_copy))
     if content.manifest is None:
         raise InternalError
 
@@ -65,8 +60,13 @@ def open_at_once(store: Store, version: Version) -> Body | None:
     ref = version.content.blob
     assert ref is not None
     storage = store.storage.holder(ref)
+    if storage.verifies_reads:
+        return None
     try:
-        body = whole_at_once(store, storage, ref, version)
+        if store.verified.is_due(ref) and store.needs_scrub(storage):
+            opened = StoredBlob(store, version, ref, version).verified_at_once()
+            return None if opened is None else _body_of(opened)
+        body = storage.read_at_once(ref, 0, version.size_bytes)
     except DamagedData:
         return None
     if body is None or isinstance(body, (FileSpan, bytes)):
@@ -153,7 +153,7 @@ class Chunks:
 
 
 class UnverifiedFile(Chunks):
-    """A long file that is verified while it is sent. Instead of iterating, a server may send `span` with sendfile."""
+    """A file that is verified while it is sent. Instead of iterating, a server may send `span` with sendfile."""
 
     def __init__(self, opened: OpenBody, reader: VerifyingReader) -> None:
         super().__init__(opened, iter(()))
@@ -167,6 +167,14 @@ class UnverifiedFile(Chunks):
         except DamagedData as error:
             self._on_damage(error)
             raise
+
+
+def _body_of(opened: OpenBody) -> Body:
+    if isinstance(opened.body, bytes | FileSpan):
+        return opened.body
+    if isinstance(opened.body, VerifyingReader) and opened.body.span is not None:
+        return UnverifiedFile(opened, opened.body)
+    return Chunks(opened, iter(()))
 
 
 def _plain_inline(version: Version, inline: bytes, data_key: bytes | None) -> bytes:
