@@ -155,7 +155,8 @@ def main() -> int:
 def _join(cluster: Cluster, title: str) -> Traffic:
     members, new = list(cluster.nodes), cluster.add_node()
     new.environ = {"BLEEPSTORE_CLUSTER_READ_CONSISTENCY": "bounded"}  # so it reads its own copy of the metadata
-    new.start(wait=False).wait_for(hello.WAITING, "not a member")
+    new.start(wait=False)
+    new.wait_for(hello.WAITING, "not a member")
     with traffic(*members) as seen:
         costs = _measure(cluster, "cluster", "join", new.address)
     _print_row(title, costs, seen)

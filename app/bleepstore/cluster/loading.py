@@ -28,6 +28,7 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.restore_notes import ALONE, JOINING, LOADING, RESTORING
 from bleepstore.metadata.base import EditNotes, MetadataStore, MetadataUnavailable
 from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
+from bleepstore.metadata.sql.operations import Statement
 from bleepstore.metadata.sql.remote import RemoteSqlStore
 from bleepstore.metadata.sqlite import rqlite_format
 from bleepstore.storage.peers.errors import UnknownRoute
@@ -126,7 +127,7 @@ class Loading:
             yield from ((each.directory, total_bytes // len(voters)) for each in voters)
 
     def _set_step(self, step: str) -> None:
-        self._metadata.transact([(_SET, {"name": LOADING, "body": step})])
+        self._metadata.transact([Statement(_SET, {"name": LOADING, "body": step})])
 
     def _isolate_leader(self) -> RqliteAdmin:
         until_s, reason = time.monotonic() + REMOVAL_MAX_S, ""
@@ -164,4 +165,4 @@ class Loading:
 
     def _finish(self) -> None:
         # With only one of the properties left, a repeated restore would refuse the store as used.
-        self._metadata.transact([(_CLEAR, {"loading": LOADING, "restoring": RESTORING})])
+        self._metadata.transact([Statement(_CLEAR, {"loading": LOADING, "restoring": RESTORING})])

@@ -26,7 +26,7 @@ LOAD_MAX_BYTES: Final = 1 << 30  # `load` passes the database through the Raft l
 SMALL_MAX_BYTES: Final = 16 << 20  # above this, `boot` is preferred: `load` holds several copies in memory
 REPLY_MAX_BYTES: Final = 1 << 20
 
-_BUSY: Final = ("CAS conflict", "MRSW conflict", "MSRW conflict")  # another backup or a joining node holds a lock
+_BUSY: Final = ("CAS conflict", "MRSW conflict")  # another backup or a joining node holds a lock
 
 
 @dataclass(frozen=True, slots=True)

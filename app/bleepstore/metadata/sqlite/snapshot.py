@@ -36,7 +36,8 @@ from bleepstore.util import file_modes
 from bleepstore.util.sqlite_files import file_size
 
 STEP_PAGES: Final = 1_024
-STEP_INSTRUCTIONS: Final = 20_000  # SQLite virtual machine steps; an integrity check reads a whole page in one step
+STEP_INSTRUCTIONS: Final = 1_000_000  # SQLite virtual machine steps: a few milliseconds
+CHECK_STEPS: Final = 1_000  # in an integrity check, one step can read a page and all the values that it refers to
 TRIES_MAX: Final = 3
 LOCK_MAX_S: Final = 0.25
 # Writers are slowed down once the log has used this share of the space that it may grow by. The share rises from
@@ -93,6 +94,7 @@ class SqliteCopy(MetadataCopy):
             progress(1.0)
             return False
 
+        self._report_progress = report_progress
         self._connection.set_progress_handler(report_progress, STEP_INSTRUCTIONS)
 
     def blobs(self, backend: str | None) -> Iterator[CopiedBlob]:
@@ -124,7 +126,9 @@ class SqliteCopy(MetadataCopy):
 
     def check(self) -> None:
         """Run SQLite's quick integrity check on the copy. Raises: ServiceUnavailable."""
+        self._connection.set_progress_handler(self._report_progress, CHECK_STEPS)
         found = self._connection.execute("PRAGMA quick_check(1)").get
+        self._connection.set_progress_handler(self._report_progress, STEP_INSTRUCTIONS)
         if found != "ok":
             raise ServiceUnavailable(f"The metadata is damaged: {found}. Run `bleepstore fsck` for details.")
 
