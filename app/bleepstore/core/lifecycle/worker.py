@@ -27,10 +27,8 @@ from bleepstore.core.background import Background
 from bleepstore.core.clock.moment import JUMP_MIN_MS, Moment
 from bleepstore.core.feed.describe import op_id, removal_op_id
 from bleepstore.core.gc.sweep_steps import Step, StepObserver
-from bleepstore.core.lifecycle import transitions
 from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS, Scan, ScanCursors, scans_of
 from bleepstore.core.lifecycle.rules import Evaluation, configuration, evaluate, versions_of
-from bleepstore.core.maintenance.move_copy import WrongBytes
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import DOCUMENT, Action, Configuration, Verdict, due_verdict, upload_abort
 from bleepstore.domain.config.names import LIFECYCLE, REPLICATION
@@ -47,6 +45,13 @@ from bleepstore.domain.names import new_version_id
 from bleepstore.domain.types import Bucket, Premise, Removal, Removed, Version, Versioning
 from bleepstore.metadata.features.lifecycle import Reminder
 from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from bleepstore.core.lifecycle import transitions
+    from bleepstore.core.maintenance import move_copy
+else:
+    transitions = LazyModule("bleepstore.core.lifecycle.transitions")
+    move_copy = LazyModule("bleepstore.core.maintenance.move_copy")
 
 if TYPE_CHECKING:
     from bleepstore.core.access_logs import config as access_logs
@@ -476,7 +481,7 @@ class _BucketWork:
             self._recheck_later(version.key)
         except (ServiceUnavailable, SlowDown) as error:
             raise MovesPostponed(str(error)) from error
-        except WrongBytes as wrong:
+        except move_copy.WrongBytes as wrong:
             fields = {"bucket": version.bucket, "key": version.key, "problems": [str(each) for each in wrong.problems]}
             _log.error("lifecycle.damaged", extra=fields)
 
