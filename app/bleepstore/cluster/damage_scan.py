@@ -92,7 +92,9 @@ class Scan:
         """Repeat a batch until it finds nothing, or rqlited has left the files alone. Raises: BlockingIOError."""
         for _ in range(ATTEMPTS_MAX):
             before, result = self._file_times(), None
-            with suppress(FileNotFoundError, apsw.CantOpenError, apsw.BusyError, apsw.ReadOnlyError, apsw.InterruptError):
+            with suppress(
+                FileNotFoundError, apsw.CantOpenError, apsw.BusyError, apsw.ReadOnlyError, apsw.InterruptError
+            ):
                 result = batch(position)
                 if not result[0]:
                     return result
