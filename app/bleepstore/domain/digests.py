@@ -10,7 +10,6 @@ from __future__ import annotations
 import base64
 import binascii
 import hashlib
-import zlib
 from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 from typing import Protocol
@@ -241,7 +240,9 @@ class _XxHash:
 def crc_function(algorithm: str) -> Crc:
     """Return a function that updates a running CRC: `f(data, previous_crc)`. Raises: KeyError."""
     if algorithm == "CRC32":
-        return zlib.crc32
+        from isal import isal_zlib
+
+        return isal_zlib.crc32
     from awscrt import checksums
 
     functions: dict[str, Crc] = {"CRC32C": checksums.crc32c, "CRC64NVME": checksums.crc64nvme}
