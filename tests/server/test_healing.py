@@ -187,7 +187,7 @@ def test_the_commands_work_on_a_node_of_a_cluster(tmp_path: Path) -> None:
             done = second.run("disk", *map(str, arguments))
             assert done.returncode == 0, done.stderr
         wait_until_healthy(first, 3)
-        assert "2 more nodes" in first.run("disk", "status").stdout
+        assert "1 more node," in first.run("disk", "status").stdout  # the quorum tolerates less than the copies
         assert len(list((tmp_path / "new").glob("fragments/*/*/*/*"))) == len(objects)
 
 

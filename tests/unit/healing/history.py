@@ -130,6 +130,7 @@ class History:
         for _ in self._lost_disks():
             self.step(self.replace_disk)
         for _ in range(ROUNDS_MAX):
+            self.sweep()  # an outage may have left a blob half deleted
             self.step(self.heal)
             if self.status.is_healthy:
                 break
@@ -165,8 +166,12 @@ class History:
                 writer.write(memoryview(body))
                 self.world.publish(key, Content(blob=writer.commit()), len(body), md5(body))
                 self._objects[key] = ref, body
+        self.sweep()
+
+    def sweep(self) -> None:
+        storage = ErasureStorage(self.another_pool())
         self.world.later(storage.garbage_grace_s + 1)
-        sweeper = Sweeper(replace(self.world.store, storage=storage), "test")
+        sweeper = Sweeper(replace(self.world.store, storage=storage), "test", monotonic=lambda: 0.0)
         with suppress(ServiceUnavailable):
             next(each for each in sweeper.steps if each.name == "garbage").run(self.now())
 
