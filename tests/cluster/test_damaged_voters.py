@@ -145,6 +145,21 @@ def test_a_snapshot_that_prevents_the_start_is_replaced(voters: Voters) -> None:
     wait_until_sound(voters)
 
 
+@pytest.mark.parametrize("voters", ["nodes"], indirect=True)
+def test_a_follower_that_keeps_receiving_one_snapshot_gets_a_new_one(voters: Voters) -> None:
+    """A race in Raft begins such a loop. Copies of the snapshot under later names stand for its rounds."""
+    leader = voters.leader()
+    (sent,), (received,) = (voters.directory(each).glob(SNAPSHOT) for each in (leader, (leader + 1) % 3))
+    voters.succeed("put_object", Key="later", Body=b"later")
+    copies = [received.with_stem(f"{received.stem}{number}") for number in range(2)]
+    for copy in copies:
+        copy.hardlink_to(received)
+    wait_until(lambda: "rqlited.snapshot_repeated" in voters.log() and not sent.exists(), "a new snapshot")
+    for copy in copies:
+        copy.unlink(missing_ok=True)
+    wait_until_sound(voters)
+
+
 @pytest.mark.parametrize("is_in_snapshot", [False, True])
 def test_a_voter_that_has_skipped_commits(formed: Cluster, is_in_snapshot: bool) -> None:
     """rqlite skips a commit that SQLite cannot write. A limit on the size of files stands in for a failing disk."""

@@ -41,6 +41,7 @@ SILENCE_MAX_S: Final = 60.0  # a process that does not respond for this long is 
 FAILURES_MAX: Final = 4  # after this many failed runs in a row that blame the voter's files, it needs new ones
 REFUSAL_S: Final = 60.0  # a voter that needs the operator tries again after this time
 REBUILD_AGAIN_AFTER_S: Final = 3_600.0  # applies to a new copy that has never passed a check
+SNAPSHOT_REPEATS_MAX: Final = 2
 SOURCE_LOG_ENTRIES: Final = 512  # what the leader keeps of its log before a voter is rebuilt
 
 _ADVICE: Final = (
@@ -88,6 +89,7 @@ class Rqlited:
         self._space = VoterSpace(config, directory)
         self._check = DamageCheck(directory, config.cluster.data_dir)
         self._members: list[RaftMember] = []
+        self._snapshots: set[str] = set()  # the paths that the current snapshot has had
         self._restarted_for: frozenset[str] = frozenset()  # the damage that a restart was meant to repair
         self._rebuild_due_s = 0.0
         self._has_asked_for_source = False
@@ -185,6 +187,7 @@ class Rqlited:
         """
         if raft_id != self.report.id:  # `cluster replace` has given the node an empty directory
             self._forget_files()
+        self._end_snapshot_loop()
         is_running = self.is_running()
         self._check.step([self._describe(raft_id), *others], can_scan=is_running and self._has_database())
         self.report = self._describe(raft_id)
@@ -299,13 +302,29 @@ class Rqlited:
             self.stop()
             self._restarted_for = self._check.live
             return False
-        # A leader that still has its whole log sends that, which takes much longer to apply than a snapshot.
-        source = next(with_port_offset(each.address, -2) for each in self._members if each.is_leader)
-        with suppress(OSError), closing(self.api_at(source)) as api:
-            api.snapshot(SOURCE_LOG_ENTRIES)
-        self.stop()
+        self._stop_and_snapshot_leader()  # a whole log takes much longer to apply than a snapshot
         self._retire()
         return True
+
+    def _stop_and_snapshot_leader(self) -> None:
+        leader = next(with_port_offset(each.address, -2) for each in self._members if each.is_leader)
+        self.stop()
+        with suppress(OSError), closing(self.api_at(leader)) as api:
+            api.snapshot(SOURCE_LOG_ENTRIES)
+
+    def _end_snapshot_loop(self) -> None:
+        """Have the leader take a new snapshot if it keeps sending the same one. It cannot while it is sending.
+
+        If a member returns just after its removal, entries for its former self may still reach it. Once its log is
+        ahead of a snapshot that it receives, it rejects the entry after that snapshot, and Raft starts over for ever.
+        """
+        for path in rqlite_files.paths(self.directory, rqlite_files.SNAPSHOT):
+            position = path.rpartition("-")[0]  # the name is TERM-INDEX-TIME.db
+            self._snapshots = {each for each in self._snapshots if each.startswith(f"{position}-")} | {path}
+        if len(self._snapshots) > SNAPSHOT_REPEATS_MAX and any(each.is_leader for each in self._members):
+            _log.warning("rqlited.snapshot_repeated", extra={"directory": self.directory})
+            self._snapshots.clear()
+            self._stop_and_snapshot_leader()
 
     def _give_up_if_unusable(self, reports: Sequence[Report]) -> bool:
         """Retire a stopped voter whose files are unusable, or else set `refusal`. Return whether it is retired."""
