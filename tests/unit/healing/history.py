@@ -54,11 +54,17 @@ class Shape(NamedTuple):
 class Directories:
     """Stands for the network."""
 
+    def __init__(self):
+        self._disks = {}
+
     def disk(self, layout, member):
-        return LocalDisk(member.path, member.id, reserve_bytes=1, writes_directly=False)
+        if member not in self._disks:
+            self._disks[member] = LocalDisk(member.path, member.id, reserve_bytes=1, writes_directly=False)
+        return self._disks[member]
 
     def close(self):
-        pass
+        for disk in self._disks.values():
+            disk.close()
 
 
 class SilentCalls(DiskCalls):
@@ -66,13 +72,6 @@ class SilentCalls(DiskCalls):
 
     def post(self, member, work, **_):
         pass
-
-
-class PromptCalls(DiskCalls):
-    """Lets a read finish its report before it returns, so that a seed always gives the same history."""
-
-    def post(self, member, work, **_):
-        self.attempt(member, work)
 
 
 class History:
@@ -199,7 +198,7 @@ class History:
             return
         for _, file in chosen:
             flip_bit(file, self._dice.randrange(file.stat().st_size))
-        reader = BlobReader(PromptCalls(self.another_pool()), ref)
+        reader = BlobReader(DiskCalls(self.another_pool()), ref)
         assert b"".join(reader) == body
         if {each.member for each in reader.damaged}.isdisjoint(dict(chosen)):
             repairs = Process(self).repairs

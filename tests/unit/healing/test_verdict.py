@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from bleepstore.healing import survey
+from bleepstore.healing import repairs, survey
 from bleepstore.storage.erasure import calls
 from bleepstore.storage.erasure.code import Code
 from tests.unit.healing.history import FULL, History, Shape
@@ -42,7 +42,9 @@ def new_history(tmp_path, monkeypatch, new_rig) -> Iterator[Callable[[int], Hist
 
     monkeypatch.setattr(os, "statvfs", statvfs_or_full)
     monkeypatch.setattr(survey, "BATCH_BLOBS_MAX", 3)  # a kill then leaves the survey halfway
-    monkeypatch.setattr(calls, "THREAD_IDLE_MAX_S", 0.2)  # each step stands for new processes
+    # Without threads, a seed always kills a healer at the same point, and a read's report is written when it returns.
+    monkeypatch.setattr(repairs, "BLOBS_AT_ONCE", 1)
+    monkeypatch.setattr(calls._DiskThreads, "put", lambda _, job: job())
     yield new
     for history in histories:
         history.close()
