@@ -96,6 +96,7 @@ def test_a_restore_may_be_killed_at_any_step(unformed: Cluster, backup: Backup) 
     reasons = [node.wait_for(hello.WAITING, "a restore is loading the metadata").reason for node in removed]
     wait_until(lambda: UNFINISHED in alone.log(), "the single voter to refuse")
     assert not alone.is_ready()
+    wait_until(lambda: "A restore has not finished" in fails(alone, "cluster", "status"), "the status to say so")
 
     kill_at("Loading._wait_for_members", removed[0], "restore", backup.place)
     kill_at("Loading._finish", third, "restore", backup.place)

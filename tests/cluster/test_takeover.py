@@ -27,6 +27,7 @@ def test_all_addresses_change_at_once_although_the_logs_differ(formed: Cluster) 
     formed.kill9()
     _readdress(formed, free_address(), third.address, behind.address)
     move = advised(behind.start(wait=False).reason("have new addresses too"), "cluster move", "new addresses too")
+    assert "cluster move" in fails(behind, "cluster", "status")
     assert "Only 1 of the 3 voters answer" in gives_up(behind, *move)
     second.start(wait=False)
     for function in ("newest_log", "wait_until_serving"):

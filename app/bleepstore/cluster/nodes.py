@@ -140,7 +140,12 @@ def _ask(config: Config, node: Node) -> NodeReport:
     try:
         greeting, offset_ms = _greet_and_compare_clocks(config, node)
     except (S3Error, RemoteError, ValueError) as error:
-        return NodeReport(node, reason=error.message if isinstance(error, S3Error) else str(error))
+        reason = error.message if isinstance(error, S3Error) else str(error)
+        if node.id == config.cluster.node_id and node.address != (new := config.cluster.advertise_addr):
+            with suppress(S3Error, RemoteError, ValueError):
+                own = hello.greet(config, new)
+                reason += f" At its new address {new}, it is {own.status}: {own.reason}"
+        return NodeReport(node, reason=reason)
     if greeting.node != node.id:
         return NodeReport(node, reason=f"The node at {node.address} has the id {greeting.node}.")
     state, reason, raft = greeting.status, greeting.reason, None

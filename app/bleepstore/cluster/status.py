@@ -21,6 +21,7 @@ from bleepstore.cluster.state import Refusal, raft_id
 from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+from bleepstore.domain.restore_notes import LOADING, RESTORING
 from bleepstore.healing.status import PoolStatus, pool_status
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.storage.erasure.layout import Layout
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
 CLOCK_OFFSET_MAX_MS: Final = 5_000
 
 _NO_QUORUM: Final = "The metadata has no quorum, so requests fail."
+_RESTORING: Final = "A restore has not finished, so no requests are served. If it was interrupted, run it again."
 _NODE_DOWN: Final = "Its node is down."
 
 
@@ -181,6 +183,9 @@ def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -
         blobs = pool_status(pool, metadata if nodes.has_quorum else None)
     except (ServiceUnavailable, SlowDown):
         blobs = pool_status(pool, None)
+    if metadata is not None and blobs.survey is not None:
+        with suppress(ServiceUnavailable, SlowDown):
+            faults += [_RESTORING] if metadata.note(RESTORING) or metadata.note(LOADING) else []
     nodes = replace(nodes, faults=tuple(faults))
     return ClusterStatus(nodes, without_down_nodes(blobs, nodes), _metadata_disk(config, blobs))
 
