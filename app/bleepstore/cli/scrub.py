@@ -41,7 +41,7 @@ def _scrub_without_pool(invocation: Invocation) -> int:
             display.end()
             return print_error(error, "scrub")
     print(json.dumps(objects.to_json(), indent=2) if invocation.options.json else objects.summary())
-    return DATA_LOST if objects.damaged else OK
+    return DATA_LOST if objects.damaged else PROBLEMS if objects.metadata_problems else OK
 
 
 def _scrub(invocation: Invocation) -> int:
@@ -72,7 +72,7 @@ def _scrub(invocation: Invocation) -> int:
     # Other voters may have intact copies of damaged inline data.
     if status.pool.lost or objects.damaged_blobs or (objects.damaged and not invocation.config.manages_rqlite):
         return DATA_LOST
-    if objects.damaged:
+    if objects.damaged or objects.metadata_problems:
         return PROBLEMS
     return OK if status.is_healthy and not unverified else PROBLEMS
 

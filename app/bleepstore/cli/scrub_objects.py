@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import asdict
 from typing import Any, Final
 
@@ -18,6 +19,7 @@ class ObjectScrub:
 
     def __init__(self, store: Store, display: Display, *, is_json: bool) -> None:
         self.damaged = self.damaged_blobs = 0
+        self.metadata_problems: Sequence[str] = ()
         self._store, self._display, self._is_json = store, display, is_json
         self._report = ScrubReport()
         self._findings: list[Finding] = []
@@ -30,13 +32,16 @@ class ObjectScrub:
         for _ in Scrub(self._store, self._report, self._found).steps():
             share = min(self._report.versions_verified / total, 1.0)
             self._display.show("objects", share, lambda _: self._counts())
+        if self._store.metadata.name == "sqlite":  # a damaged page may also hide objects whose own bytes are intact
+            self.metadata_problems = self._store.metadata.verify()
 
     def to_json(self) -> dict[str, Any]:
         findings = [each.to_json() for each in self._findings]
-        return {"objects": asdict(self._report) | {"versions_damaged": self.damaged, "findings": findings}}
+        found = {"versions_damaged": self.damaged, "findings": findings, "metadata_problems": self.metadata_problems}
+        return {"objects": asdict(self._report) | found}
 
     def summary(self) -> str:
-        lines = [f"scrub: {self._counts()}"]
+        lines = [f"scrub: {self._counts()}", *self.metadata_problems]
         for name, storage in self._store.storage.members().items():
             if not storage.needs_scrub and storage.name != "erasure":
                 lines.append(f"The blobs of the backend {name} were not read. `bleepstore fsck` verifies them.")

@@ -62,7 +62,7 @@ VENDOR_ADAPTERS_IN = (
     "metadata/",
     "keys/",
 )
-DOMAIN_EXCEPTIONS = {"domain/digests.py": {"awscrt"}}
+DOMAIN_EXCEPTIONS = {"domain/digests.py": {"awscrt", "isal"}}
 
 
 def modules() -> list[Path]:

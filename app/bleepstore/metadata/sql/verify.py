@@ -11,6 +11,7 @@ from bleepstore.domain.encryption import FRAME_BYTES, TAG_BYTES
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sql.mutation import Params
 from bleepstore.metadata.sql.schema import COUNTED_WRITER, HIDDEN, LISTED
+from bleepstore.metadata.sqlite import checksums
 
 _TABLES: Final = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%' ORDER BY name"
 
@@ -163,7 +164,7 @@ def recheck(read: Read) -> list[str]:
     except apsw.InterruptError:
         raise ServiceUnavailable("The check of the metadata database was interrupted by many writes.") from None
     except apsw.Error as error:
-        return [f"The file cannot be read: {error}"]
+        return [_unreadable(error)]
     return [f"The file is damaged: {each}" for each in found] or _rows(read)
 
 
@@ -193,11 +194,15 @@ def _miscounted(read: Read) -> list[str]:
     return found
 
 
+def _unreadable(error: apsw.Error) -> str:
+    return checksums.MISMATCH if checksums.is_mismatch(error) else f"The file cannot be read: {error}"
+
+
 def _pages(read: Read) -> list[str]:
     try:
         rows = read("PRAGMA integrity_check", {})
     except apsw.InterruptError:
         return ["The check of the file was interrupted, because it kept the write-ahead log from being emptied."]
     except apsw.Error as error:
-        return [f"The file cannot be read: {error}"]
+        return [_unreadable(error)]
     return [f"The file is damaged: {row[0]}" for row in rows if row[0] != "ok"]

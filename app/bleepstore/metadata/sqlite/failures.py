@@ -11,6 +11,7 @@ from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.metadata.sql.execution import Request
+from bleepstore.metadata.sqlite import checksums
 
 Ticket = runtime.Ticket[Request, Any]
 
@@ -43,6 +44,8 @@ def rejection_for(error: BaseException) -> SlowDown | ServiceUnavailable:
         return error
     if isinstance(error, apsw.FullError):
         return SlowDown("The disk is full. Delete something or add space.")
+    if checksums.is_mismatch(error):
+        return ServiceUnavailable(checksums.MISMATCH)
     return ServiceUnavailable(f"The metadata database cannot be written: {error}")
 
 

@@ -230,7 +230,9 @@ def _failure(error: apsw.Error | UnicodeDecodeError) -> S3Error:
     """Return the S3 error for a failed read. Clients get an error rather than a result that might be wrong."""
     if isinstance(error, apsw.InterruptError):
         return SlowDown("The listing took too long under a heavy write load. Please reduce your request rate.")
-    if isinstance(error, apsw.CorruptError | apsw.NotADBError | UnicodeDecodeError) or checksums.is_mismatch(error):
+    if checksums.is_mismatch(error):
+        return InternalError(checksums.MISMATCH)
+    if isinstance(error, apsw.CorruptError | apsw.NotADBError | UnicodeDecodeError):
         return InternalError(f"The metadata database is damaged: {error}")
     return ServiceUnavailable(f"The metadata database cannot be read: {error}")
 

@@ -154,7 +154,8 @@ def copy(
                 return made
         except (apsw.Error, OSError) as error:
             _remove(to)
-            raise ServiceUnavailable(f"{path} could not be copied to {to}: {error}") from error
+            reason = checksums.MISMATCH if checksums.is_mismatch(error) else error
+            raise ServiceUnavailable(f"{path} could not be copied to {to}: {reason}") from error
         except BaseException:
             _remove(to)
             raise
