@@ -203,7 +203,11 @@ class Restore:
                 "`bleepstore import`."
             )
         if has_objects and not manifest.has_objects:
-            raise BackupError(f"The snapshot {manifest.id} contains only metadata: restore it with --metadata-only.")
+            raise BackupError(
+                f"The snapshot {manifest.id} contains only metadata. If the storage still has the objects' data, restore "
+                "it with --metadata-only. Otherwise choose a full snapshot from `bleepstore backup --list PLACE`, and "
+                "name it with --snapshot."
+            )
         unknown = sorted(set(manifest.backends) - {MAIN, *backends})
         if has_objects and unknown:
             raise BackupError(
