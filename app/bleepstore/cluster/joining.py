@@ -15,7 +15,7 @@ import os
 import shutil
 import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore.cluster import join_request, rqlite_files, rqlited, state, voter_space
@@ -33,6 +33,7 @@ COPIES: Final = 2  # rqlited keeps a snapshot beside its database
 CATCH_UP_MAX_S: Final = 0.5  # a member has caught up if it reaches the leader's last commit within this time
 POLL_S: Final = 0.1
 PENDING_MAX: Final = 4  # the batches of entries that may still wait for SQLite
+WHOLE_LOG_MAX_ENTRIES: Final = 20_000  # by then, rqlite has dropped the start of its log by itself
 PROMOTING: Final = "promoting"
 
 # The files to which rqlited writes a snapshot that it receives, and its copy of that snapshot.
@@ -56,12 +57,22 @@ class Joiner:
         return os.path.exists(self._marker) and rqlited.has_log(self._directory)
 
     def check_start(self, guide: str) -> None:
-        """Raise Waiting unless the leader takes members, and the disk has room for its database."""
+        """Raise Waiting unless the leader takes members, and the disk has room for its database.
+
+        A leader that may still have its whole log is made to shorten it. It would otherwise send that log instead of a
+        snapshot, and a member applies a log hardly faster than a busy leader writes it.
+        """
         with self._leader(guide) as leader:
             _restore_step(leader)
-            needed_bytes = COPIES * leader.position().database_bytes + voter_space.WORK_MIN_BYTES
-        if room_bytes(self._directory) < needed_bytes:
-            raise Waiting(f"the metadata needs {needed_bytes >> 20} MiB in {self._directory}. Make room on that disk")
+            position = leader.position()
+            needed_bytes = COPIES * position.database_bytes + voter_space.WORK_MIN_BYTES
+            if room_bytes(self._directory) < needed_bytes:
+                raise Waiting(
+                    f"the metadata needs {needed_bytes >> 20} MiB in {self._directory}. Make room on that disk"
+                )
+            if rqlited.SOURCE_LOG_ENTRIES < position.commit_index < WHOLE_LOG_MAX_ENTRIES:
+                with suppress(OSError):
+                    leader.snapshot(rqlited.SOURCE_LOG_ENTRIES)
 
     def advance(self, raft_id: str, guide: str, *, may_vote: bool) -> str:
         """Take the next step for a running rqlited that lacks its role, and return its progress. Raises: Waiting."""
