@@ -49,7 +49,7 @@ class Exporter:
         users: Collection[str] = (),
         *,
         has_secrets: bool = False,
-        verifies: bool = True,
+        verifies: bool = False,
         tell: Callable[[float], object] = lambda _: None,
     ) -> None:
         self._metadata = metadata
