@@ -225,7 +225,12 @@ def test_settings_and_variables_named_in_the_documentation_exist() -> None:
     named = set(re.findall(r"\bBLEEPSTORE_[A-Z_]+[A-Z]\b", text))
     assert named - variables <= OTHER_VARIABLES
     sections = "|".join({name.partition(".")[0] for name in SETTINGS})
-    events_and_files = {"metadata.voter_joined", "metadata.voter_lost", "metadata.db.converted"}
+    events_and_files = {
+        "metadata.voter_joining",
+        "metadata.voter_joined",
+        "metadata.voter_lost",
+        "metadata.db.converted",
+    }
     for name in set(re.findall(rf"`(?:--)?((?:{sections})\.[a-z_.]+)`", text)) - events_and_files:
         assert any(known == name or known.startswith(name + ".") for known in SETTINGS), name
 

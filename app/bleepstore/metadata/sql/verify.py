@@ -11,7 +11,11 @@ from bleepstore.domain.encryption import FRAME_BYTES, TAG_BYTES
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sql.mutation import Params
 from bleepstore.metadata.sql.schema import COUNTED_WRITER, HIDDEN, LISTED
-from bleepstore.metadata.sqlite import checksums
+
+MISMATCH: Final = (
+    "The metadata database is damaged: a page does not match its checksum. Restore a backup. Or stop the server, copy "
+    "the database, and run `bleepstore fsck --renew-checksums`, which accepts the page and names damaged objects."
+)
 
 _TABLES: Final = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%' ORDER BY name"
 
@@ -168,6 +172,11 @@ def recheck(read: Read) -> list[str]:
     return [f"The file is damaged: {each}" for each in found] or _rows(read)
 
 
+def is_mismatch(error: BaseException) -> bool:
+    """Return whether an error means that a page does not match its checksum."""
+    return getattr(error, "extendedresult", None) == apsw.SQLITE_IOERR_DATA
+
+
 def _rows(read: Read) -> list[str]:
     found: list[str] = []
     after = 0
@@ -195,7 +204,7 @@ def _miscounted(read: Read) -> list[str]:
 
 
 def _unreadable(error: apsw.Error) -> str:
-    return checksums.MISMATCH if checksums.is_mismatch(error) else f"The file cannot be read: {error}"
+    return MISMATCH if is_mismatch(error) else f"The file cannot be read: {error}"
 
 
 def _pages(read: Read) -> list[str]:

@@ -19,10 +19,6 @@ from bleepstore.domain.errors import ServiceUnavailable
 
 VFS: Final = "cksmvfs"
 RESERVED_BYTES: Final = 8  # per page; exactly this number tells the extension that a file has checksums
-MISMATCH: Final = (
-    "The metadata database is damaged: a page does not match its checksum. Restore a backup. Or stop the server, copy "
-    "the database, and run `bleepstore fsck --renew-checksums`, which accepts the page and names damaged objects."
-)
 
 
 def load() -> bool:
@@ -60,8 +56,3 @@ def require(path: str, connection: apsw.Connection) -> None:
 
 def has_checksums(connection: apsw.Connection) -> bool:
     return connection.reserve_bytes() == RESERVED_BYTES
-
-
-def is_mismatch(error: BaseException) -> bool:
-    """Return whether an error means that a page does not match its checksum."""
-    return getattr(error, "extendedresult", None) == apsw.SQLITE_IOERR_DATA

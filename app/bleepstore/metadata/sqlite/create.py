@@ -13,7 +13,7 @@ import tempfile
 import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.metadata.sqlite import checksums
+from bleepstore.metadata.sql.verify import is_mismatch
 from bleepstore.metadata.sqlite.migrate import Prepare, migrate
 
 UNUSABLE = (apsw.NotADBError, apsw.CorruptError, apsw.IOError, apsw.CantOpenError, apsw.ReadOnlyError)
@@ -52,7 +52,7 @@ def unusable(path: str, error: apsw.Error) -> ServiceUnavailable:
             f"{path} is damaged, or is not a database ({error}). "
             "Check the path, or restore a backup into an empty directory."
         )
-    if checksums.is_mismatch(error):
+    if is_mismatch(error):
         return ServiceUnavailable(
             f"{path}: some pages do not match their checksums. If another program made this copy, such as sqlite3 with "
             ".backup, run `bleepstore fsck --renew-checksums`. Otherwise the disk has damaged it: restore a backup."

@@ -11,7 +11,7 @@ from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.metadata.sql.execution import Request
-from bleepstore.metadata.sqlite import checksums
+from bleepstore.metadata.sql.verify import MISMATCH, is_mismatch
 
 Ticket = runtime.Ticket[Request, Any]
 
@@ -44,8 +44,8 @@ def rejection_for(error: BaseException) -> SlowDown | ServiceUnavailable:
         return error
     if isinstance(error, apsw.FullError):
         return SlowDown("The disk is full. Delete something or add space.")
-    if checksums.is_mismatch(error):
-        return ServiceUnavailable(checksums.MISMATCH)
+    if is_mismatch(error):
+        return ServiceUnavailable(MISMATCH)
     return ServiceUnavailable(f"The metadata database cannot be written: {error}")
 
 

@@ -21,7 +21,7 @@ from bleepstore.metadata.sql import rows
 from bleepstore.metadata.sql.buckets import READ_BUCKET
 from bleepstore.metadata.sql.mutation import Params
 from bleepstore.metadata.sql.rows import VERSION_COLUMNS, VERSION_WIDTH, newest_of
-from bleepstore.metadata.sqlite import checksums
+from bleepstore.metadata.sql.verify import MISMATCH, is_mismatch
 from bleepstore.metadata.sqlite.cache import PointCache
 from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, POINT_CACHE_KIB, Readers, retry_while_busy
 from bleepstore.metadata.sqlite.short_scans import ShortScans
@@ -230,8 +230,8 @@ def _failure(error: apsw.Error | UnicodeDecodeError) -> S3Error:
     """Return the S3 error for a failed read. Clients get an error rather than a result that might be wrong."""
     if isinstance(error, apsw.InterruptError):
         return SlowDown("The listing took too long under a heavy write load. Please reduce your request rate.")
-    if checksums.is_mismatch(error):
-        return InternalError(checksums.MISMATCH)
+    if is_mismatch(error):
+        return InternalError(MISMATCH)
     if isinstance(error, apsw.CorruptError | apsw.NotADBError | UnicodeDecodeError):
         return InternalError(f"The metadata database is damaged: {error}")
     return ServiceUnavailable(f"The metadata database cannot be read: {error}")

@@ -19,6 +19,7 @@ from typing import Final
 import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata.sql.verify import is_mismatch
 from bleepstore.metadata.sqlite import checksums
 from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.metadata.sqlite.wal_check import Content, content_of, open_without_log
@@ -101,6 +102,6 @@ def _checksums_match(path: str) -> bool:
         with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)) as connection:
             return connection.execute("PRAGMA quick_check(1)").fetchall() == [("ok",)]
     except apsw.IOError as error:
-        if checksums.is_mismatch(error):
+        if is_mismatch(error):
             return False
         raise

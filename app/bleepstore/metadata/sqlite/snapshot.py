@@ -26,7 +26,7 @@ from bleepstore.metadata.base import EditNotes
 from bleepstore.metadata.features.snapshot import CopiedBlob, MetadataCopy
 from bleepstore.metadata.sql import move, scans
 from bleepstore.metadata.sql.properties import named_blobs
-from bleepstore.metadata.sql.verify import problems
+from bleepstore.metadata.sql.verify import MISMATCH, is_mismatch, problems
 from bleepstore.metadata.sqlite import checksums, commit_log
 from bleepstore.metadata.sqlite.connections import has_commit_log, open_reader, retry_while_busy
 from bleepstore.metadata.sqlite.migrate import migrate
@@ -154,7 +154,7 @@ def copy(
                 return made
         except (apsw.Error, OSError) as error:
             _remove(to)
-            reason = checksums.MISMATCH if checksums.is_mismatch(error) else error
+            reason = MISMATCH if is_mismatch(error) else error
             raise ServiceUnavailable(f"{path} could not be copied to {to}: {reason}") from error
         except BaseException:
             _remove(to)
