@@ -190,7 +190,8 @@ class Operator:
         node.kill9()
         self._until_served(lambda: assert_serves(other, self.objects))
         self.cluster.start(node)
-        healthy(other)
+        # If the next fault came while a lost disk is still listed, both would be awaited until the operator decides.
+        wait_until(lambda: healthy(other)["storage"]["healthy"], "the lost disks to leave", 3 * PATIENCE_S)
 
     def _overwrite(self, node: RunningNode) -> None:
         s3 = node.client()
