@@ -40,6 +40,7 @@ from tests.unit.healing.rig import Process, killed_at
 
 KEYS = 12
 STEPS = 20
+CHANGES = 5
 LOSSES_TRIED = 3  # combinations of nodes, and of disks, after each step; at the end, all are tried
 ROUNDS_MAX = 6
 FULL = "full.lock"  # the test's `statvfs` reports no free space for a directory with this file
@@ -105,6 +106,14 @@ class History:
         self.begin()
         for action in self._dice.choices(list(weights), list(weights.values()), k=STEPS):
             self.step(action)
+        self.end()
+
+    def run_changes_of_members(self) -> None:
+        """Like `run`, but only nodes come and go, and the healer finishes each time. `run` seldom draws that."""
+        self.begin()
+        for action in self._dice.choices([self.lose_node, self.join, self.leave], k=CHANGES):
+            self.step(action)
+            self.step(self.heal)
         self.end()
 
     def begin(self) -> None:

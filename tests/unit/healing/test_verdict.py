@@ -56,6 +56,12 @@ def test_every_promise_of_the_status_holds(new_history, seed: int) -> None:
     new_history(seed).run()
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(0, 8 * len(SHAPES), len(SHAPES)))
+def test_every_promise_holds_while_nodes_come_and_go(new_history, seed: int) -> None:
+    new_history(seed).run_changes_of_members()
+
+
 @pytest.mark.ci
 def test_a_dead_node_leaves_after_another_has_joined(new_history) -> None:
     """A surviving disk leaves some sets and returns to them at another position, with its old fragments."""
