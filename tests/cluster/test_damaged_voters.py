@@ -13,9 +13,9 @@ from random import Random
 
 import pytest
 
-from bleepstore.cluster.damage_check import FIRST_AFTER_S
-from bleepstore.cluster.damage_scan import DIFFERENT
-from bleepstore.cluster.rqlited import FAILURES_MAX
+from bleepstore.cluster.voters.damage_check import FIRST_AFTER_S
+from bleepstore.cluster.voters.damage_scan import DIFFERENT
+from bleepstore.cluster.voters.repair import FAILURES_MAX
 from bleepstore.config.kinds import host_and_port
 from bleepstore.managed_rqlite import raft_address
 from tests.cluster.voters import SETUPS, Voters

@@ -109,7 +109,7 @@ def test_sigterm_stops_gunicorn_first_and_hands_over_the_leadership(formed: Clus
 def test_a_leader_is_suspended_while_its_block_device_hangs(tmp_path: Path) -> None:
     """Nothing else ends the wait, because the other timeouts for disks are an hour."""
     with running_on_own_disks(
-        Cluster(tmp_path, environ=real_timeouts(*TIMEOUTS.keys() & {"cluster.hung_disk"}))
+        Cluster(tmp_path, environ=real_timeouts(*TIMEOUTS.keys() & {"cluster.voters.hung_disk"}))
     ) as cluster:
         leader = cluster.leader()
         other = next(each for each in cluster.nodes if each is not leader)
@@ -127,7 +127,7 @@ def test_a_leader_is_suspended_while_its_block_device_hangs(tmp_path: Path) -> N
 def test_a_leader_whose_disk_hangs_is_killed(formed: Cluster) -> None:
     """Opening a named pipe blocks, as a hung disk does. The supervisor reads `stamp` before it writes it."""
     for node in formed.nodes:
-        node.environ = real_timeouts("cluster.voter")
+        node.environ = real_timeouts("cluster.voters.voter")
     formed.kill9()
     leader = formed.start().leader()
     (rqlited,), stamp = leader.rqlited_pids(), leader.directory / "raft/stamp"

@@ -10,8 +10,8 @@ from pathlib import Path
 from botocore.exceptions import BotoCoreError, ClientError
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import voter_reports
-from bleepstore.cluster.rqlite_api import RqliteApi
+from bleepstore.cluster.voters import voter_reports
+from bleepstore.cluster.voters.rqlite_api import RqliteApi
 from bleepstore.storage.peers import credentials
 from tests.cluster.test_one_machine import Machine
 from tests.support.cluster import Cluster, RunningNode

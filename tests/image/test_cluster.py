@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 import yaml
 
-from bleepstore.cluster.rqlited import TESTED
+from bleepstore.cluster.voters.rqlited import TESTED
 from tests import ROOT
 from tests.image.conftest import (
     BODY,

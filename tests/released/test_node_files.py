@@ -7,8 +7,8 @@ from pathlib import Path
 
 from bleepstore import managed_rqlite
 from bleepstore.cluster import state
-from bleepstore.cluster.roster import Roster, Seat, VoterDisk
 from bleepstore.cluster.state import NodeState
+from bleepstore.cluster.voters.roster import Roster, Seat, VoterDisk
 from bleepstore.storage.erasure.background import run_all
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.layout import Member, Node

@@ -26,7 +26,7 @@ from botocore.exceptions import ClientError
 from bleepstore import managed_rqlite
 from bleepstore.cluster import hello, state
 from bleepstore.cluster.hello import Hello
-from bleepstore.cluster.rqlite_api import RaftMember, RqliteApi
+from bleepstore.cluster.voters.rqlite_api import RaftMember, RqliteApi
 from bleepstore.config import Config, load_config
 from bleepstore.storage.peers import credentials
 from bleepstore.storage.peers.errors import PeerUnavailable

@@ -90,8 +90,8 @@ def _machine_problems(config: Config) -> Iterator[str]:
     if reason := permission_errors.write_problem(config):
         yield reason
     if config.manages_rqlite:
-        from bleepstore.cluster.rqlited import find_program
         from bleepstore.cluster.state import Refusal
+        from bleepstore.cluster.voters.rqlited import find_program
 
         try:
             find_program(config)

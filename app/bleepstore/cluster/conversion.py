@@ -22,9 +22,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import state, voter
+from bleepstore.cluster import state
 from bleepstore.cluster.nodes import rqlite_of
 from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.voters import voter
 from bleepstore.config.kinds import chosen
 from bleepstore.core.access_logs.spool import DIRECTORY_NAME as SPOOL
 from bleepstore.core.backup.restore import notes_for_full_restore

@@ -8,7 +8,7 @@ from bleepstore import managed_rqlite
 from bleepstore.cluster import moving, state, takeover
 from bleepstore.cluster.hello import REFUSED
 from bleepstore.cluster.state import Refusal, StateFile
-from bleepstore.cluster.voter import Voter
+from bleepstore.cluster.voters.voter import Voter
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -12,11 +12,13 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import hello, own_pool, rqlited, state, voter_reports
-from bleepstore.cluster.joining import Joiner
-from bleepstore.cluster.roster import Roster, Seat, VoterDisk
-from bleepstore.cluster.rqlite_api import RaftMember
+from bleepstore.cluster import hello, own_pool, state
 from bleepstore.cluster.state import Refusal, Waiting
+from bleepstore.cluster.voters import rqlited, voter_reports
+from bleepstore.cluster.voters.joining import Joiner
+from bleepstore.cluster.voters.repair import CheckedProcess
+from bleepstore.cluster.voters.roster import Roster, Seat, VoterDisk
+from bleepstore.cluster.voters.rqlite_api import RaftMember
 from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.kinds import host_and_port
 from bleepstore.storage.erasure.background import run_all
@@ -63,7 +65,7 @@ class Machine:
         self._addresses = managed_rqlite.seat_addresses(config)
         self._port = host_and_port(config.cluster.bind_addr)[1]
         self._check_port(roster)
-        self._processes: dict[str, rqlited.Rqlited] = {}  # by Raft id
+        self._processes: dict[str, CheckedProcess] = {}  # by Raft id
         self._joiners: dict[str, Joiner] = {}
         self._progress_due_s = 0.0
         self._has_counted_start = False
@@ -218,7 +220,7 @@ class Machine:
             seat, address = roster.seats[number], self._addresses[number]
             if seat.id not in self._processes:
                 directory = os.path.join(homes[number].directory, seat.id)
-                self._processes[seat.id] = rqlited.Rqlited(self._config, self._program, directory, address, address)
+                self._processes[seat.id] = CheckedProcess(self._config, self._program, directory, address, address)
                 self._joiners[seat.id] = Joiner(self._config, self._processes[seat.id])
             process, joiner = self._processes[seat.id], self._joiners[seat.id]
             try:

@@ -18,7 +18,7 @@ from bleepstore.cluster.drain import draining, wait_until_drained
 from bleepstore.cluster.nodes import NodeReport, Nodes
 from bleepstore.cluster.state import Refusal, Waiting, raft_id, replace_advice
 from bleepstore.cluster.status import current_nodes
-from bleepstore.cluster.voter_reports import NOT_RUNNING, Report
+from bleepstore.cluster.voters.voter_reports import NOT_RUNNING, Report
 from bleepstore.healing import layout_changes, survey_state
 from bleepstore.healing.status import PoolStatus, pool_status
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable

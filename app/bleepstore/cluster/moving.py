@@ -15,10 +15,11 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import hello, log_end, neighbours, state
+from bleepstore.cluster import hello, neighbours, state
 from bleepstore.cluster.hello import Hello
-from bleepstore.cluster.log_end import LogEnd
 from bleepstore.cluster.state import Refusal, raft_id
+from bleepstore.cluster.voters import log_end
+from bleepstore.cluster.voters.log_end import LogEnd
 from bleepstore.healing import layout_changes
 from bleepstore.healing.parallel import in_parallel
 from bleepstore.storage.erasure.layout import Layout, Node

@@ -13,12 +13,13 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import admission, hello, links, log_end, neighbours, rqlited, state, takeover
-from bleepstore.cluster.gaps import Operation
+from bleepstore.cluster import admission, hello, links, neighbours, state, takeover
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.neighbours import Answers, Neighbours, greetings
 from bleepstore.cluster.state import Refusal, StateFile, Waiting
-from bleepstore.cluster.voter import Voter, set_aside
+from bleepstore.cluster.voters import log_end, rqlited
+from bleepstore.cluster.voters.gaps import Operation
+from bleepstore.cluster.voters.voter import Voter, set_aside
 from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import S3Error
 from bleepstore.storage.erasure import placement

@@ -13,12 +13,13 @@ from operator import attrgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from bleepstore.cluster import hello, voter_reports
+from bleepstore.cluster import hello
 from bleepstore.cluster.links import broken_links
 from bleepstore.cluster.neighbours import differences
 from bleepstore.cluster.nodes import DOWN, LAG_MAX_ENTRIES, Nodes, ask_nodes, rqlite_of
 from bleepstore.cluster.state import Refusal, raft_id
-from bleepstore.config.cluster_checks import VOTERS
+from bleepstore.cluster.voters import voter_reports
+from bleepstore.config.cluster_checks import VOTERS, VOTERS_MAX
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.restore_notes import LOADING, RESTORING
@@ -57,7 +58,7 @@ class ClusterStatus:
     def problems(self) -> list[str]:
         """What is wrong with the voters and with the links between the nodes."""
         nodes = self.nodes
-        wanted = len(nodes.voters) if nodes.reports else VOTERS
+        wanted = max(len(nodes.voters), min(len(nodes.reports), VOTERS_MAX)) if nodes.reports else VOTERS
         if not nodes.has_quorum:
             return [_NO_QUORUM, *nodes.faults]
         if nodes.has_raft and len(nodes.following) < wanted:

@@ -16,9 +16,10 @@ from dataclasses import replace
 from logging import getLogger
 from typing import Final
 
-from bleepstore.cluster import rqlited, state
+from bleepstore.cluster import state
 from bleepstore.cluster.state import NodeState, Refusal, StateFile, raft_id
-from bleepstore.cluster.voter import set_aside
+from bleepstore.cluster.voters import rqlited
+from bleepstore.cluster.voters.voter import set_aside
 from bleepstore.managed_rqlite import raft_address
 from bleepstore.storage.erasure.layout import Layout, Node, UnreadableLayout
 from bleepstore.storage.local import files

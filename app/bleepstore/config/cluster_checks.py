@@ -17,6 +17,7 @@ from bleepstore.config.sources import FILE
 DISKS: Final = "storage.erasure.disks"
 DISKS_MAX: Final = 64  # on one machine
 VOTERS: Final = 3  # rqlite voters on the disks of one machine
+VOTERS_MAX: Final = 5  # in a cluster; every further voter would slow down each commit
 SECRET_CHARS_MIN: Final = 32
 # Every rqlite voter stores all inline objects, and a large commit delays the commits that follow it.
 INLINE_MAX_BYTES: Final = 4_096

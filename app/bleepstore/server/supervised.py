@@ -11,12 +11,13 @@ from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING, Final, NoReturn
 
-from bleepstore.cluster import forker, joining, voter_space
+from bleepstore.cluster import forker
 from bleepstore.cluster.forker import Supervision
 from bleepstore.cluster.machine import Machine
 from bleepstore.cluster.node import ClusterNode
 from bleepstore.cluster.state import RAFT_DIRECTORY, Refusal
 from bleepstore.cluster.supervisor import EXIT_USAGE, Supervisor
+from bleepstore.cluster.voters import joining, voter_space
 from bleepstore.config.cluster_checks import VOTERS
 from bleepstore.config.kinds import ConfigError, host_and_port
 from bleepstore.domain.errors import S3Error

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from bleepstore.cluster import arrival, hello
-from bleepstore.cluster.log_end import LogEnd
 from bleepstore.cluster.moving import newest_log
 from bleepstore.cluster.state import Refusal, raft_id
+from bleepstore.cluster.voters.log_end import LogEnd
 from bleepstore.storage.erasure.layout import Node
 from bleepstore.storage.peers.errors import PeerUnavailable
 from tests.support.peers import Listener

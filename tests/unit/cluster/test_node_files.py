@@ -10,8 +10,8 @@ import pytest
 
 from bleepstore.cluster import state
 from bleepstore.cluster.hello import Hello, shared_settings
-from bleepstore.cluster.roster import Roster, Seat, VoterDisk
 from bleepstore.cluster.state import NodeState, Refusal, StateFile
+from bleepstore.cluster.voters.roster import Roster, Seat, VoterDisk
 from bleepstore.config import load_config
 from bleepstore.storage.erasure.background import run_all
 from tests.support.waiting import PATIENCE_S

@@ -109,6 +109,13 @@ def test_unchecked_fragments_are_an_obstacle_once_the_upgrade_is_finished(last_r
     assert "have not been checked since the upgrade" in rendered(status)
 
 
+def test_a_member_that_still_lacks_its_vote_is_a_problem() -> None:
+    joiner = nodes_of(layout_of("abcd")).reports[-1]
+    status = ClusterStatus(Nodes((*nodes_of(THREE).reports, joiner), True), healed(THREE))
+    assert status.problems == ["Only 3 of the metadata's 4 voters are in the quorum."]
+    assert not status.is_healthy
+
+
 def test_a_disk_that_answers_counts_as_missing_if_its_node_is_down() -> None:
     state = DiskState._make(1 for _ in DiskState._fields)
     status = healed(THREE, disks=tuple(DiskStatus(each, "up", "", state) for each in THREE.disks))

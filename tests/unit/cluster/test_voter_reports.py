@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from bleepstore.cluster import voter_reports
-from bleepstore.cluster.voter_reports import UNCHECKED, Report
+from bleepstore.cluster.voters import voter_reports
+from bleepstore.cluster.voters.voter_reports import UNCHECKED, Report
 
 Changes = dict[str, Any]
 

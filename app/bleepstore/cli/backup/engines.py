@@ -39,7 +39,7 @@ def loader(
     Temporary files go below `parent`. `show` gets a step and its completed share. Raises: BackupError, S3Error.
     """
     if config.metadata.engine == "raft":
-        from bleepstore.cluster.loading import Loading
+        from bleepstore.cluster.voters.loading import Loading
         from bleepstore.metadata.sqlite import rqlite_format
 
         with scratch(parent, RQLITE_COPIES * size_bytes) as directory:
@@ -66,7 +66,7 @@ def advice(config: Config, size_bytes: int) -> str:
     """Return what an operator must prepare to restore metadata of `size_bytes` with these settings, or ""."""
     if config.metadata.engine != "raft":
         return ""
-    from bleepstore.cluster.loading import needed_bytes
+    from bleepstore.cluster.voters.loading import needed_bytes
     from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES
     from bleepstore.metadata.sqlite.rqlite_format import SINGLE_NODE_ADVICE
 

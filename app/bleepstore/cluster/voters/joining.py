@@ -10,7 +10,6 @@ restore (loading.py). Any other removed member stays out: after `cluster recover
 
 from __future__ import annotations
 
-import json
 import os
 import shutil
 import time
@@ -18,9 +17,10 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from bleepstore.cluster import join_request, rqlite_files, rqlited, state, voter_space
-from bleepstore.cluster.rqlite_api import RqliteApi
+from bleepstore.cluster import state
 from bleepstore.cluster.state import Waiting
+from bleepstore.cluster.voters import join_request, rqlite_files, rqlited, voter_space
+from bleepstore.cluster.voters.rqlite_api import RqliteApi
 from bleepstore.domain.restore_notes import ALONE, JOINING, LOADING
 from bleepstore.managed_rqlite import certificates, raft_address, with_port_offset
 from bleepstore.storage.local import files
@@ -45,7 +45,7 @@ _NOTE: Final = "SELECT body FROM notes WHERE name = ?"
 class Joiner:
     """The steps by which one rqlited becomes a member. `guide` is the address of a node that knows the leader."""
 
-    def __init__(self, config: Config, process: rqlited.Rqlited) -> None:
+    def __init__(self, config: Config, process: rqlited.Process) -> None:
         self._config = config
         self._directory = process.directory
         self._address = process.address
@@ -106,14 +106,15 @@ class Joiner:
             if done_bytes := rqlite_files.size_bytes(self._directory, pattern):
                 return f"{activity} the metadata: {done_bytes >> 20} of {target.database_bytes >> 20} MiB"
         until_s = time.monotonic() + CATCH_UP_MAX_S
-        with closing(_Api(self._config, self._address)) as api:
+        with suppress(OSError), closing(_Api(self._config, self._address)) as api:
             # A difference of one entry can stand for a whole database, so no difference counts as small.
             while (own := api.position()).applied_index < target.commit_index or own.pending > PENDING_MAX:
                 if time.monotonic() > until_s:
                     # Without the target, the sentence changes only if the member advances.
                     return f"catching up with rqlite's leader: at entry {own.database_index} of the Raft log"
                 time.sleep(POLL_S)
-        return ""
+            return ""
+        return "waiting for rqlite to open its database"
 
     @contextmanager
     def _leader(self, guide: str) -> Iterator[_Api]:
@@ -148,11 +149,11 @@ class _Api(RqliteApi):
         self.address = address
 
     def position(self) -> _Position:
+        store = self.status()
         try:
-            store = json.loads(self._request("GET", "/status"))["store"]
             commit, applied, pending = (store["raft"][key] for key in ("commit_index", "applied_index", "fsm_pending"))
             return _Position(commit, applied, pending, store["fsm_index"], store["sqlite3"]["db_size"])
-        except (ValueError, KeyError, TypeError):
+        except (KeyError, TypeError):
             raise OSError("rqlite has not opened its database yet") from None
 
 

@@ -24,15 +24,16 @@ from dataclasses import replace
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import rqlite_files, state
-from bleepstore.cluster.rqlite_files import DATABASE, SCRATCH, SNAPSHOT, WAL, size_bytes
+from bleepstore.cluster import state
+from bleepstore.cluster.voters import rqlite_files
+from bleepstore.cluster.voters.rqlite_files import DATABASE, SCRATCH, SNAPSHOT, WAL, size_bytes
 from bleepstore.config.kinds import chosen
 from bleepstore.metadata.sqlite.space import MIB, DiskSpace
 from bleepstore.storage.local import files
 
 if TYPE_CHECKING:
-    from bleepstore.cluster.rqlite_api import RqliteApi
-    from bleepstore.cluster.voter_reports import Report
+    from bleepstore.cluster.voters.rqlite_api import RqliteApi
+    from bleepstore.cluster.voters.voter_reports import Report
     from bleepstore.config import Config
 
 FREE_MIN_BYTES: Final = 4 * MIB

@@ -12,9 +12,9 @@ from contextlib import suppress
 from logging import getLogger
 from typing import Final
 
-from bleepstore.cluster import rqlite_files, voter_reports
 from bleepstore.cluster.lifetime import bound_to_caller
-from bleepstore.cluster.voter_reports import OBJECT, UNCHECKED, Report
+from bleepstore.cluster.voters import rqlite_files, voter_reports
+from bleepstore.cluster.voters.voter_reports import OBJECT, UNCHECKED, Report
 from bleepstore.util import voter_flags
 
 EVERY_S: Final = 24 * 3_600.0
@@ -84,7 +84,7 @@ class DamageCheck:
 
     def _start(self) -> None:
         rest = REST if self.checked == self.round else 0
-        command = [sys.executable, "-P", "-m", "bleepstore.cluster.damage_scan", self._directory, str(rest)]
+        command = [sys.executable, "-P", "-m", "bleepstore.cluster.voters.damage_scan", self._directory, str(rest)]
         self._scan = subprocess.Popen(
             bound_to_caller(command), env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)},
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, process_group=0,

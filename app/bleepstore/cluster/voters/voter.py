@@ -16,11 +16,14 @@ from contextlib import closing, contextmanager, suppress
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster import rqlite_files, rqlited, state, voter_reports, voter_space
-from bleepstore.cluster.gaps import Operation
-from bleepstore.cluster.joining import Joiner
+from bleepstore.cluster import state
 from bleepstore.cluster.state import Refusal, StateFile, Waiting, raft_id
-from bleepstore.cluster.voter_reports import Report
+from bleepstore.cluster.voters import rqlite_files, rqlited, voter_reports, voter_space
+from bleepstore.cluster.voters.gaps import Operation
+from bleepstore.cluster.voters.joining import Joiner
+from bleepstore.cluster.voters.repair import CheckedProcess
+from bleepstore.cluster.voters.voter_reports import Report
+from bleepstore.config.cluster_checks import VOTERS_MAX
 from bleepstore.managed_rqlite import raft_address
 from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.local import files
@@ -28,10 +31,9 @@ from bleepstore.util import file_modes
 
 if TYPE_CHECKING:
     from bleepstore.cluster.hello import Hello
-    from bleepstore.cluster.rqlite_api import RaftMember
+    from bleepstore.cluster.voters.rqlite_api import RaftMember
     from bleepstore.config import Config
 
-VOTERS_MAX: Final = 5  # every further voter would slow down each commit
 DISK_MAX_S: Final = 10.0
 SINGLE_START_MAX_S: Final = 60.0
 POLL_S: Final = 0.1
@@ -53,7 +55,7 @@ class Voter:
         self._directory = os.path.join(cluster.data_dir, state.RAFT_DIRECTORY)
         self._address = cluster.advertise_addr
         program = rqlited.find_program(config)
-        self._process = rqlited.Rqlited(config, program, self._directory, cluster.bind_addr, self._address)
+        self._process = CheckedProcess(config, program, self._directory, cluster.bind_addr, self._address)
         self._joiner = Joiner(config, self._process)
         self._leader = ""
 
@@ -244,6 +246,7 @@ def set_aside(data_dir: str) -> None:
     """Rename a node's Raft directory, if it has one, so that the node can join with an empty one. Raises: OSError."""
     directory = os.path.join(data_dir, state.RAFT_DIRECTORY)
     if files.names(directory):
+        files.unlink(os.path.join(directory, rqlite_files.BALLAST))
         os.rename(directory, kept := f"{directory}.old-{secrets.token_hex(4)}")
         files.sync_directory(data_dir)
         _log.warning("cluster.raft_set_aside", extra={"directory": kept})

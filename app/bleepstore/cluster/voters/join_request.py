@@ -15,7 +15,7 @@ from __future__ import annotations
 import socket
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.cluster.rqlite_api import REPLY_MAX_S
+from bleepstore.cluster.voters.rqlite_api import REPLY_MAX_S
 from bleepstore.config.kinds import host_and_port
 from bleepstore.managed_rqlite import USER, raft_address
 from bleepstore.storage.peers import credentials

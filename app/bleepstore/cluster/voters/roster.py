@@ -12,11 +12,13 @@ import json
 import os
 import shutil
 import time
+from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
-from bleepstore.cluster import rqlite_files, rqlited, state
+from bleepstore.cluster import state
 from bleepstore.cluster.state import Refusal
+from bleepstore.cluster.voters import rqlite_files, rqlited
 from bleepstore.storage.erasure.background import Job
 from bleepstore.storage.erasure.disks.directory import IDENTITY
 from bleepstore.storage.local import files
@@ -117,6 +119,10 @@ class VoterDisk:
                 return
             file_modes.make_directory(self.directory)
             files.sync_directory(os.path.dirname(self.directory))
+        if roster is not None and roster == self.roster:
+            for former in self.stamps.keys() - {each.id for each in roster.seats}:
+                with suppress(OSError):
+                    os.unlink(os.path.join(self.directory, former, rqlite_files.BALLAST))
         if stamp is not None:
             self._write_stamp(*stamp)
         is_newer = roster is not None and (self.roster is None or self.roster.version <= roster.version)

@@ -1,6 +1,6 @@
 """A program that looks for damage in a running voter's live database and snapshot.
 
-    python -m bleepstore.cluster.damage_scan DIRECTORY REST    prints [live findings, snapshot findings] as JSON
+    python -m bleepstore.cluster.voters.damage_scan DIRECTORY REST    prints [live findings, snapshot findings] as JSON
 
 rqlite's pages have no checksums, so there are three checks:
 
@@ -28,8 +28,8 @@ from urllib.parse import quote
 
 import apsw
 
-from bleepstore.cluster.rqlite_files import CHECKED, DATABASE, FULL_NEEDED, RESTORING, SNAPSHOT, SNAPSHOTS, paths
-from bleepstore.cluster.voter_reports import OBJECT
+from bleepstore.cluster.voters.rqlite_files import CHECKED, DATABASE, FULL_NEEDED, RESTORING, SNAPSHOT, SNAPSHOTS, paths
+from bleepstore.cluster.voters.voter_reports import OBJECT
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.sql import rows

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
-from bleepstore.cluster.rqlite_api import RqliteApi
+from bleepstore.cluster.voters.rqlite_api import RqliteApi
 from bleepstore.util.voter_flags import DAMAGE_ERRORS
 
 STALLED_RUNS: Final = 30

@@ -22,8 +22,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import hello, voter_space
-from bleepstore.cluster.voter import VOTERS_MAX
+from bleepstore.cluster import hello
+from bleepstore.cluster.voters import voter_space
+from bleepstore.config.cluster_checks import VOTERS_MAX
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.restore_notes import ALONE, JOINING, LOADING, RESTORING
 from bleepstore.metadata.base import EditNotes, MetadataStore, MetadataUnavailable

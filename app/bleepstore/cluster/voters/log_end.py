@@ -7,8 +7,9 @@ import time
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from bleepstore.cluster import rqlited, state
+from bleepstore.cluster import state
 from bleepstore.cluster.state import NodeState, Refusal, Waiting, raft_id
+from bleepstore.cluster.voters import rqlited
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -33,7 +34,7 @@ def read(config: Config, own: NodeState) -> LogEnd:
     cluster = config.cluster
     directory = os.path.join(cluster.data_dir, state.RAFT_DIRECTORY)
     program = rqlited.find_program(config)
-    process = rqlited.Rqlited(config, program, directory, cluster.bind_addr, cluster.advertise_addr)
+    process = rqlited.Process(config, program, directory, cluster.bind_addr, cluster.advertise_addr)
     until_s = time.monotonic() + OPEN_MAX_S
     reason = "its log says why"
     try:

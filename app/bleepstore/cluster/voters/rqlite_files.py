@@ -26,6 +26,7 @@ SNAPSHOT: Final = f"{SNAPSHOTS}/*.db"
 FULL_NEEDED: Final = f"{SNAPSHOTS}/FULL_NEEDED"  # makes the next snapshot a new copy of the live database
 DATABASE: Final = "db.sqlite"
 WAL: Final = f"{DATABASE}-wal"
+BALLAST: Final = f"{DATABASE}.ballast"
 RESTORING: Final = "rqlite-restore-*"
 SCRATCH: Final = ("rqlite-*", f"{SNAPSHOTS}/*.tmp/*")  # rqlited deletes these at every start
 CHECKED: Final = "checked"
