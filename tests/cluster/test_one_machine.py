@@ -206,6 +206,8 @@ def test_a_backup_is_restored_while_the_server_is_paused(machine: Machine, tmp_p
     for disk in machine.disks:
         shutil.rmtree(disk)
     assert machine.run("restore", str(tmp_path / "backup")).returncode == 1  # the server runs the voters
+    machine.start().terminate()
+    assert "the server must be running" in machine.run("restore", str(tmp_path / "backup")).stderr
     done = machine.start().run("restore", str(tmp_path / "backup"))
     assert done.returncode == 0, done.stderr
     machine.wait_until_ready()

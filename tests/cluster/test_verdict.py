@@ -19,8 +19,8 @@ from tests.cluster.storm import prepared
 from tests.cluster.test_one_machine import Machine
 from tests.cluster.test_operation import MAINTENANCE
 from tests.support.cluster import Cluster, RunningNode
+from tests.support.damage import flip
 from tests.support.namespaces import NetworkedCluster
-from tests.support.pools import flip_bit
 from tests.support.waiting import PATIENCE_S, eventually, wait_until
 
 pytestmark = pytest.mark.timeout(1_800)
@@ -171,7 +171,7 @@ class Operator:
     def flip_bits(self, node: RunningNode, other: RunningNode) -> None:
         node.kill9()
         for path in self._disks(node)[0].glob("fragments/*/*/*/*"):
-            flip_bit(path, random.Random(path.name).randrange(path.stat().st_size))
+            flip(path, random.Random(path.name).randrange(path.stat().st_size))
         self.cluster.start(node)
         operate(node, "scrub")
 

@@ -27,7 +27,8 @@ from bleepstore.storage.erasure.disk import (
     FragmentDamaged,
     FragmentMissing,
 )
-from tests.support.pools import Disks, flip_bit, put_fragment
+from tests.support.damage import flip
+from tests.support.pools import Disks, put_fragment
 
 REF = BlobRef("4f" + "0c" * 15)
 OTHER = BlobRef("4f" + "1d" * 15)
@@ -132,7 +133,7 @@ class DiskContract:
 
     def test_a_fragment_with_a_damaged_footer_can_be_listed_and_deleted(self, disk: Disk, disks: Disks) -> None:
         put_fragment(disk, REF, b"content")
-        flip_bit(disks.files(0, REF)[0], -1)
+        flip(disks.files(0, REF)[0], -1)
         with pytest.raises(FragmentDamaged):
             disk.find(REF)
         put_fragment(disk, REF, b"x", CODE)

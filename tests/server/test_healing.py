@@ -20,7 +20,8 @@ import pytest
 from tests.conftest import StartServer
 from tests.support.advice import advised
 from tests.support.cluster import Cluster
-from tests.support.pools import Disks, flip_bit
+from tests.support.damage import flip
+from tests.support.pools import Disks
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually
 
@@ -97,6 +98,20 @@ def test_after_a_wiped_disk_is_replaced_two_other_disks_can_be_lost(start_server
 
 
 @pytest.mark.full
+def test_no_disk_is_spare_if_one_holds_the_only_metadata(start_server: StartServer, tmp_path: Path) -> None:
+    disks = Disks(tmp_path, 4, is_created=False)
+    server = start_server(*flags(disks))
+    wait_until_healthy(server, 4)
+    assert json.loads(run(server, "disk", "status", "--json"))["spare_disks"] == 2
+    server.terminate()
+    (server.data_dir / "metadata.db").rename(disks.path(1) / "metadata.db")
+    (server.data_dir / "metadata.db").symlink_to(disks.path(1) / "metadata.db")
+    shown = run(server, "disk", "status")
+    assert "0 more disks can be lost" in shown
+    assert f"{disks.path(1)} holds the only copy of the metadata" in shown
+
+
+@pytest.mark.full
 def test_a_disk_is_added_and_another_is_drained_without_a_restart(start_server: StartServer, tmp_path: Path) -> None:
     disks, new = Disks(tmp_path, 4, is_created=False), tmp_path / "new disk"
     server = start_server(*flags(disks), workers=2)
@@ -125,7 +140,7 @@ def test_the_advice_on_damaged_and_returning_disks_loses_nothing(start_server: S
     server.terminate()
     (disks.path(0) / "disk.json").unlink()
     for number in (1, 2):
-        flip_bit(disks.path(number) / "disk.json", -5)
+        flip(disks.path(number) / "disk.json", -5)
     for path in disks.paths[:3]:
         replace = advised(run(server, "disk", "status", status=1), "disk replace", "if the disk belongs to this pool")
         assert replace == advised(run(server, "disk", "add", path, status=1), "disk replace", "or, if it is lost")
@@ -177,7 +192,7 @@ def test_the_commands_work_on_a_node_of_a_cluster(tmp_path: Path) -> None:
         first, second, _ = cluster.nodes
         objects = fill(first, 3)
         files = sorted(second.data_dir.rglob("fragments/*/*/*/*"))
-        flip_bit(files[0], 0)
+        flip(files[0], 0)
         files[1].unlink()
         done = second.run("scrub", "--json")
         assert (done.returncode, json.loads(done.stdout)["fragments_damaged"]) == (0, 1), done.stdout + done.stderr
@@ -203,7 +218,7 @@ def test_scrub_repairs_damage_and_its_exit_code_tells_of_loss(start_server: Star
     assert (report["fragments_damaged"], report["healthy"], report["tolerated_disks"]) == (1, True, 2)
     assert disks.files(0, first)[0].read_bytes() == intact
     for number in range(3):
-        flip_bit(disks.files(number, second)[0], 0)
+        flip(disks.files(number, second)[0], 0)
     assert second in run(server, "scrub", status=3)
     found = metrics(server)
     assert found["erasure_blobs_lost"] == 1

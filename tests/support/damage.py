@@ -15,6 +15,8 @@ from tests.support.waiting import PATIENCE_S
 
 
 def flip(path: Path, offset: int = 0, bit: int = 0) -> None:
+    """Flip one bit of a file. A negative `offset` counts from the end."""
+    offset += path.stat().st_size if offset < 0 else 0
     with path.open("r+b", buffering=0) as file:
         os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, offset)[0] ^ 1 << bit]), offset)
         os.fsync(file.fileno())

@@ -20,6 +20,7 @@ from bleepstore.storage.erasure.code import COPY, Code
 from bleepstore.storage.erasure.disk import Disk
 from bleepstore.storage.erasure.layout import Member
 from bleepstore.storage.erasure.pool import Pool, PoolMissing
+from tests.support.damage import flip
 
 
 class Disks:
@@ -91,7 +92,7 @@ class Disks:
     def corrupt(self, disk: int | Member, ref: str, offset: int = 0) -> None:
         """Flip one bit in a disk's fragment of a blob. A negative offset counts from the end of the footer."""
         (file,) = self.files(disk, ref)
-        flip_bit(file, offset)
+        flip(file, offset)
 
     def _notice(self, is_noticed: bool) -> None:
         for pool in self._pools if is_noticed else ():
@@ -102,12 +103,6 @@ class Disks:
 def snapshot(root: Path) -> dict[Path, bytes | None]:
     """Return everything under a directory, with the content of each file, to show that nothing has changed."""
     return {path: path.read_bytes() if path.is_file() else None for path in root.rglob("*")}
-
-
-def flip_bit(file: Path, offset: int, bit: int = 0) -> None:
-    content = bytearray(file.read_bytes())
-    content[offset] ^= 1 << bit
-    file.write_bytes(content)
 
 
 def put_fragment(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 
+from bleepstore.config import Config
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.server.locks import DataLocked
@@ -28,3 +29,10 @@ def reason_of(error: Exception) -> str:
     if isinstance(error, MetadataUnavailable | PlaceUnavailable) and error.advice:
         return error.advice
     return error.message if isinstance(error, S3Error) else str(error)
+
+
+def reason_in(config: Config, error: Exception) -> str:
+    """Like `reason_of`, but also say if the command needs the server that runs its metadata."""
+    if config.manages_rqlite and not config.is_cluster and isinstance(error, MetadataUnavailable):
+        return f"{reason_of(error)}; the metadata is on the disks, so the server must be running and ready"
+    return reason_of(error)

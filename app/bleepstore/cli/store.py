@@ -11,14 +11,14 @@ from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, TypeAlias
 
 from bleepstore.bootstrap.store_factory import build_store, check_tiered
-from bleepstore.cli.failures import print_error, reason_of
+from bleepstore.cli.failures import print_error, reason_in
 from bleepstore.cli.suspend import deferring_suspend
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import NoSuchBucket, S3Error
-from bleepstore.metadata.base import STORE_NOTE, MetadataUnavailable
+from bleepstore.metadata.base import STORE_NOTE
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -248,9 +248,7 @@ def opened(config: Config) -> Iterator[Store]:
                 )
             StoreClock(store).peek()
         except S3Error as error:
-            is_on_disks = config.manages_rqlite and not config.is_cluster and isinstance(error, MetadataUnavailable)
-            advice = "; the metadata is on the disks, so the server must be running and ready" if is_on_disks else ""
-            raise ConfigError(reason_of(error) + advice) from error
+            raise ConfigError(reason_in(config, error)) from error
         opened.enter_context(deferring_suspend(store.metadata))
         yield store
 

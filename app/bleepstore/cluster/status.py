@@ -5,7 +5,6 @@ Commands, probes, metrics, the admin API and the console all take it from `clust
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from dataclasses import asdict, dataclass, replace
@@ -194,8 +193,9 @@ def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -
 def _metadata_disk(config: Config, blobs: PoolStatus) -> str:
     if (setting := METADATA_PATHS.get(config.metadata.engine)) is None:
         return ""
-    path = Path(os.path.abspath(attrgetter(setting)(config)))
-    return next((each.member.path for each in blobs.disks if path.is_relative_to(each.member.path)), "")
+    path = Path(attrgetter(setting)(config)).resolve()
+    paths = [each.member.path for each in blobs.disks if each.state is not None]  # a hung disk would block `resolve`
+    return next((each for each in paths if path.is_relative_to(Path(each).resolve())), "")
 
 
 def without_down_nodes(status: PoolStatus, nodes: Nodes) -> PoolStatus:

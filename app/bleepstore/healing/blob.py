@@ -41,6 +41,7 @@ class Result:
     written: int = 0  # fragments
     written_bytes: int = 0
     replaced: int = 0  # those of the written fragments that replaced damaged ones
+    gaps: Collection[Member] = ()  # the disks that had no file of a blob that was otherwise in its place
 
 
 def heal(disks: FencedDisks, ref: BlobRef, listed: Files | None = None) -> Result:
@@ -103,6 +104,7 @@ class _Healing:
             return Outcome.FAILED
         except InternalError:
             return Outcome.LOST if self._answered == {*self._disks.layout.disks} else Outcome.UNREADABLE
+        self.result.gaps = () if self._surplus else written - self._damaged - {each.member for each in self._sources}
         if lacking := self._positions.keys() - (in_place - self._damaged) - written:
             return Outcome.DEGRADED if lacking.isdisjoint(self._disks.ready) else Outcome.FAILED
         return Outcome.HEALTHY if self._delete_surplus() else Outcome.FAILED

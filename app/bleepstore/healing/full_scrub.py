@@ -50,7 +50,7 @@ class FullScrub:
         self._repeat("comparing", watch.run)
         survey_state.update(repairs.metadata, repairs.pool.layout, SurveyState.restarted)
         self._repeat("comparing", Survey(repairs, self._store.limits.orphan_grace_s).run, self._surveyed)
-        pending = PendingBlobs(repairs)
+        pending = PendingBlobs(repairs, starts_surveys=False)
         for _ in range(2):  # a blob counts as lost only after its second failure
             self._repeat("healing", pending.run, lambda: pending.share)
             pending.retry_now()

@@ -10,7 +10,7 @@ from typing import Final
 
 from bleepstore.core.clock.moment import Moment
 from bleepstore.domain.types import BlobRef
-from bleepstore.healing import lost
+from bleepstore.healing import lost, survey_state
 from bleepstore.healing.blob import Outcome
 from bleepstore.healing.fenced_disks import FencedDisks
 from bleepstore.healing.repairs import BATCH_BLOBS_MAX, Repairs
@@ -20,6 +20,7 @@ from bleepstore.storage.erasure.layout import SETS, set_of
 RETRY_MS: Final = 30_000
 RETRY_LOST_MS: Final = 3_600_000
 POSTPONED_MAX: Final = 100_000
+SURVEY_AGAIN_AFTER_MS: Final = 3_600_000  # a disk that often misses writes must not keep the survey running
 
 _log = logging.getLogger("bleepstore.heal")
 
@@ -27,8 +28,10 @@ _log = logging.getLogger("bleepstore.heal")
 class PendingBlobs:
     """Heals the blobs that writers, readers, the survey and the scrub have put on the pending lists."""
 
-    def __init__(self, repairs: Repairs) -> None:
+    def __init__(self, repairs: Repairs, *, starts_surveys: bool = True) -> None:
         self._repairs = repairs
+        self._starts_surveys = starts_surveys
+        self._doubted_ms: dict[str, int] = {}  # by disk id: the steady time at which a gap last started a survey
         self._after: str | None = None  # the last blob of the previous batch; None between two passes
         self._has_wrapped = False
         self._postponed: dict[BlobRef, int] = {}  # the steady time of each blob's next attempt
@@ -47,7 +50,10 @@ class PendingBlobs:
             self._begin(disks, known, now)
         refs = list(islice(self._due(disks, known), BATCH_BLOBS_MAX))
         if refs:
-            self._record(disks, self._repairs.heal(disks, dict.fromkeys(refs)), known, now)
+            outcomes = self._repairs.heal(disks, dict.fromkeys(refs))
+            if self._starts_surveys:
+                self._doubt_gaps(disks, now)  # while the blobs are still listed, so the status is never safe in between
+            self._record(disks, outcomes, known, now)
             self._after = refs[-1]
         else:
             self._after, self._has_wrapped = None if self._has_wrapped else "", True
@@ -83,6 +89,19 @@ class PendingBlobs:
             if not following:
                 return
             after = max(end, f"{following[0]:02x}")
+
+    def _doubt_gaps(self, disks: FencedDisks, now: Moment) -> None:
+        """Survey the disks that lacked a fragment although the last survey left them complete. They may lack more."""
+        recent = {
+            disk for disk, at_ms in self._doubted_ms.items() if 0 <= now.steady_ms - at_ms < SURVEY_AGAIN_AFTER_MS
+        }
+        if not (ids := self._repairs.gaps - recent):
+            return
+        state = survey_state.read(self._repairs.metadata, disks.layout)
+        if state.is_settled and (ids := ids - {*state.absent}):
+            survey_state.update(self._repairs.metadata, disks.layout, lambda state: state.missing_from(ids))
+            self._doubted_ms |= dict.fromkeys(ids, now.steady_ms)
+            _log.warning("survey.fragments_missing", extra={"disks": sorted(ids)})
 
     def _record(
         self, disks: FencedDisks, outcomes: Mapping[BlobRef, Outcome], known: Collection[BlobRef], now: Moment

@@ -37,6 +37,7 @@ class Repairs:
 
     def __init__(self, store: Store, pool: Pool, calls: DiskCalls) -> None:
         self.report = HealReport()
+        self.gaps: set[str] = set()  # the ids of the disks on which the last batch has filled gaps
         self.metadata = store.metadata
         self.pool = pool
         self._calls = calls
@@ -52,6 +53,7 @@ class Repairs:
     def heal(self, disks: FencedDisks, blobs: Mapping[BlobRef, Files | None]) -> dict[BlobRef, Outcome]:
         """Heal several blobs in parallel. The values of `blobs` are the argument `listed` of `blob.heal`."""
         results = in_parallel(lambda ref: heal(disks, ref, blobs[ref]), list(blobs), BLOBS_AT_ONCE)
+        self.gaps = {member.id for result in results.values() for member in result.gaps}
         for result in results.values():
             self.report.blobs_healed += bool(result.written)
             self.report.bytes_written += result.written_bytes

@@ -35,7 +35,7 @@ class SurveyState:
     cursor: Cursor = Cursor()
     round: int = 0  # grows with each restart, so that a batch from before the restart cannot advance the cursor
     absent: tuple[str, ...] = ()  # ids of the disks that did not answer; their return restarts the survey
-    doubted: tuple[str, ...] = ()  # ids of the disks that were away or rolled back, and so may lack fragments
+    doubted: tuple[str, ...] = ()  # ids of the disks that may lack fragments, for example after an absence
     ticks: Mapping[str, int] = field(default_factory=dict)  # by disk id: the counter that was last written to the disk
     awaited: tuple[str, ...] = ()  # ids of the disks that were missing when the operator gave up another failure domain
     # The ids of the disks that are known to have no fragment at a wrong position. Releases before 0.12 drop this field.
@@ -61,11 +61,13 @@ class SurveyState:
         """Schedule all sets again. The survey continues with its current set, so that restarts cannot starve any."""
         return replace(self, cursor=Cursor(self.cursor.set_number), round=self.round + 1)
 
+    def missing_from(self, ids: Collection[str]) -> SurveyState:
+        """Survey these disks again, and do not count their fragments until then."""
+        return replace(self, doubted=tuple(sorted({*self.doubted, *ids}))).restarted()
+
     def doubting(self, ids: Collection[str]) -> SurveyState:
-        """Survey these disks again, and rely neither on their fragments nor on their positions until then."""
-        if not ids:
-            return self
-        return replace(self, doubted=tuple(sorted({*self.doubted, *ids})))._unchecking(ids).restarted()
+        """Like `missing_from`, but also read the positions of their fragments."""
+        return self.missing_from(ids)._unchecking(ids) if ids else self
 
     def upgraded(self) -> SurveyState:
         """Take the survey over from an older release. Only a process that goes on to survey may call this."""

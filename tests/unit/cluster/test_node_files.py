@@ -72,6 +72,19 @@ def test_format_1_of_the_roster_is_read_and_a_newer_one_is_kept(tmp_path: Path) 
     assert path.read_text() == '{"format": 2}'
 
 
+def test_a_former_voter_keeps_its_log_but_not_its_ballast(tmp_path: Path) -> None:
+    for voter in (tmp_path / "raft/voter-0", tmp_path / "raft/voter-1"):
+        voter.mkdir(parents=True)
+        (voter / "raft.db").touch()
+        (voter / "db.sqlite.ballast").touch()
+    disk = VoterDisk(str(tmp_path))
+    disk.wanted_roster = Roster("9e", 1, 9300, (Seat("voter-1"),))
+    for _ in range(2):
+        run_all([disk.job], PATIENCE_S)
+    left = {f"{path.parent.name}/{path.name}" for path in tmp_path.glob("raft/*/*")}
+    assert left == {"voter-0/raft.db", "voter-1/raft.db", "voter-1/db.sqlite.ballast"}
+
+
 def test_nothing_is_written_to_the_mount_point_of_an_unmounted_disk(tmp_path: Path) -> None:
     disk = VoterDisk(str(tmp_path))
     disk.wanted_roster, disk.wanted_stamp = Roster("9e", 1, 9300, (Seat("voter-1"),)), ("voter-1", 0)

@@ -12,7 +12,8 @@ from bleepstore.healing.blob import Outcome, heal
 from bleepstore.healing.fenced_disks import StaleLayout
 from bleepstore.storage.erasure import codec
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY
-from tests.support.pools import flip_bit, put_fragment
+from tests.support.damage import flip
+from tests.support.pools import put_fragment
 from tests.unit.healing.rig import Process, killed_at, once_at, stripes
 
 
@@ -126,7 +127,7 @@ def test_a_copy_with_checksums_is_preferred_to_a_file_of_the_local_backend(new_r
         ref = rig.put()
         holders = rig.holders(ref)
         file = rig.as_legacy(holders[position], ref)
-        flip_bit(file, 0)
+        flip(file, 0)
         rig.lose(holders[position - 1], ref)
         assert healer.heal(ref) is Outcome.HEALTHY
         assert rig.is_in_place(ref)

@@ -41,6 +41,24 @@ def test_blobs_written_during_an_outage_wait_for_the_disk_and_are_then_encoded(n
     assert (healer.report.blobs_healed, rig.status().waiting) == (5, 0)
 
 
+@pytest.mark.parametrize("code", [(1, 1), (2, 1)])
+def test_one_missing_fragment_starts_a_survey_of_its_disk_once_an_hour(new_rig, code) -> None:
+    rig = new_rig(*code)
+    healer, refs = Process(rig), [rig.put(set_number=number) for number in (0, 7, 255)]
+    healer.finish()
+    for after_ms, tolerated in ((0, 0), (0, 1), (pending.SURVEY_AGAIN_AFTER_MS, 0)):
+        rig.world.later(after_ms / 1_000)
+        for ref in refs[:1] if tolerated else refs:
+            rig.lose(0, ref)
+        rig.disk(1).add_pending(refs[0])
+        healer.finish(healer.pending)
+        assert (rig.status().waiting, rig.status().tolerated) == (0, tolerated)
+        healer.finish(healer.survey)
+    assert rig.status().tolerated == 1
+    rig.unplug(1)
+    assert rig.reads_everything()
+
+
 def test_a_lost_blob_is_reported_at_its_second_failure_and_does_not_hold_up_others(new_rig, caplog) -> None:
     rig = new_rig(2, 1)
     ref, other = lost_blob(rig), rig.put(set_number=255)

@@ -8,12 +8,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.cli.backup.repo_factory import require_room, scratch
+from bleepstore.cli.failures import reason_in
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
     from bleepstore.core.backup.restore import Load
-    from bleepstore.metadata.base import MetadataStore
-
 RQLITE_COPIES: Final = 2  # the snapshot, and its conversion
 
 
@@ -22,7 +23,10 @@ def require_unused(config: Config, metadata: MetadataStore) -> None:
     if config.metadata.engine == "raft":
         from bleepstore.metadata.sqlite import rqlite_format
 
-        rqlite_format.require_unused(metadata, config)
+        try:
+            rqlite_format.require_unused(metadata, config)
+        except MetadataUnavailable as error:
+            raise ServiceUnavailable(reason_in(config, error)) from error
     elif config.metadata.engine == "postgres":
         from bleepstore.metadata.engines.postgres import PostgresStore
 

@@ -15,8 +15,8 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.base import MAIN
 from bleepstore.storage.erasure.backend import ErasureStorage
+from tests.support.damage import flip
 from tests.support.erasure import Array, Arrays
-from tests.support.pools import flip_bit
 from tests.unit.core.ownership.test_monitor import Server, token_in
 from tests.unit.core.ownership.test_rollback import Database
 
@@ -124,7 +124,7 @@ def test_other_metadata_is_rejected_while_a_disk_is_missing(arrays: Arrays) -> N
 def test_a_damaged_copy_of_the_marker_is_ignored_and_a_newer_format_is_refused(arrays: Arrays) -> None:
     array = arrays(1, 2)
     array.storage.write_mark(b"mine")
-    flip_bit(array.paths[0] / "documents" / "marker", -1, bit=4)
+    flip(array.paths[0] / "documents" / "marker", -1, bit=4)
     assert array.storage.read_mark() == b"mine"
     array.disk(0).write_document("marker", b"2 anything")
     with pytest.raises(ServiceUnavailable, match="newer version"):

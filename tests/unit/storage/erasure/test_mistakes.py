@@ -15,7 +15,8 @@ from bleepstore.storage.erasure.disk import DiskUnavailable, PoolRefused
 from bleepstore.storage.erasure.layout import Node
 from bleepstore.storage.erasure.pool import Pool
 from tests.contract.disk_contract import OTHER, REF
-from tests.support.pools import Disks, flip_bit, put_fragment, snapshot
+from tests.support.damage import flip
+from tests.support.pools import Disks, put_fragment, snapshot
 
 pytestmark = pytest.mark.ci
 
@@ -132,7 +133,7 @@ def test_a_replaced_disk_that_comes_back_is_not_used(disks: Disks, has_layout: b
 def test_a_damaged_disk_of_another_pool_gets_no_new_identity(disks: Disks, tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
     with Disks(tmp_path / "other", 2) as other:
-        flip_bit(other.path(0) / "disk.json", -5)
+        flip(other.path(0) / "disk.json", -5)
         assert_refused(other, lambda: disks.pool.prepare(str(other.path(0))), "is damaged")
 
 
@@ -170,7 +171,7 @@ def test_a_path_that_is_a_file_is_refused(tmp_path: Path) -> None:
 
 
 def test_a_disk_with_a_damaged_identity_is_missing(disks: Disks) -> None:
-    flip_bit(disks.path(0) / "disk.json", -5)
+    flip(disks.path(0) / "disk.json", -5)
     pool = opened(disks)
     assert (pool.is_up(disks.member(0)), warns(pool, "disk.json is damaged")) == (False, True)
 

@@ -22,7 +22,8 @@ from bleepstore.storage.erasure.disks.local import HUNG_S
 from bleepstore.storage.erasure.layout import Node
 from bleepstore.storage.erasure.pool import REFRESH_EVERY_S, PoolMissing
 from tests.contract.disk_contract import REF
-from tests.support.pools import Disks, flip_bit, put_fragment, snapshot
+from tests.support.damage import flip
+from tests.support.pools import Disks, put_fragment, snapshot
 from tests.support.waiting import PATIENCE_S, eventually
 
 
@@ -75,7 +76,7 @@ def test_creation_can_be_repeated_after_it_stopped_at_any_sync(
 def test_the_newest_intact_layout_wins(disks: Disks) -> None:
     for number, version in ((1, 2), (2, 3)):
         disks.disk(number).write_document("layout", replace(disks.pool.layout, version=version).dump())
-    flip_bit(disks.path(2) / "documents/layout", -2, bit=2)  # the version would read 7
+    flip(disks.path(2) / "documents/layout", -2, bit=2)  # the version would read 7
     assert (disks.pool.layout.version, disks.pool.refresh().version, disks.disk(2).state().layout_version) == (1, 2, 0)
     assert f"{disks.path(2)}: the layout is damaged" in disks.pool.warnings()
     assert disks.pool.publish(disks.pool.layout) == 3

@@ -18,8 +18,8 @@ from bleepstore.storage.erasure.fan_out import write_fragments
 from bleepstore.storage.erasure.locate import is_intact, locate
 from bleepstore.storage.erasure.reader import BlobReader
 from tests.contract.storage_contract import LONG, SHORT, put, read_all
+from tests.support.damage import flip
 from tests.support.erasure import Array, Arrays
-from tests.support.pools import flip_bit
 from tests.support.waiting import eventually, takes_at_least
 
 CODES = [(1, 2), (2, 1), (3, 2), (4, 2)]
@@ -39,16 +39,14 @@ def damage(array: Array, ref: BlobRef, size_bytes: int, random: Random) -> dict[
             case "truncate":
                 file.write_bytes(file.read_bytes()[: random.randrange(file.stat().st_size)])
             case "footer":
-                flip_bit(file, -random.randint(1, 36))
+                flip(file, -random.randint(1, 36))
             case "table":
                 lost = {random.choice(list(good))}
-                flip_bit(file, fragment_bytes + 4 * min(lost))
+                flip(file, fragment_bytes + 4 * min(lost))
             case "blocks":
                 lost = set(random.sample(list(good), min(len(good), random.randint(1, 2))))
                 for block in lost:
-                    flip_bit(
-                        file, random.randrange(block * BLOCK_BYTES, min((block + 1) * BLOCK_BYTES, fragment_bytes))
-                    )
+                    flip(file, random.randrange(block * BLOCK_BYTES, min((block + 1) * BLOCK_BYTES, fragment_bytes)))
             case _:
                 lost = set()
         for stripe in good.keys() - lost:
@@ -134,7 +132,7 @@ def test_a_read_that_meets_a_fault_asks_for_healing(arrays: Arrays, fault: str) 
     array = arrays(2, 1)
     ref = put(array.storage, SHORT)
     (file,) = array.files(array.holders(ref)[0], ref)
-    flip_bit(file, 0) if fault == "damaged" else file.unlink()
+    flip(file, 0) if fault == "damaged" else file.unlink()
     assert read_all(array.storage.read(ref)) == SHORT
     assert eventually(lambda: array.pending(ref) == 2)
 
