@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from bleepstore.core.objects import copies
 from bleepstore.domain import conditions, encryption
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Lookup, Version, Versioning
@@ -21,10 +20,12 @@ from bleepstore.s3.views.writing import new_object, new_object_encryption_header
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
+    from bleepstore.core.objects import copies
     from bleepstore.s3 import access_logs
     from bleepstore.s3.access import annotations as annotating
 else:
     access_logs = LazyModule("bleepstore.s3.access_logs")
+    copies = LazyModule("bleepstore.core.objects.copies")
     annotating = LazyModule("bleepstore.s3.access.annotations")
 
 bp = S3Blueprint("copy")

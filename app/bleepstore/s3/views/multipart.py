@@ -6,7 +6,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from bleepstore.core.buckets import object_lock
-from bleepstore.core.objects import copies, multipart as uploads
 from bleepstore.core.objects.write import Stored
 from bleepstore.domain import ranges
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchUpload
@@ -28,8 +27,11 @@ from bleepstore.s3.views.writing import checksum_headers, new_object, new_object
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
+    from bleepstore.core.objects import copies, multipart as uploads
     from bleepstore.s3.access import stored_headers
 else:
+    copies = LazyModule("bleepstore.core.objects.copies")
+    uploads = LazyModule("bleepstore.core.objects.multipart")
     stored_headers = LazyModule("bleepstore.s3.access.stored_headers")
 
 bp = S3Blueprint("multipart")
