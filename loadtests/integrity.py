@@ -17,6 +17,7 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
+from itertools import cycle, islice, permutations
 from pathlib import Path
 from statistics import median
 from typing import Any, NamedTuple
@@ -36,8 +37,8 @@ BUCKET = "integrity"
 MODES = ("never", "first", "always")
 ALGORITHMS = ("CRC64NVME", "CRC32C", "CRC32", "SHA256")
 GETS_BY_SIZE = {110 << 10: 40, MIB: 12, 32 * MIB: 1}  # in one round
-STARTS = 8  # two processes with the same settings differ by a few percent
-ROUNDS = 8
+STARTS = 24  # two processes with the same settings differ by a few percent
+ROUNDS = 4
 FLIPS = 1_000
 KILLS = 10
 
@@ -53,9 +54,9 @@ def cost(folder: Path) -> Iterator[Result]:
     rounds: dict[tuple[int, str], list[dict[str, float]]] = {
         (size, algorithm): [] for size in GETS_BY_SIZE for algorithm in ALGORITHMS
     }
-    for _ in range(STARTS):
+    for modes in islice(cycle(permutations(MODES)), STARTS):
         with ExitStack() as stack:
-            servers = {mode: stack.enter_context(_serving(folder, "--storage.verify_reads", mode)) for mode in MODES}
+            servers = {mode: stack.enter_context(_serving(folder, "--storage.verify_reads", mode)) for mode in modes}
             for (size, algorithm), found in rounds.items():
                 found.extend(_rounds(servers, size, algorithm))
     for size in GETS_BY_SIZE:

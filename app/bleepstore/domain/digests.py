@@ -1,7 +1,8 @@
 """Digests of request bodies: MD5 for the ETag, SHA-256 for the signature, and S3's additional checksums.
 
-CRC-32 and the cryptographic hashes come from the standard library. CRC-32C, CRC-64/NVME and the xxHash family come from
-awscrt, which uses 6 MB of memory and is therefore imported on first use. A checksum is the big-endian digest in base64.
+The cryptographic hashes come from the standard library, and CRC-32 from isal. CRC-32C, CRC-64/NVME and the xxHash family
+come from awscrt, which uses 6 MB of memory and is therefore imported on first use. A checksum is the big-endian digest
+in base64.
 Source: "Checking object integrity", AWS S3 user guide.
 """
 

@@ -52,8 +52,8 @@ def is_comparable(checksum: Checksum) -> bool:
     return checksum.type == digests.FULL_OBJECT and digests.is_supported(checksum.algorithm)
 
 
-def is_intact(data: bytes | None, row: Version | Annotation) -> bool:
-    """Return whether bytes that are stored in the metadata match their row. None stands for missing bytes."""
+def is_intact(data: digests.Chunk | None, row: Version | Part | Annotation) -> bool:
+    """Return whether stored bytes match their row. None stands for missing bytes."""
     checksum, size_bytes = row.checksum, row.size_bytes
     if checksum is None or seal_of(row) is not None or not is_comparable(checksum):
         expected = expected_of(row)

@@ -13,16 +13,16 @@ from contextlib import closing, suppress
 from typing import Final
 
 from bleepstore.core import bodies
-from bleepstore.core.integrity.expected import ExpectedContent, Verifier
+from bleepstore.core.integrity.expected import ExpectedContent, Verifier, expected_of, is_intact
 from bleepstore.domain.errors import DamagedData
-from bleepstore.domain.types import Body, FileSpan
+from bleepstore.domain.types import Body, FileSpan, Part, Version
 from bleepstore.storage.base import CHUNK_MAX_BYTES
-from bleepstore.storage.buffers import Buffers
+from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
 
 STEP_BYTES: Final = 8 << 20  # a thread hashes this much, and is then free for another request
 SLICE_BYTES: Final = 256 << 10  # small enough to stay in the CPU's cache between the read and the hash
 # The largest blobs that the hub verifies itself. Either takes about half a millisecond (I8).
-AT_ONCE_CRC_MAX_BYTES: Final = 1 << 20
+AT_ONCE_CRC_MAX_BYTES: Final = BUFFER_BYTES
 AT_ONCE_HASH_MAX_BYTES: Final = 128 << 10
 
 _BUFFERS: Final = Buffers()
@@ -128,44 +128,35 @@ def verifying(body: Body, expected: ExpectedContent, on_intact: Callable[[], obj
     return body
 
 
-def is_quick(expected: ExpectedContent) -> bool:
-    """Return whether a blob is short enough for `verify_at_once`."""
-    digest = expected.digest
-    is_crc = digest is not None and digest.algorithm.startswith("CRC")
-    return expected.size_bytes <= (AT_ONCE_CRC_MAX_BYTES if is_crc else AT_ONCE_HASH_MAX_BYTES)
+def is_quick(row: Version | Part) -> bool:
+    """Return whether an unencrypted blob is short enough for `is_intact_at_once`."""
+    if row.size_bytes <= AT_ONCE_HASH_MAX_BYTES:
+        return True
+    digest = expected_of(row).digest
+    return row.size_bytes <= AT_ONCE_CRC_MAX_BYTES and digest is not None and digest.algorithm.startswith("CRC")
 
 
-def verify_at_once(body: Body, expected: ExpectedContent) -> bool:
-    """Verify a blob in memory or in the page cache. Return False if that would block.
-
-    Raises: DamagedData, after closing `body`.
-    """
-    verifier = Verifier(expected)
+def is_intact_at_once(body: Body, row: Version | Part) -> bool:
+    """Verify a blob in memory or in the page cache, without blocking. If the result is False, a reader must decide."""
+    if not isinstance(body, FileSpan):
+        return isinstance(body, bytes) and is_intact(body, row)
+    buffer = _BUFFERS.take()
     try:
-        if isinstance(body, FileSpan):
-            _hash_file(body, verifier, body.length, flags=os.RWF_NOWAIT)
-        elif isinstance(body, bytes):
-            verifier.update(body)
-        if verifier.size_bytes < expected.size_bytes:  # some kernels report uncached data as the end of the file
-            return False
-        verifier.finish()
+        room = buffer[: body.length]
+        return os.preadv(body.fd, (room,), body.offset, os.RWF_NOWAIT) == body.length and is_intact(room, row)
     except OSError:
         return False
-    except DamagedData:
-        bodies.close(body)
-        raise
-    return True
+    finally:
+        _BUFFERS.give_back(buffer)
 
 
-def _hash_file(
-    span: FileSpan, verifier: Verifier, until_bytes: int, *, flags: int = 0, is_direct: bool = False
-) -> bool:
+def _hash_file(span: FileSpan, verifier: Verifier, until_bytes: int, *, is_direct: bool) -> bool:
     """Continue to hash a file, and return whether it has ended."""
     buffer = _BUFFERS.take()
     room = buffer if is_direct else buffer[:SLICE_BYTES]  # direct reads have no read-ahead, so they must be long
     try:
         while (at := verifier.size_bytes) < min(until_bytes, span.length):
-            count = os.preadv(span.fd, (room,), span.offset + at, flags)
+            count = os.preadv(span.fd, (room,), span.offset + at)
             if not count:
                 return True
             verifier.update(room[: min(count, span.length - at)])

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from bleepstore import runtime
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.expected import expected_of, seal_of
-from bleepstore.core.integrity.readers import STEP_BYTES, VerifyingReader, is_quick, verify_at_once, verifying
+from bleepstore.core.integrity.readers import STEP_BYTES, VerifyingReader, is_intact_at_once, is_quick, verifying
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import DamagedData, InternalError
 from bleepstore.domain.types import BlobRef, Body, Part, Version
@@ -51,23 +51,10 @@ class StoredBlob:
                 raise
         return self._open(start, length, data_key, is_copy)
 
-    def verified_at_once(self) -> OpenBody | None:
-        """Open a short, unencrypted blob without blocking, or return None. Raises: DamagedData, without reporting it.
-
-        A file that is not in the page cache is verified when the body is read, before its first byte is returned.
-        That would be too late to fall back to a cold tier.
-        """
-        storage, expected = self._storage, expected_of(self._row)
-        if self._store.tiered is not None or not is_quick(expected):
-            return None
-        body = storage.read_at_once(self._ref, 0, expected.size_bytes)
-        if body is None:
-            return None
-        if verify_at_once(body, expected):
-            self._remember()
-        else:
-            body = VerifyingReader(body, expected, self._remember)
-        return OpenBody(body, storage.threads, False, self._repair_or_report)
+    def verified_later(self, body: Body) -> OpenBody:
+        """Wrap the open body of a short blob, so that it is verified when it is read, before its first byte."""
+        reader = VerifyingReader(body, expected_of(self._row), self._remember)
+        return OpenBody(reader, self._storage.threads, False, self._repair_or_report)
 
     def verify(self) -> None:
         """Read and verify the whole blob. Concurrent callers share one successful read. Raises: as `open`."""
@@ -107,8 +94,7 @@ class StoredBlob:
         body = None if storage.verifies_reads else storage.read_at_once(ref, start, length)
         threads = storage.threads_for(ref) if body is None else storage.threads
         if is_due:
-            expected = expected_of(self._row)
-            if body is not None and is_quick(expected) and verify_at_once(body, expected):
+            if body is not None and is_quick(self._row) and is_intact_at_once(body, self._row):
                 self._remember()
             else:
                 body = threads.offload(self._verifying, body)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from bleepstore.core.bodies import close, close_iterator
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.expected import is_intact
-from bleepstore.core.integrity.readers import VerifyingReader
+from bleepstore.core.integrity.readers import VerifyingReader, is_intact_at_once, is_quick
 from bleepstore.core.objects.blobs import OpenBody, StoredBlob
 from bleepstore.core.store import Store
 from bleepstore.domain import multipart
@@ -62,13 +62,17 @@ def open_at_once(store: Store, version: Version) -> Body | None:
     storage = store.storage.holder(ref)
     if storage.verifies_reads:
         return None
+    is_due = store.verified.is_due(ref) and store.needs_scrub(storage)
+    if is_due and (store.tiered is not None or not is_quick(version)):  # a cold copy would come too late
+        return None
     try:
-        if store.verified.is_due(ref) and store.needs_scrub(storage):
-            opened = StoredBlob(store, version, ref, version).verified_at_once()
-            return None if opened is None else _body_of(opened)
         body = storage.read_at_once(ref, 0, version.size_bytes)
     except DamagedData:
         return None
+    if is_due and body is not None:
+        if not is_intact_at_once(body, version):
+            return _body_of(StoredBlob(store, version, ref, version).verified_later(body))
+        store.verified.add(ref)
     if body is None or isinstance(body, (FileSpan, bytes)):
         return body
     return Chunks(OpenBody(body, storage.threads, storage.reads_ahead), iter(()))
