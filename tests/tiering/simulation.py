@@ -219,6 +219,7 @@ class Simulation:
         self.hwm = 0
         self.running = []
         self.has_faults = False
+        self.spoiled = set()
         self.service.interrupt = self._interrupt
         self.actions = {
             self.put: 6, self.put_inline: 2, self.begin_put: 2, self.finish_put: 2, self.copy: 1, self.delete: 2,
@@ -404,6 +405,10 @@ class Simulation:
     def _spoil(self, content):
         if not (content and self.has_faults and self.dice.random() < 0.1):
             return content
+        if content in self.spoiled:  # a second change of the same byte can make a compressed stream valid again
+            return content
         self.counts["spoiled"] += 1
         at = len(content) // 2
-        return content[:at] + bytes([(content[at] + 1) % 256]) + content[at + 1 :]
+        content = content[:at] + bytes([(content[at] + 1) % 256]) + content[at + 1 :]
+        self.spoiled.add(content)
+        return content
