@@ -6,13 +6,13 @@ import shutil
 import subprocess
 from collections.abc import Callable, Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
 
 from bleepstore import managed_rqlite, registry
-from bleepstore.cluster import hello
+from bleepstore.cluster import hello, state
 from bleepstore.healing import layout_changes
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.layout import Layout
@@ -68,6 +68,15 @@ def test_formation_resumes_after_a_crash(unformed: Cluster, step: str, victims: 
     assert [each.is_voter for each in killed[0].raft_members()] == [True] * 3
     killed[0].store_sample()
     unformed.nodes[1].assert_intact()
+
+
+def test_founders_that_crashed_before_they_recorded_their_votes_elect_a_leader(formed: Cluster) -> None:
+    formed.kill9()
+    for node in formed.nodes[1:]:
+        state.save(str(node.directory), replace(node.state(), is_formed=False, raft_address="", voters=()))
+    formed.start()
+    assert [each.is_voter for each in formed.nodes[1].raft_members()] == [True] * 3
+    formed.nodes[1].assert_intact()
 
 
 def test_a_node_restarts_while_another_is_frozen(formed: Cluster) -> None:

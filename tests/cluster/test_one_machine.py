@@ -88,6 +88,16 @@ def test_any_disk_may_be_lost(machine: Machine, tmp_path: Path, lost: int, is_ru
     assert disk not in machine.voters()
 
 
+def test_founders_that_crashed_before_the_roster_recorded_their_votes_elect_a_leader(machine: Machine) -> None:
+    machine.kill9()
+    for path in (disk / "raft/voters.json" for disk in machine.disks):
+        roster = json.loads(path.read_bytes())
+        roster["is_formed"] = roster["seats"][1]["has_joined"] = roster["seats"][2]["has_joined"] = False
+        path.write_text(json.dumps(roster))
+    machine.start().assert_intact()
+    assert machine.voters() == machine.disks[:3]
+
+
 @pytest.mark.parametrize("machine", [3], indirect=True)
 def test_a_replaced_disk_gets_a_new_voter(machine: Machine) -> None:
     first, second, _ = machine.disks

@@ -235,7 +235,7 @@ class Machine:
                         members, guide = seen, address
                 elif seat.has_joined or (number == 0 and is_founding) or joiner.may_have_vote():
                     process.start(seat.id)
-                elif guide and sum(each.roster == roster for each in homes.values()) == len(homes):
+                elif all(each.roster == roster for each in homes.values()):
                     # The disks have the roster, so this seat's previous voter can never be started again.
                     self._start_new(seat, roster, members, guide)
             except (Waiting, OSError) as error:
@@ -252,6 +252,11 @@ class Machine:
     def _start_new(self, seat: Seat, roster: Roster, members: list[RaftMember], guide: str) -> None:
         """Start a seat's new voter. Only a founder votes at once, because it has nothing to catch up with."""
         process = self._processes[seat.id]
+        if not guide:
+            # A founder may have got its vote just before a crash. The others then cannot elect a leader without it.
+            if not roster.is_formed and rqlited.has_log(process.directory):
+                process.start(seat.id, rqlited.join_flags(self._addresses[:1]))
+            return
         with closing(process.api_at(guide)) as api:
             for former in {each.id for each in members} - {each.id for each in roster.seats}:
                 api.remove(former)

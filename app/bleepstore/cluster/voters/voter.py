@@ -199,6 +199,9 @@ class Voter:
             return rqlited.join_flags(guides, is_voter=votes_at_once)
         if own.raft_address:
             raise Waiting(f"this node's Raft address has changed from {own.raft_address}, which a leader must record")
+        if peers and layout.version == 1 and not own.is_formed and rqlited.has_log(self._directory):
+            # This founder may have got its vote just before a crash. The others then cannot elect a leader without it.
+            return rqlited.join_flags([each.address for each in peers], is_voter=votes_at_once)
         is_unused = len(peers) == len(layout.nodes) - 1 and not any(each.has_raft for each in peers)
         if is_unused and not own.raft_counter and layout.nodes[0].id == own.node:
             self._file.update(is_founding=True)
