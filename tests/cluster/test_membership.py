@@ -271,7 +271,9 @@ def test_nodes_join_and_leave_a_cluster_whose_metadata_is_in_postgresql(tmp_path
         third.disk.rename(tmp_path / "failed")
         third.disk.mkdir()
         third.start(wait=False).wait_for(hello.SERVING)
-        succeeds(third, *advised(gives_up(second, *leave), "disk replace", "must receive blobs"))
+        replacement = advised(gives_up(second, *leave), "disk replace", "must receive blobs")
+        assert advised(second.run("cluster", "status").stdout, "disk replace", "If it is new") == replacement
+        succeeds(third, *replacement)
         succeeds(second, *leave)
         first.wipe()
 

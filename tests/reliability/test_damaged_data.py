@@ -70,11 +70,27 @@ def test_a_damaged_blob_is_never_downloaded_in_full(start_server, tmp_path, way)
     for data in (SHORT, LONG[: 2 * MIB], LONG):
         for algorithm in ("CRC32", "SHA256"):
             path = put_damaged(s3, server.data_dir, Bucket=bucket, Key="key", Body=data, ChecksumAlgorithm=algorithm)
-            for range_ in ("", "", "0-", *([f"{MIB}-"] if len(data) > MIB else [])):  # the last one resumes a download
+            for range_ in ("", "", "0-", "7-"):  # the last one resumes a download
                 assert download(s3, bucket, "key", range_, context) is None
             flip(path)
             assert download(s3, bucket, "key", "", context) == data
             assert download(s3, bucket, "key", "7-", context) == data[7:]
+
+
+def test_reads_and_transitions_report_damage_and_a_repaired_object_is_moved(start_server, tmp_path):
+    cold = {"cold": {"backend": "local", "storage_class": "GLACIER_IR", "local": {"root_dir": str(tmp_path / "cold")}}}
+    environ = replication.settings(BLEEPSTORE_STORAGE_BACKENDS=json.dumps(cold))
+    site = replication.Site(start_server("--lifecycle.day_seconds", "1", environ=environ))
+    gone, flipped = ({"Bucket": replication.versioned(site.s3), "Key": "key"} for _ in range(2))
+    put_damaged(site.s3, site.server.data_dir, **gone, Body=SHORT).unlink()
+    refused(site.s3.get_object, **gone)
+    assert "damaged  1" in command(site.server, "admin", "status")
+    path = put_damaged(site.s3, site.server.data_dir, **flipped, Body=SHORT)
+    transition(site, flipped)
+    assert "damaged  2" in command(site.server, "admin", "status")
+    flip(path)
+    wait_until(lambda: site.s3.head_object(**flipped).get("StorageClass") == "GLACIER_IR", "the next attempt")
+    assert download(site.s3, flipped["Bucket"], "key") == SHORT
 
 
 def test_the_background_scrub_reports_every_kind_of_object(start_server):

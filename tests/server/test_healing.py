@@ -219,9 +219,9 @@ def test_scrub_repairs_damage_and_its_exit_code_tells_of_loss(start_server: Star
     assert disks.files(0, first)[0].read_bytes() == intact
     for number in range(3):
         flip(disks.files(number, second)[0], 0)
-    assert second in run(server, "scrub", status=3)
+    assert f"blob {second}): " in run(server, "scrub", status=3)  # on the line that names the object
     found = metrics(server)
-    assert found["erasure_blobs_lost"] == 1
+    assert found["erasure_blobs_lost"] == found["damaged_objects"] == 1
     assert found[f'erasure_last_scrub_timestamp_seconds{{disk="{disks.paths[0]}",node=""}}'] > 0
 
 

@@ -129,6 +129,7 @@ def summary(verdict: ClusterStatus) -> Iterator[str]:
         more = " or more" if len(found.lost) >= LOST_MAX else ""
         yield f"LOST: {_count(len(found.lost), 'blob')}{more} cannot be repaired. `bleepstore fsck` names the objects."
         yield from (f"  {ref}" for ref in found.lost[:LOST_SHOWN_MAX])
+        yield "Once you have replaced or deleted those objects, their blobs stay listed until the sweep removes them."
 
 
 def _change(config: Config, change: Callable[[Store, Pool], str]) -> int:

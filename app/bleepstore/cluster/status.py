@@ -10,6 +10,7 @@ from contextlib import closing, suppress
 from dataclasses import asdict, dataclass, replace
 from operator import attrgetter
 from pathlib import Path
+from shlex import quote
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.cluster import hello
@@ -153,7 +154,10 @@ class ClusterStatus:
         running = {each.node.id for each in self.nodes.reports if each.has_data}
         for disk in pool.disks:
             if disk.condition in ("missing", "full") and disk.member.node in running:
-                yield f"The disk {disk.member.path} of {disk.member.node} is {disk.condition}."
+                path = disk.member.path
+                advice = f" Mount it. If it is new, run `bleepstore disk replace {quote(path)}` on that node."
+                sentence = f"The disk {path} of {disk.member.node} is {disk.condition}."
+                yield sentence + advice if disk.condition == "missing" else sentence
         if pool.has_unreadable:
             yield "So many disks are missing that some blobs cannot be read."
         if pool.waiting:

@@ -9,6 +9,7 @@ from itertools import islice
 from typing import Final
 
 from bleepstore.core.clock.moment import Moment
+from bleepstore.core.integrity import damage
 from bleepstore.domain.types import BlobRef
 from bleepstore.healing import lost, survey_state
 from bleepstore.healing.blob import Outcome
@@ -116,6 +117,7 @@ class PendingBlobs:
         if orphans is None:  # even metadata that is not trusted proves that an object needs a blob
             suspects -= self._repairs.unreferenced(suspects)
         if new := suspects & self._suspects - {*known}:
+            damage.update(self._repairs.metadata, lambda record: record.with_subjects(sorted(new)))
             lost.update(self._repairs.metadata, disks.layout.pool, new, ())
             advice = "`bleepstore fsck` names the objects; restore them from a backup"
             _log.error("heal.blobs_lost", extra={"blobs": sorted(new), "advice": advice})

@@ -7,17 +7,18 @@ scrub can drop exactly those findings that it did not confirm.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from logging import getLogger
 from typing import Final, NamedTuple
 
 from bleepstore.domain.errors import S3Error
-from bleepstore.domain.types import BlobRef, Version
+from bleepstore.domain.types import BlobRef, Part, Version
 from bleepstore.metadata.base import MetadataStore, attempts_at
 
 NOTE: Final = "damage"
 LISTED_MAX: Final = 100
+MISSING: Final = "The stored data is missing."
 
 Subject = BlobRef | int  # a blob, or the sequence number of a version whose damage is in the metadata
 
@@ -67,7 +68,10 @@ class Record(NamedTuple):
         return len(self.findings) + self.unlisted
 
     def with_findings(self, new: Sequence[Finding]) -> Record:
-        merged = list((self.findings | {each.subject: self.scrubs for each in new}).items())
+        return self.with_subjects(each.subject for each in new)
+
+    def with_subjects(self, new: Iterable[Subject]) -> Record:
+        merged = list((self.findings | dict.fromkeys(new, self.scrubs)).items())
         return self._replace(findings=dict(merged[-LISTED_MAX:]), unlisted=max(self.unlisted, len(merged) - LISTED_MAX))
 
 
@@ -90,6 +94,16 @@ def update(metadata: MetadataStore, change: Callable[[Record], Record]) -> Recor
 
 def is_listed(metadata: MetadataStore, ref: BlobRef) -> bool:
     return f'"{ref}"' in (metadata.note(NOTE) or "")
+
+
+def is_still_needed(metadata: MetadataStore, version: Version, ref: BlobRef, row: Version | Part) -> bool:
+    """Read a blob's rows again, because a delete or a move may have freed the blob in the meantime."""
+    now = next(iter(metadata.scan_versions(version.sequence - 1, 1)), None)
+    if now is None or now.sequence != version.sequence:
+        return False
+    if (manifest := now.content.manifest) is not None and isinstance(row, Part):
+        return any(part.blob == ref for part in metadata.parts(manifest.upload_id, row.number, row.number, 1))
+    return now.content.blob == ref
 
 
 def report(metadata: MetadataStore, finding: Finding) -> None:

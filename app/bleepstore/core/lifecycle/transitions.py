@@ -11,7 +11,8 @@ the parts of one upload, a transition of one object also moves the data that the
 from __future__ import annotations
 
 from bleepstore.core.feed.describe import update_op_id
-from bleepstore.core.maintenance.move_copy import copy_blob
+from bleepstore.core.integrity import damage
+from bleepstore.core.maintenance.move_copy import WrongBytes, copy_blob
 from bleepstore.core.maintenance.move_rows import Rows
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import due_after
@@ -99,7 +100,13 @@ def _move(store: Store, version: Version, target: ObjectStorage, attributes: Att
         source = store.storage.holder(row.blob)
         if source is target:
             continue
-        copy, sure_until_s = target.threads.offload(copy_blob, source, row.blob, row.expected, target)
+        try:
+            copy, sure_until_s = target.threads.offload(copy_blob, source, row.blob, row.expected, target)
+        except WrongBytes as wrong:
+            if not (_is_unchanged(store, version) and row.is_unchanged()):
+                raise VersionChanged from wrong
+            damage.report(store.metadata, damage.Finding.of(version, row.blob, wrong.problems[0].detail))
+            raise
         # Check that the version is unchanged just before the metadata is pointed at the first copy. Do not check again
         # for the other blobs, because stopping halfway would leave the object split across two backends.
         has_begun = has_begun or _is_unchanged(store, version)

@@ -482,8 +482,13 @@ class _BucketWork:
         except (ServiceUnavailable, SlowDown) as error:
             raise MovesPostponed(str(error)) from error
         except move_copy.WrongBytes as wrong:
-            fields = {"bucket": version.bucket, "key": version.key, "problems": [str(each) for each in wrong.problems]}
+            fields = {
+                "bucket": version.bucket,
+                "key": version.key,
+                "problems": [each.detail for each in wrong.problems],
+            }
             _log.error("lifecycle.damaged", extra=fields)
+            self._schedule_rechecks([Reminder(self._date_ms + self._day_ms, version.key)])  # it may get repaired
 
 
 __all__ = ["LifecycleReport", "LifecycleRunner"]

@@ -95,7 +95,7 @@ class Scrub:
         if content.manifest is not None:
             yield from self._parts(version, content.manifest)
         elif content.blob is not None:
-            is_needed = partial(self._still_needs, version, content.blob, version)
+            is_needed = partial(damage.is_still_needed, self._metadata, version, content.blob, version)
             yield from self._blob(Finding.of(version, content.blob, ""), version, is_needed)
         elif content.is_inline:
             self._report.bytes_verified += version.size_bytes
@@ -108,7 +108,7 @@ class Scrub:
         if len(parts) < len(numbers) and _version_at(self._metadata, version.sequence):
             self._found(Finding.of(version, None, "The metadata lacks some of its parts."))
         for part in parts:
-            is_needed = partial(self._still_needs, version, part.blob, part)
+            is_needed = partial(damage.is_still_needed, self._metadata, version, part.blob, part)
             yield from self._blob(Finding.of(version, part.blob, ""), part, is_needed)
             self.cursor = self.cursor._replace(part=part.number)
             yield
@@ -153,7 +153,7 @@ class Scrub:
                 with closing(VerifyingReader(body, expected_of(row))) as reader:
                     yield from self._read(reader)
         except BlobMissing:
-            return "The stored data is missing."
+            return damage.MISSING
         except InternalError as error:
             return error.message
         except ServiceUnavailable as error:
@@ -183,13 +183,6 @@ class Scrub:
             finally:
                 self._report.bytes_verified += reader.read_bytes - before_bytes
             yield
-
-    def _still_needs(self, version: Version, ref: BlobRef, row: Version | Part) -> bool:
-        """Read the rows again, because a delete or a move may have freed the blob in the meantime."""
-        now = _version_at(self._metadata, version.sequence)
-        if now is not None and now.content.manifest is not None and isinstance(row, Part):
-            return any(part.blob == ref for part in part_rows(self._store, now.content.manifest, [row.number]))
-        return now is not None and now.content.blob == ref
 
     def _is_still_uploaded(self, upload: Upload, part: Part) -> bool:
         with suppress(NoSuchUpload):

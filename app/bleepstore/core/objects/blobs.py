@@ -11,7 +11,7 @@ from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.expected import expected_of, seal_of
 from bleepstore.core.integrity.readers import STEP_BYTES, VerifyingReader, is_intact_at_once, is_quick, verifying
 from bleepstore.core.store import Store
-from bleepstore.domain.errors import DamagedData, InternalError
+from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
 from bleepstore.domain.types import BlobRef, Body, Part, Version
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 
@@ -46,6 +46,10 @@ class StoredBlob:
         """Open a range, as `read.open_content` describes. Raises: BlobMissing, DamagedData."""
         try:
             return self._open(start, length, data_key, is_copy)
+        except BlobMissing:
+            if damage.is_still_needed(self._store.metadata, self._version, self._ref, self._row):
+                damage.report(self._store.metadata, damage.Finding.of(self._version, self._ref, damage.MISSING))
+            raise
         except DamagedData as error:
             if not self._repair_or_report(error):
                 raise
@@ -120,9 +124,9 @@ class StoredBlob:
         return self._is_unprotected() and not self._store.verified.is_recent(self._ref)
 
     def _may_resume_damage(self, end: int) -> bool:
-        """Return whether a range may complete a download that some worker has cut short, as clients try by themselves."""
+        """Return whether a range may complete a download, resumed or in ranges, of a blob that is known to be damaged."""
         return (
-            end == self._row.size_bytes > CHUNK_MAX_BYTES
+            end == self._row.size_bytes
             and self._store.verified.is_enabled
             and self._is_unprotected()
             and damage.is_listed(self._store.metadata, self._ref)

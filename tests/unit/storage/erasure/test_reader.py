@@ -137,6 +137,16 @@ def test_a_read_that_meets_a_fault_asks_for_healing(arrays: Arrays, fault: str) 
     assert eventually(lambda: array.pending(ref) == 2)
 
 
+def test_a_read_that_fails_during_an_outage_asks_for_healing_of_a_missing_fragment(arrays: Arrays) -> None:
+    array = arrays(2, 1)
+    ref = put(array.storage, SHORT)
+    array.files(0, ref)[0].unlink()
+    array.unplug(1)
+    with pytest.raises(ServiceUnavailable):
+        array.storage.read(ref)
+    assert eventually(lambda: ref in array.disk(2).pending())
+
+
 def test_the_error_says_whether_the_blob_is_gone_damaged_or_out_of_reach(arrays: Arrays) -> None:
     array = arrays(2, 1)
     gone, damaged, whole = (put(array.storage, SHORT) for _ in range(3))
