@@ -37,8 +37,7 @@ BUCKET = "integrity"
 MODES = ("never", "first", "always")
 ALGORITHMS = ("CRC64NVME", "CRC32C", "CRC32", "SHA256")
 GETS_BY_SIZE = {110 << 10: 40, MIB: 12, 32 * MIB: 1}  # in one round
-STARTS = 24  # two processes with the same settings differ by a few percent
-ROUNDS = 4
+STARTS = 18  # two processes with the same settings differ by a few percent
 FLIPS = 1_000
 KILLS = 10
 
@@ -78,9 +77,9 @@ def _rounds(servers: dict[str, RunningServer], size: int, algorithm: str) -> Ite
     for client in clients.values():
         client.ask("PUT", path, body, [(header_name(algorithm), checksum_of(algorithm, body))])
         client.ask("GET", path)
-    for number in range(ROUNDS):
+    for modes in permutations(servers):  # a server's place in the round affects its CPU time
         seconds = {}
-        for mode in ("always", "never", "first") if number % 2 else ("always", "first", "never"):
+        for mode in modes:
             (worker,) = servers[mode].worker_pids()
             before_s = running_s(worker)
             for _ in range(GETS_BY_SIZE[size]):

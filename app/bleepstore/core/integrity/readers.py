@@ -142,6 +142,9 @@ def is_intact_at_once(body: Body, row: Version | Part) -> bool:
         return isinstance(body, bytes) and is_intact(body, row)
     buffer = _BUFFERS.take()
     try:
+        # A long read that misses the page cache fills it in a way that makes every later sendfile a few percent slower.
+        if body.length > SLICE_BYTES and not os.preadv(body.fd, (buffer[:1],), body.offset, os.RWF_NOWAIT):
+            return False
         room = buffer[: body.length]
         return os.preadv(body.fd, (room,), body.offset, os.RWF_NOWAIT) == body.length and is_intact(room, row)
     except OSError:
