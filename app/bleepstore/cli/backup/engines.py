@@ -15,6 +15,7 @@ from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 if TYPE_CHECKING:
     from bleepstore.config import Config
     from bleepstore.core.backup.restore import Load
+
 RQLITE_COPIES: Final = 2  # the snapshot, and its conversion
 
 

@@ -256,12 +256,13 @@ class BlobReader(Iterator[bytes]):
                 self._calls.post(member, lambda disk: disk.add_pending(ref))
 
     def _failure(self) -> Exception:
+        holders = [source.member for source in self._sources]
         if self._faults.damaged:
             self._report(self._faults.damaged)
-        elif holders := [each.member for each in self.damaged if each.member in dict(self._sources)]:
-            self._report(holders)  # they have the blob, but not as the layout says
-        elif self._sources and {*dict(self._expected())} - {*dict(self._sources), *self._faults.silent}:
-            self._report([source.member for source in self._sources])  # a disk has answered, but lacks its fragment
+        elif misplaced := [each.member for each in self.damaged if each.member in holders]:
+            self._report(misplaced)  # they have the blob, but not as the layout says
+        elif holders and {each.member for each in self._expected()} - {*holders, *self._faults.silent}:
+            self._report(holders)  # a disk has answered, but lacks its fragment
         if self._faults.silent:
             return ServiceUnavailable("Too many of the disks that may have the object's data are not available.")
         if self._faults.damaged:
