@@ -7,7 +7,8 @@ cd "$(dirname "$0")/.."
 umask 022
 
 ALL="strace openssl curl postgres rqlite redis aws mc minio rclone helm opentofu vault node azurite fake-gcs-server
-     chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl axe"
+     chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl axe
+     garage seaweedfs"
 
 install() {
   case $1 in
@@ -16,6 +17,7 @@ install() {
     axe) npm_packages tests/console .tools/axe ;;
     azurite) npm_packages tests/azurite .tools/azurite ;;
     fake-gcs-server) go_program fake-gcs-server install github.com/fsouza/fake-gcs-server@v1.55.1 ;;
+    garage) conda garage garage=2.2.0 ;;
     grpcurl) conda grpcurl grpcurl=1.9.3 ;;
     helm) conda helm3 kubernetes-helm=3.19.0; conda helm4 kubernetes-helm=4.2.0 ;;
     ip) debian ip iproute2 ;;
@@ -32,6 +34,7 @@ install() {
     rclone) conda rclone rclone=1.73.3 ;;
     redis) redis ;;
     rqlite) rqlite ;;
+    seaweedfs) conda seaweedfs seaweedfs=4.18 ;;
     vault) conda vault vault=1.21 ;;
     *) fail "there is no component '$1'. There are: $(echo $ALL)" ;;
   esac
