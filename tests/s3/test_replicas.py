@@ -169,6 +169,26 @@ def test_completing_a_replica_again_gives_the_same_answer(sender: Sender) -> Non
     assert (reply.status, sender.finish(upload_id, document).body) == (200, reply.body)
 
 
+def test_if_match_replaces_only_an_unlocked_null_version(s3: Any, sender: Sender) -> None:
+    def matching(body: bytes) -> Sent:
+        return {"if-match": f'"{hashlib.md5(body).hexdigest()}"'}
+
+    version_id = str(uuid4())
+    assert sender.put(version_id).status == sender.put("null", LARGE).status == 200
+    assert sender.put(version_id, b"new", {"if-match": "*"}).status == 412
+    assert sender.put("null", b"new", matching(BODY)).status == 412
+    assert sender.put("null", b"new", {**matching(LARGE), "x-minio-source-etag": OTHER_ETAG}).code == "BadDigest"
+    assert sender.put("null", LARGE, {**matching(LARGE), "x-amz-meta-a": "b"}).status == 200
+    assert s3.head_object(**sender.named)["Metadata"] == {"a": "b"}
+    assert sender.mark("null", matching(LARGE)).status == 204
+    upload_id = sender.begin("null", {"x-amz-object-lock-legal-hold": "ON"})
+    refused, document = sender.complete(upload_id, {1: (b"one", {})})
+    assert outcome(refused) == (400, "InvalidRequest")
+    assert sender.send("POST", f"uploadId={upload_id}", document, {"if-match": '""'}).status == 200
+    assert sender.put("null", b"new", {"if-match": "*"}).status == 403
+    assert (ids(s3, sender), s3.get_object(**sender.named)["Body"].read()) == (["null", version_id], b"one")
+
+
 def test_an_etag_that_is_no_md5_needs_encryption_or_a_checksum(encrypting: RunningServer) -> None:
     s3 = encrypting.client()
     sender, foreign = sender_to(encrypting, s3), {"x-minio-source-etag": OTHER_ETAG}

@@ -8,6 +8,7 @@ from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import VERSION_TIME_DIGITS, has_version_time
 from bleepstore.domain.object_lock import COMPLIANCE, Lock
+from bleepstore.domain.types import NULL_VERSION, Condition
 
 # The most versions that one replica can be placed below. It bounds the rows that the write renumbers (I5).
 NEWER_MAX: Final = 1_000
@@ -38,6 +39,11 @@ def check_origin(version_id: str, modified_ms: int, now_ms: int) -> None:
             ArgumentName="versionId",
             ArgumentValue=version_id,
         )
+
+
+def is_replacement(version_id: str, condition: Condition | None) -> bool:
+    """Return whether a replica asks to replace the version that has its id (I11)."""
+    return version_id == NULL_VERSION and condition is not None and condition.if_match is not None
 
 
 def stronger_retention(old: Lock, new: Lock, now_ms: int) -> Lock:

@@ -9,12 +9,13 @@ from uuid import UUID
 
 import pytest
 
-from bleepstore.domain.errors import PreconditionFailed, QuotaExceeded, S3Error
+from bleepstore.domain.errors import NoSuchKey, NoSuchVersion, ObjectLocked, PreconditionFailed, QuotaExceeded, S3Error
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.quotas import Limits, Quota
 from bleepstore.domain.replicas import NEWER_MAX
 from bleepstore.domain.types import (
     Attributes,
+    Condition,
     Content,
     NewVersion,
     PartRun,
@@ -23,6 +24,7 @@ from bleepstore.domain.types import (
     Versioning,
     VersionQuery,
 )
+from bleepstore.domain.types.objects import Replacement
 from bleepstore.metadata.base import BlobCondemned
 from bleepstore.metadata.engines.memory import MemoryStore
 from tests.contract.metadata.annotations import annotate, sweep
@@ -51,6 +53,17 @@ def add(scene: Scene, *replicas: NewVersion) -> None:
         stored = scene.version(new.bucket, new.key, new.version_id)
         assert stored is not None
         assert published[:3] == (new.version_id, stored.sequence, new.created_ms)
+
+
+def add_if(scene: Scene, new: NewVersion, condition: Condition) -> None:
+    if not scene.store.checks_replica_conditions:
+        pytest.skip("the engine does not set `checks_replica_conditions`")
+    scene.store.publish(new, condition, scene.op())
+
+
+def replace_null(scene: Scene, old: NewVersion, new: NewVersion, now_ms: int = START_MS) -> None:
+    condition = Condition(if_match=(old.etag,), if_match_modified_s=old.created_ms // 1000)
+    add_if(scene, new._replace(replaces=Replacement(now_ms, now_ms)), condition)
 
 
 def assert_order(scene: Scene, newest_first: Sequence[NewVersion]) -> None:
@@ -100,7 +113,50 @@ class ReplicaContract(Contract):
         add(scene, ahead._replace(bucket=other))
         assert scene.ids(other, "k") == scene.ids(bucket, "k")
 
-    def test_a_replica_never_replaces_a_version(self, scene: Scene) -> None:
+    def test_a_replica_obeys_its_condition_unless_it_is_a_repeat(self, scene: Scene) -> None:
+        bucket, absent = scene.bucket(Versioning.ENABLED), Condition(if_none_match_any=True)
+        marker, first, late = replica(bucket, 1, MARKER), replica(bucket, 2), replica(bucket, 3)
+        with pytest.raises(NoSuchKey):
+            add_if(scene, first, Condition(if_match=("e",)))
+        for _ in range(2):
+            add_if(scene, first, absent)
+        for refused in (marker, late, first._replace(created_ms=1)):
+            with pytest.raises(PreconditionFailed):
+                add_if(scene, refused, absent)
+        for new in (late, marker):
+            add_if(scene, new, Condition(if_match=("e",)))
+        assert_order(scene, [marker, first, late])
+
+    def test_a_replica_that_replaces_the_null_version_goes_from_any_place_to_any_other(self, scene: Scene) -> None:
+        bucket = scene.bucket(Versioning.ENABLED)
+        others, old = [replica(bucket, 10_000), replica(bucket, 20_000)], replica(bucket, 0, version_id="null")
+        add(scene, old, *others)
+        for step, age_s in enumerate((1, 11, 12, 21, 22, 2, 23, 13, 3)):
+            new = replica(bucket, age_s * 1000, MARKER if step % 4 == 1 else inline(b"x" * age_s), "null")
+            for _ in range(2):
+                replace_null(scene, old, new)
+            assert_order(scene, sorted([new, *others], key=lambda each: -each.created_ms))
+            old = new
+
+    def test_a_replica_replaces_only_the_unlocked_version_that_it_names(self, scene: Scene) -> None:
+        bucket, blob = scene.bucket(), scene.blob()
+        old = replica(bucket, 9_000, Content(blob=blob), "null")._replace(lock=Lock("GOVERNANCE", START_MS - 1))
+        new = replica(bucket, 5_000, version_id="null")
+        with pytest.raises(NoSuchVersion):
+            replace_null(scene, old, new)
+        add(scene, old)
+        for other in (old._replace(etag="other"), old._replace(created_ms=1)):
+            with pytest.raises(PreconditionFailed):
+                replace_null(scene, other, new)
+        with pytest.raises(ObjectLocked):
+            replace_null(scene, old, new._replace(created_ms=START_MS), now_ms=START_MS - 2)
+        assert_order(scene, [old])
+        replace_null(scene, old, new)
+        assert_order(scene, [new])
+        assert not scene.store.garbage(START_MS - 1, 10), "the grace period starts now, not at the replica's time"
+        assert scene.sweep() == [blob]
+
+    def test_a_replica_without_a_condition_never_replaces_a_version(self, scene: Scene) -> None:
         bucket = scene.bucket(Versioning.ENABLED)
         held = replica(bucket, 5)._replace(lock=Lock(legal_hold=True))
         add(scene, held)

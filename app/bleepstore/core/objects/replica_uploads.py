@@ -16,7 +16,7 @@ from bleepstore.domain.errors import ConditionalRequestConflict, InvalidRequest,
 from bleepstore.domain.multipart import REPLICA_ID_HEADER, replica_id_of
 from bleepstore.domain.payload import Payload
 from bleepstore.domain.replicas import check_origin
-from bleepstore.domain.types import Bucket, Part, Upload
+from bleepstore.domain.types import Bucket, Condition, Part, Upload
 
 
 def create_upload(
@@ -63,7 +63,13 @@ def upload_ciphertext(store: Store, upload: Upload, number: int, payload: Payloa
 
 
 def complete_upload(
-    store: Store, bucket: Bucket, upload: Upload, origin: Origin, listed: Sequence[ListedPart], claimed: ExpectedObject
+    store: Store,
+    bucket: Bucket,
+    upload: Upload,
+    origin: Origin,
+    listed: Sequence[ListedPart],
+    claimed: ExpectedObject,
+    condition: Condition | None = None,
 ) -> Stored:
     """Publish the listed parts as a replica. If the replica exists already, the upload is aborted instead.
 
@@ -86,7 +92,7 @@ def complete_upload(
             lock=upload.lock,
         )
         try:
-            published = replicas.publish(store, bucket, new)
+            published = replicas.publish(store, bucket, new, condition)
         except (ConditionalRequestConflict, NoSuchUpload):  # another request has added parts, or completed the upload
             upload = find_upload(store, upload.bucket, upload.key, upload.upload_id)
             continue

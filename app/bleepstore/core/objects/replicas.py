@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from bleepstore.core.buckets import object_lock
@@ -31,12 +31,13 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.object_lock import Lock, LockChange, lock_for_new_object
 from bleepstore.domain.payload import Payload
-from bleepstore.domain.replicas import check_origin, stronger_retention
+from bleepstore.domain.replicas import check_origin, is_replacement, stronger_retention
 from bleepstore.domain.types import (
     NULL_VERSION,
     REPLICA,
     Bucket,
     Checksum,
+    Condition,
     Content,
     Lookup,
     NewVersion,
@@ -46,6 +47,7 @@ from bleepstore.domain.types import (
     VersionChange,
     Versioning,
 )
+from bleepstore.domain.types.objects import Replacement
 from bleepstore.metadata.base import OutcomeUnknown, attempts_at
 
 SKIPPED_CHUNK_BYTES: Final = 1 << 18
@@ -75,7 +77,13 @@ def require_destination(store: Store, bucket: Bucket, version_id: str) -> None:
 
 
 def put_object(
-    store: Store, bucket: Bucket, new: NewObject, origin: Origin, payload: Payload, ciphertext: Ciphertext | None = None
+    store: Store,
+    bucket: Bucket,
+    new: NewObject,
+    origin: Origin,
+    payload: Payload,
+    ciphertext: Ciphertext | None = None,
+    condition: Condition | None = None,
 ) -> Stored:
     """Receive a replica's body, and publish it. With `ciphertext`, only the wrapped form of `new.data_key` is used.
 
@@ -84,7 +92,8 @@ def put_object(
     require_destination(store, bucket, origin.version_id)
     check_origin(origin.version_id, origin.modified_ms, store.now_ms())
     inline_max_bytes = store.limits.inline_max_bytes
-    if payload.size_bytes is not None and payload.size_bytes > inline_max_bytes:  # a repeat would leave an orphan
+    if condition is None and payload.size_bytes is not None and payload.size_bytes > inline_max_bytes:
+        # Storing the body of a repeat would leave an orphan.
         size_bytes = payload.size_bytes if ciphertext is None else plain_bytes(payload.size_bytes)
         stored = stored_before(store, bucket, new.key, origin)
         if stored is not None and stored.size_bytes == size_bytes:
@@ -102,7 +111,7 @@ def put_object(
             received.content, new.attributes, new.tags, new.acl, checksum, None, new.lock,
             encryption and encryption._replace(seal=received.seal), new.writer,
         )  # fmt: skip
-        return Stored(publish(store, bucket, version), etag, version.size_bytes, checksum)
+        return Stored(publish(store, bucket, version, condition), etag, version.size_bytes, checksum)
 
 
 def stored_before(store: Store, bucket: Bucket, key: str, origin: Origin) -> Stored | None:
@@ -173,11 +182,20 @@ def _etag(given: str, received: ReceivedBody, payload: Payload) -> str:
     return received.md5_hex
 
 
-def add_marker(store: Store, bucket: Bucket, key: str, version_id: str, modified_ms: int, owner_id: str) -> Published:
+def add_marker(
+    store: Store,
+    bucket: Bucket,
+    key: str,
+    version_id: str,
+    modified_ms: int,
+    owner_id: str,
+    condition: Condition | None = None,
+) -> Published:
     """Add the replica of a delete marker. Raises: the errors of `publish`."""
     if bucket.versioning is Versioning.UNVERSIONED:
         raise _unversioned()
-    return publish(store, bucket, NewVersion(bucket.name, key, version_id, owner_id, modified_ms, 0, "", Content()))
+    marker = NewVersion(bucket.name, key, version_id, owner_id, modified_ms, 0, "", Content())
+    return publish(store, bucket, marker, condition)
 
 
 def check_removal(store: Store, bucket: Bucket, key: str, version_id: str) -> None:
@@ -190,10 +208,11 @@ def check_removal(store: Store, bucket: Bucket, key: str, version_id: str) -> No
         raise InvalidRequest("The key's version null is not a replica, so replication does not delete it.")
 
 
-def publish(store: Store, bucket: Bucket, new: NewVersion) -> Published:
+def publish(store: Store, bucket: Bucket, new: NewVersion, condition: Condition | None = None) -> Published:
     """Commit `new` as a replica with the id `new.version_id` and the modification time `new.created_ms`.
 
     Its content may be shared with other versions. An object without retention gets the bucket's default retention.
+    With If-Match in `condition`, a replica with the id "null" replaces that version.
 
     Raises: InvalidRequest (the id is taken by other content, or the bucket has no Object Lock), and the errors of
     `require_destination`, `check_origin` and `MetadataStore.publish`.
@@ -201,6 +220,10 @@ def publish(store: Store, bucket: Bucket, new: NewVersion) -> Published:
     require_destination(store, bucket, new.version_id)
     now_ms = store.now_ms()
     check_origin(new.version_id, new.created_ms, now_ms)
+    if condition is not None and not store.metadata.checks_replica_conditions:
+        raise S3NotImplemented(f"The metadata engine {store.metadata.name} cannot check a replica's preconditions.")
+    if is_replacement(new.version_id, condition):
+        new = new._replace(replaces=Replacement(now_ms, store.date_ms()))
     if new.lock is not None:
         object_lock.require(bucket)
     with _as_replica():
@@ -211,11 +234,15 @@ def publish(store: Store, bucket: Bucket, new: NewVersion) -> Published:
             upload_id = "" if new.completes is None else new.completes.upload_id
             operation = op_id(store, bucket, new.key, size_bytes=new.size_bytes, etag=new.etag, upload_id=upload_id)
     attributes = new.attributes._replace(restored=None, replication=REPLICA)
+    new = new._replace(attributes=attributes, lock=lock, is_replica=True)
     try:
-        return store.metadata.publish(new._replace(attributes=attributes, lock=lock, is_replica=True), None, operation)
+        return store.metadata.publish(new, condition, operation)
     except PreconditionFailed:
+        if condition is not None:
+            raise
         raise InvalidRequest(
-            f"The key already has a version {new.version_id} with other content. A replica cannot replace it."
+            f"The key already has a version {new.version_id} with other content. "
+            "A replica replaces only the version null, and only with If-Match."
         ) from None
 
 
@@ -245,7 +272,7 @@ def _change_lock(store: Store, version: Version, subject: str, changed: Callable
             return _change(store, version, subject, VersionChange(lock=LockChange(version.lock, new)))
         except ConditionalRequestConflict:
             now = store.metadata.look_up(version.bucket, version.key, version.version_id).version
-            if now is None:
+            if now is None or (now.etag, now.modified_ms) != (version.etag, version.modified_ms):
                 raise NoSuchVersion(Key=version.key, VersionId=version.version_id) from None
             version = now
     return version
@@ -254,6 +281,7 @@ def _change_lock(store: Store, version: Version, subject: str, changed: Callable
 def _change(store: Store, version: Version, subject: str, change: VersionChange) -> Version:
     with _as_replica():
         operation = update_op_id(store, version, subject)
+    change = replace(change, sequence=version.sequence)  # the id "null" may have passed to another version
     return store.metadata.update_version(version.bucket, version.key, version.version_id, change, operation)
 
 

@@ -120,6 +120,13 @@ class Content(NamedTuple):
     inline: bytes | None = None
 
 
+class Replacement(NamedTuple):
+    """The times at which a replica replaces its key's null version. The replica's own time is the sender's choice."""
+
+    now_ms: int  # the grace period of the old content starts here
+    locks_at_ms: int  # as in `Removal`
+
+
 class NewVersion(NamedTuple):
     """A new object version that is about to be committed to the metadata.
 
@@ -147,6 +154,7 @@ class NewVersion(NamedTuple):
     encryption: Encryption | None = None  # also applies to inline content
     writer: str | None = None  # the user whose quota is charged; None means the owner
     is_replica: bool = False
+    replaces: Replacement | None = None  # only for a replica with the id "null", and only with a condition
 
     @property
     def is_delete_marker(self) -> bool:

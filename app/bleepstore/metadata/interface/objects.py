@@ -32,11 +32,13 @@ LOOK_UPS_MAX: Final = 32  # keys per call of `look_up_many`; their inline bytes 
 class ObjectMethods(ABC):
     """The object methods of `MetadataStore`.
 
-    An engine sets `replicates` if it stores replication states (`Attributes.replication`) and accepts replicas.
+    An engine sets `replicates` if it stores replication states (`Attributes.replication`) and accepts replicas. It
+    also sets `checks_replica_conditions` if `publish` accepts a replica with a condition, and `NewVersion.replaces`.
     """
 
     writes_at_once: int
     replicates = False
+    checks_replica_conditions = False
 
     @abstractmethod
     def look_up(self, bucket: str, key: str, version_id: str | None = None, *, inline: bool = False) -> Lookup:
@@ -82,11 +84,14 @@ class ObjectMethods(ABC):
         does not use are queued for garbage collection. The commit raises NoSuchUpload if the upload is already
         completed, and ConditionalRequestConflict if the upload's part list has changed.
 
-        A replica (`new.is_replica`, only if the engine sets `replicates`) follows other rules, and takes no condition:
+        A replica (`new.is_replica`, only if the engine sets `replicates`) follows other rules:
 
-         * It keeps its id and time, and never replaces a version. If the key has a version with that id, ETag and size,
-           that version is returned and nothing changes. If the version with that id differs, PreconditionFailed is
-           raised. So it is in a bucket that never had versioning, unless the replica is an object with the id "null".
+         * It keeps its id and time. If the key has a version with that id, ETag and size, that version is returned and
+           nothing changes. If the version with that id differs, PreconditionFailed is raised. So it is in a bucket that
+           never had versioning, unless the replica is an object with the id "null".
+         * With `new.replaces`, the same commit deletes the null version instead. `condition` then applies to that
+           version, and a delete marker has the ETag "". Raises: NoSuchVersion, ObjectLocked.
+         * A repeat, which finds a version with its id, ETag, size and time, succeeds even if its condition fails.
          * It goes below the key's newest versions for as long as they rank above it (domain/replicas.py), but below no
            more than NEWER_MAX. They keep their order, and may get new sequence numbers.
          * A delete marker appears in the change log as a removal.

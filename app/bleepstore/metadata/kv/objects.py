@@ -89,7 +89,7 @@ class Objects(KeyedQuotas):
     ) -> Published:
         """Make one attempt at `publish`. `is_registered` means that the caller has called `_register` already."""
         if new.is_replica:
-            return self._publish_replica(tx, row, new, op_id, is_registered=is_registered)
+            return self._publish_replica(tx, row, new, condition, op_id, is_registered=is_registered)
         history = History(tx, row, new.key)
         versioning = row.bucket.versioning
         is_enabled = versioning is Versioning.ENABLED
@@ -108,7 +108,14 @@ class Objects(KeyedQuotas):
 
     @abstractmethod
     def _publish_replica(
-        self, tx: Transaction, row: BucketRow, new: NewVersion, op_id: str, *, is_registered: bool
+        self,
+        tx: Transaction,
+        row: BucketRow,
+        new: NewVersion,
+        condition: Condition | None,
+        op_id: str,
+        *,
+        is_registered: bool,
     ) -> Published: ...
 
     def _commit_version(
@@ -127,7 +134,7 @@ class Objects(KeyedQuotas):
         versioning = row.bucket.versioning
         history.add(version, new.content.inline)
         self._refer(version.content, None if is_registered else row.bucket.id, counts)
-        self._count(tx, row.bucket, counts, new.created_ms)
+        self._count(tx, row.bucket, counts, new.created_ms if new.replaces is None else new.replaces.now_ms)
         self._charge(tx, row, history.tally, enforces=not version.is_delete_marker)
         if upload and new.completes:
             self._close(tx, upload, new, version, versioning)

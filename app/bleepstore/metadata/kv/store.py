@@ -51,6 +51,7 @@ class KeyValueStore(
 
     locks = True
     replicates = True
+    checks_replica_conditions = True
 
     def __init__(self, *args: Any, **named: Any) -> None:
         super().__init__(*args, **named)

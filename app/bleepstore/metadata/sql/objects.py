@@ -300,8 +300,9 @@ FROM buckets AS bucket {NEWEST} LEFT JOIN versions AS marker ON marker.sequence 
 WHERE bucket.name = :bucket
 """  # noqa: S608 - constants
 
+PROMOTE: Final = Step("UPDATE versions SET is_current = 1 WHERE sequence = (SELECT promoted FROM plan)", "promoted")
 _PROMOTE_AND_MARK: Final = (
-    Step("UPDATE versions SET is_current = 1 WHERE sequence = (SELECT promoted FROM plan)", "promoted"),
+    PROMOTE,
     Step(
         """
         INSERT INTO versions (sequence, bucket_id, key, version_id, is_current, is_marker, owner_id, modified_ms,

@@ -50,6 +50,8 @@ def of_version(new: NewVersion, condition: Condition | None) -> Named:
         "writer": new.writer,
         **rows.checksum_params(new.checksum),
         **of_condition(condition),
+        **({"modified_ms": new.created_ms} if new.is_replica else {}),
+        **({} if new.replaces is None else new.replaces._asdict()),
     }
 
 

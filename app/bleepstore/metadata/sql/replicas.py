@@ -7,7 +7,8 @@ versions, or NULL if there is none. See specs/decisions/0059-replicas-are-ordere
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Iterable
+from typing import Final, NamedTuple
 
 from bleepstore.domain.replicas import NEWER_MAX
 from bleepstore.domain.types import NewVersion
@@ -23,44 +24,81 @@ from bleepstore.metadata.sql.version_ids import has_time
 def _is_newer(row: str) -> str:
     """Return an SQL condition that is true if `row` ranks above the replica. See `rank` in domain/replicas.py."""
     ids = [f"CASE WHEN {has_time(each)} THEN {each} ELSE '' END" for each in (f"{row}.version_id", ":version_id")]
-    return f"({row}.modified_ms, {ids[0]}) > (:now_ms, {ids[1]})"
+    return f"({row}.modified_ms, {ids[0]}) > (:modified_ms, {ids[1]})"
 
 
-_NONCURRENT: Final = f"""
-(SELECT sequence, modified_ms, version_id FROM versions WHERE bucket_id = bucket.id AND key = :key AND {HIDDEN}
-    AND sequence < newest.sequence ORDER BY sequence DESC LIMIT {NEWER_MAX - 1})
-"""  # noqa: S608 - constants
-_OLDEST_NEWER: Final = f"""
-CASE WHEN {_is_newer("newest")} THEN COALESCE(
-    (SELECT min(sequence) FROM (
-        SELECT sequence, min({_is_newer("other")}) OVER (ORDER BY sequence DESC) AS are_all_newer
-        FROM {_NONCURRENT} AS other) WHERE are_all_newer),
-    newest.sequence) END
-"""  # noqa: S608 - constants
+def _oldest_newer(top: str) -> str:
+    """Return an SQL expression for `plan.target`. The row `top` is the newest of those that stay."""
+    below = f"""
+    SELECT sequence, modified_ms, version_id FROM versions WHERE bucket_id = bucket.id AND key = :key AND {HIDDEN}
+        AND sequence < {top}.sequence AND version_id <> :version_id ORDER BY sequence DESC LIMIT {NEWER_MAX - 1}
+    """  # noqa: S608 - called with constants
+    return f"""
+    CASE WHEN {_is_newer(top)} THEN COALESCE(
+        (SELECT min(sequence) FROM (
+            SELECT sequence, min({_is_newer("other")}) OVER (ORDER BY sequence DESC) AS are_all_newer
+            FROM ({below}) AS other) WHERE are_all_newer),
+        {top}.sequence) END
+    """  # noqa: S608 - called with constants
+
+
 _SAME: Final = f"versions AS same ON same.sequence = {objects.named(':version_id')}"
+_IS_REPEAT: Final = "is_equal AND same_ms = :modified_ms"
 
-_PLAN: Final = plan(
-    f"""
-    SELECT {objects.FOUND}, {_OLDEST_NEWER} AS oldest_newer, same.sequence AS same_id,
-        (same.etag, same.size_bytes, same.is_marker) = (:etag, :size_bytes, :is_marker) AS is_equal
-    FROM {BUCKET} {objects.NEWEST} LEFT JOIN {_SAME}
-    """,  # noqa: S608 - constants
-    rejection=f"""CASE
-        WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
-        WHEN found.versioning = '' AND (:version_id <> 'null' OR :is_marker) THEN 'precondition_failed'
-        WHEN same_id IS NOT NULL THEN CASE WHEN is_equal THEN 'repeated' ELSE 'precondition_failed' END
-        {objects.BLOB_CONDEMNED}
-        WHEN :upload_id IS NULL THEN NULL
-        WHEN :revision IS NULL THEN CASE {objects.MANIFEST_CONDEMNED} END
-        {objects.UPLOAD_CHANGED}
-    END""",
-    bucket_id="found.bucket_id",
-    versioning="found.versioning",
-    version_id=":version_id",
-    modified_ms=":now_ms",
-    target="oldest_newer",
-    superseded="CASE WHEN oldest_newer IS NULL THEN newest END",
+
+def _plan(top: str, joined: str, checks: str, **columns: str) -> str:
+    return plan(
+        f"""
+        SELECT {objects.FOUND}, {top}.sequence AS top, {_oldest_newer(top)} AS oldest_newer, same.sequence AS same_id,
+            same.etag AS same_etag, same.size_bytes AS same_size, same.modified_ms AS same_ms,
+            (same.etag, same.size_bytes, same.is_marker) = (:etag, :size_bytes, :is_marker) AS is_equal
+        FROM {BUCKET} {objects.NEWEST} LEFT JOIN {_SAME} {joined}
+        """,  # noqa: S608 - called with constants
+        rejection=f"""CASE
+            WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+            WHEN found.versioning = '' AND (:version_id <> 'null' OR :is_marker) THEN 'precondition_failed'
+            {checks}
+            {objects.BLOB_CONDEMNED}
+            WHEN :upload_id IS NULL THEN NULL
+            WHEN :revision IS NULL THEN CASE {objects.MANIFEST_CONDEMNED} END
+            {objects.UPLOAD_CHANGED}
+        END""",
+        bucket_id="found.bucket_id",
+        versioning="found.versioning",
+        version_id=":version_id",
+        modified_ms=":modified_ms",
+        target="oldest_newer",
+        superseded="CASE WHEN oldest_newer IS NULL AND top = newest THEN top END",
+        **columns,
+    )
+
+
+_ADD_PLAN: Final = _plan(
+    top="newest",
+    joined="",
+    checks=f"""
+    WHEN {_IS_REPEAT} THEN 'repeated'
+    {objects.CONDITION}
+    WHEN same_id IS NOT NULL THEN CASE WHEN is_equal THEN 'repeated' ELSE 'precondition_failed' END
+    """,
     is_counted=is_new_version_counted(),
+)
+_REPLACE_PLAN: Final = _plan(
+    top="kept",
+    joined=f"""
+    LEFT JOIN versions AS kept ON kept.sequence = CASE WHEN newest.sequence <> same.sequence THEN newest.sequence
+        ELSE (SELECT max(sequence) FROM versions WHERE bucket_id = bucket.id AND key = :key AND {HIDDEN}
+              AND sequence < newest.sequence) END
+    """,  # noqa: S608 - constants
+    checks=f"""
+    WHEN same_id IS NULL THEN 'no_such_version'
+    WHEN :none_match OR CASE {objects.precondition_checks("same_etag", "same_size", "same_ms")} END IS NOT NULL
+        THEN CASE WHEN {_IS_REPEAT} THEN 'repeated' ELSE 'precondition_failed' END
+    WHEN {objects.protected("same_id", at_ms=":locks_at_ms")} THEN 'object_locked'
+    """,
+    doomed="same_id",
+    promoted="CASE WHEN oldest_newer IS NOT NULL AND top <> newest THEN top END",
+    is_counted="1",
 )
 
 _COUNT: Final = Step(
@@ -89,9 +127,8 @@ _TAKE_NUMBERS: Final = Step(
     "UPDATE plan SET sequence = (SELECT max(sequence) FROM versions) WHERE target IS NOT NULL", "target"
 )
 
-_ADD: Final = (
-    *COUNT_REPLICA,
-    *(step for step in (*COUNT_OLD_ROWS, *objects.DROP_DOOMED) if step.needs == "superseded"),
+_CHANGE_OLD_ROWS: Final = (*COUNT_OLD_ROWS, *objects.DROP_DOOMED, objects.PROMOTE)
+_INSERT: Final = (
     _COUNT,
     *_RENUMBER,
     objects.insert_version(is_current="target IS NULL", is_marker=":is_marker"),
@@ -103,14 +140,29 @@ SELECT same.version_id, same.sequence, same.modified_ms, bucket.versioning
 FROM buckets AS bucket {objects.NEWEST} JOIN {_SAME} WHERE bucket.name = :bucket
 """  # noqa: S608 - constants
 
-ADD_OBJECT: Final = Mutation("publish", _PLAN, (*_ADD, _TAKE_NUMBERS), recall=_ADDED_BEFORE, grows=True)
-ADD_UPLOAD: Final = Mutation(
-    "publish", _PLAN, (*_ADD, *objects.COMPLETE, _TAKE_NUMBERS), recall=_ADDED_BEFORE, grows=True
-)
-ADD_MARKER: Final = Mutation("remove", _PLAN, ADD_OBJECT.steps, recall=_ADDED_BEFORE)
+
+class _Mutations(NamedTuple):
+    object: Mutation
+    upload: Mutation
+    marker: Mutation
+
+
+def _mutations(planned: str, old_rows: Iterable[Step]) -> _Mutations:
+    steps = (*COUNT_REPLICA, *old_rows, *_INSERT)
+    return _Mutations(
+        Mutation("publish", planned, (*steps, _TAKE_NUMBERS), recall=_ADDED_BEFORE, grows=True),
+        Mutation("publish", planned, (*steps, *objects.COMPLETE, _TAKE_NUMBERS), recall=_ADDED_BEFORE, grows=True),
+        Mutation("remove", planned, (*steps, _TAKE_NUMBERS), recall=_ADDED_BEFORE),
+    )
+
+
+_ADD: Final = _mutations(_ADD_PLAN, (step for step in _CHANGE_OLD_ROWS if step.needs == "superseded"))
+_REPLACE: Final = _mutations(_REPLACE_PLAN, _CHANGE_OLD_ROWS)
+ADD_OBJECT: Final = _ADD.object
 
 
 def mutation_of(new: NewVersion) -> Mutation:
+    mutations = _ADD if new.replaces is None else _REPLACE
     if new.is_delete_marker:
-        return ADD_MARKER
-    return ADD_OBJECT if new.completes is None else ADD_UPLOAD
+        return mutations.marker
+    return mutations.object if new.completes is None else mutations.upload

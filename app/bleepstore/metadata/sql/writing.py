@@ -44,6 +44,7 @@ RENAMES_MAX = 1_000
 
 class SqlWrites(MetadataStore):
     replicates = True
+    checks_replica_conditions = True
 
     @abstractmethod
     def submit(self, request: Request) -> Any:

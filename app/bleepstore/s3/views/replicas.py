@@ -14,12 +14,15 @@ from bleepstore.core.encryption.selection import choose_encryption
 from bleepstore.core.objects import multipart, replica_uploads, replicas
 from bleepstore.core.objects.replicas import Ciphertext, Origin
 from bleepstore.core.objects.write import NewObject
+from bleepstore.domain import conditions
 from bleepstore.domain.encryption import BUCKET_KEY, SSE_C, DataKey, EncryptionSpec
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, S3NotImplemented
 from bleepstore.domain.multipart import replica_id_of
-from bleepstore.domain.types import REPLICA, Upload
+from bleepstore.domain.replicas import is_replacement
+from bleepstore.domain.types import REPLICA, Condition, Upload
 from bleepstore.s3 import xml
 from bleepstore.s3.access.authorize import PolicyContext, may, policies_apply
+from bleepstore.s3.access.conditional import require_comparable
 from bleepstore.s3.access.object_lock import requested_lock
 from bleepstore.s3.parsing import copy_source, replica_headers as source
 from bleepstore.s3.parsing.body import read_all
@@ -62,7 +65,8 @@ def put_object(request: S3Request) -> S3Response:
     checksum_algorithm(headers)  # called only to reject an unknown algorithm
     new = _new_object(request)
     ciphertext = _ciphertext(request) if source.WRAPPED_KEY in headers else None
-    stored = replicas.put_object(request.store, request.bucket, new, origin, request.payload, ciphertext)
+    condition = _condition(request, origin.version_id)
+    stored = replicas.put_object(request.store, request.bucket, new, origin, request.payload, ciphertext, condition)
     request.object_bytes = stored.size_bytes
     described = [*checksum_headers(stored.checksum), *new_object_encryption_headers(request, new)]
     return S3Response(200, [("ETag", f'"{stored.etag}"'), (VERSION_ID, origin.version_id), *described])
@@ -97,9 +101,8 @@ def delete_object(request: S3Request) -> S3Response:
         return ordinary_objects.delete_object(request)
     _respect_denials(request, "s3:DeleteObject")
     bucket, modified_ms = request.bucket, source.modified_ms(request.headers)
-    replicas.add_marker(
-        request.store, bucket, request.key, version_id, modified_ms, request.principal.id or bucket.owner_id
-    )
+    owner_id, condition = request.principal.id or bucket.owner_id, _condition(request, version_id)
+    replicas.add_marker(request.store, bucket, request.key, version_id, modified_ms, owner_id, condition)
     return S3Response(204, [(VERSION_ID, version_id), (DELETE_MARKER, "true")])
 
 
@@ -144,6 +147,7 @@ def complete_multipart_upload(request: S3Request) -> S3Response:
         origin,
         [multipart.ListedPart(part.number, part.etag, part.checksums) for part in listed],
         ordinary_uploads.expected_object(request),
+        _condition(request, origin.version_id),
     )
     request.object_bytes = stored.size_bytes
     document = ordinary_uploads.completion_document(request, stored)
@@ -197,6 +201,16 @@ def _new_object(request: S3Request) -> NewObject:
     headers = tuple(header for header in new.attributes.headers if header[0] != BUCKET_KEY)
     # Only the customer's key can unwrap the data key, and ciphertext is stored without it.
     return new._replace(data_key=DataKey(b"", encryption), attributes=new.attributes._replace(headers=headers))
+
+
+def _condition(request: S3Request, version_id: str) -> Condition | None:
+    """Parse and authorise the preconditions of a request that commits a replica."""
+    condition = conditions.delete_condition(request.headers.get)
+    require_comparable(request, condition)
+    if is_replacement(version_id, condition):
+        _require(request, "s3:ReplicateDelete")
+        _require(request, "s3:DeleteObjectVersion")
+    return condition
 
 
 def _ciphertext(request: S3Request) -> Ciphertext:
