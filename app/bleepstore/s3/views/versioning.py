@@ -20,16 +20,17 @@ else:
 
 bp = S3Blueprint("versioning")
 
-_TAKES_REPLICAS = "x-bleepstore-replicas"  # tells a sender that ids and times are kept (specs/replicas.md)
-
 
 @bp.get("/<bucket>", subresource="versioning", action="s3:GetBucketVersioning")
 def get_bucket_versioning(request: S3Request) -> S3Response:
     bucket = request.bucket
     document = xml.versioning_configuration(bucket.versioning, bucket_settings.mfa_delete(bucket))
     engine = request.store.metadata
-    level = "2" if engine.checks_replica_conditions else "1"
-    return xml_response(document, headers={_TAKES_REPLICAS: level} if engine.replicates else {})
+    for_senders = {  # specs/replicas.md
+        "x-bleepstore-replicas": "2" if engine.checks_replica_conditions else "1",
+        "x-bleepstore-bucket-created": str(request.bucket.created_ms),
+    }
+    return xml_response(document, headers=for_senders if engine.replicates else {})
 
 
 @bp.put("/<bucket>", subresource="versioning", action="s3:PutBucketVersioning")
