@@ -242,7 +242,7 @@ EVENTS = Row(
         Panel("Bytes waiting for replication", (Query("max by (bucket, destination) (bleepstore_replication_lag_bytes{SELECT})", "{{bucket}} {{destination}}"),), "bytes"),
         Panel("Waiting tasks of batch jobs", (Query("max(bleepstore_batch_tasks_waiting{SELECT})", "tasks"),)),
         Panel("Queue events by type", (Query(_rate("queue_published_total", "type"), "{{type}}"),), "ops", is_stacked=True),
-        Panel("Dead letters", (Query("max(bleepstore_queue_dead_letters{SELECT})", "dead letters"),)),
+        Panel("Dead letters", (Query("max(bleepstore_queue_dead_letters{SELECT})", "queue"), Query("max(bleepstore_notification_dead_letters{SELECT})", "notifications"))),
     ),
 )  # fmt: skip
 

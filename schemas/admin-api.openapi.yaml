@@ -37,7 +37,7 @@ tags:
   - {name: Policies}
   - {name: Access keys}
   - {name: Buckets}
-  - {name: Events, description: "The change feed, its consumers, and the dead letters of the event queue."}
+  - {name: Events, description: "The change feed, its consumers, and their dead letters."}
   - {name: Replication}
   - {name: Declared state, description: "Only the root user may call these, except to apply policies, users and keys."}
 
@@ -260,9 +260,10 @@ paths:
       tags: [Events]
       summary: ListDeadLetters
       description: >-
-        Lists the events that the broker has refused, oldest first. A page has at most 100.
+        Lists one consumer's refused events, oldest first. A page has at most 100.
       x-iam-action: [admin:ReadEvents]
       parameters:
+        - {$ref: '#/components/parameters/OfConsumer'}
         - {$ref: '#/components/parameters/After'}
         - {$ref: '#/components/parameters/Limit'}
       responses:
@@ -283,6 +284,7 @@ paths:
       x-iam-action: [admin:DropEvents]
       parameters:
         - {$ref: '#/components/parameters/position'}
+        - {$ref: '#/components/parameters/OfConsumer'}
       responses:
         '204': {description: Done.}
         '400': {$ref: '#/components/responses/Error'}
@@ -298,6 +300,7 @@ paths:
         Sends a dead letter, and deletes it when the broker has confirmed it. Otherwise the status is 502.
       x-iam-action: [admin:ResendEvents]
       parameters:
+        - {$ref: '#/components/parameters/OfConsumer'}
         - {$ref: '#/components/parameters/position'}
       responses:
         '204': {description: Done.}
@@ -1119,6 +1122,7 @@ components:
     Limit: {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
     Largest: {name: largest, in: query, description: How many of the largest buckets to return., schema: {type: integer, minimum: 0, maximum: 10000, default: 100}}
     Prefix: {name: prefix, in: query, description: Return only buckets whose names begin with this prefix., schema: {type: string}}
+    OfConsumer: {name: consumer, in: query, description: 'Whose dead letters are meant. The default is `queue`, or else the only consumer with a letter at the given position.', schema: {type: string}}
     OfUser: {name: user, in: query, description: Return only this user's access keys., schema: {type: string}}
 
   responses:
@@ -1205,8 +1209,9 @@ components:
     DeadLetterPage:
       type: object
       additionalProperties: false
-      required: [dead-letters, next]
+      required: [dead-letters, next, consumers]
       properties:
+        consumers: {type: object, description: The number of dead letters of each consumer that has any., additionalProperties: {type: integer}}
         dead-letters:
           type: array
           items:
@@ -1217,7 +1222,10 @@ components:
               position: {type: integer}
               failed: {type: string, format: date-time}
               reason: {type: string}
-              event: {$ref: '#/components/schemas/Event'}
+              event:
+                anyOf:
+                  - {$ref: '#/components/schemas/Event'}
+                  - {type: object, description: A notification. `data` has its bucket and key., required: [position, type, data]}
         next: {type: [integer, 'null']}
 
     Worker:

@@ -6,10 +6,13 @@ import io
 import json
 import re
 import tarfile
+import threading
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest.mock import ANY
+from urllib.request import urlopen
 
 import pytest
 from botocore.exceptions import ClientError
@@ -22,6 +25,7 @@ from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.naming import fresh_name, refusal
 from tests.s3.notified import CREATED, MINIO_ARN, QUEUE_ARN, REMOVED, configure, messages, rule, summary, webhooks
+from tests.support.commands import administered, command
 from tests.support.servers import RunningServer
 from tests.support.waiting import wait_until
 from tests.support.webhooks import Receiver
@@ -319,15 +323,51 @@ def test_failed_deliveries_are_repeated_in_order(s3: Any, bucket: str, second: R
 
 
 @pytest.mark.full
-def test_a_message_that_is_always_refused_does_not_block_the_others(
-    server: RunningServer, s3: Any, bucket: str, second: Receiver
-) -> None:
-    configure(s3, bucket, rule(arn=SECOND_ARN))
-    second.answer = lambda request: 422 if b"poison" in request.body else 200
-    put(s3, bucket, "before", "poison", "after")
-    assert [key for _, key in summary(messages(second, bucket, 2))] == ["before", "after"]
-    assert sum(b"poison" in each.body for each in second.requests) == REFUSALS_MAX + 1
-    assert re.search(r"notification\.refused.*poison", server.log())
+def test_refused_messages_block_nothing_and_can_be_sent_again(start_server: StartServer) -> None:
+    with Receiver() as one, Receiver() as other:
+        server, bucket = start_server(environ=administered(**webhooks(primary=one, second=other))), fresh_name()
+        s3 = server.client()
+        s3.create_bucket(Bucket=bucket)
+        configure(s3, bucket, rule(), rule(arn=MINIO_ARN), rule(arn=MINIO_ARN.replace("primary", "second")))
+        one.answer = other.answer = lambda request: 422 if b"poison" in request.body else 200
+        put(s3, bucket, "before", "poison", "after")
+        assert [key for _, key in summary(messages(other, bucket, 2))] == ["before", "after"]
+        assert [key for _, key in summary(messages(one, bucket, 4))] == ["before", "before", "after", "after"]
+        assert sum(b"poison" in each.body for each in other.requests) == REFUSALS_MAX + 1
+        assert re.search(r"notification\.refused.*poison", server.log())
+        with urlopen(f"http://{server.environ['BLEEPSTORE_SERVER_ADMIN_BIND']}/metrics") as scrape:
+            assert b"bleepstore_notification_dead_letters 2" in scrape.read()
+        refused = {each.body for each in one.requests if b"poison" in each.body}
+
+        letters = partial(command, server, "admin", "dead-letters")
+        first, second = json.loads(letters("list", "--json")[0])
+        assert (first["consumer"], second["consumer"]) == ("notify:primary:webhook", "notify:second:webhook")
+        assert "is kept" in letters("resend", "--all", status=1)[1]
+        assert "Name the consumer" in letters("discard", str(first["position"]), status=1)[1]
+        letters("discard", str(second["position"]), "--consumer", second["consumer"])
+        one.answer, count = 200, len(one.requests)
+        assert [letters("resend", "--all")[0] for _ in range(2)] == ["resent  1\n", "resent  0\n"]
+        assert {each.body for each in one.requests[count:]} == refused
+        assert len(refused) == 2
+
+
+def test_an_event_never_has_the_metadata_of_a_later_upload(s3: Any, bucket: str, second: Receiver) -> None:
+    configure(s3, bucket, rule(arn=MINIO_ARN.replace("primary", "second")))
+    is_busy, may_answer = threading.Event(), threading.Event()
+
+    def answer(_: Any) -> int:
+        is_busy.set()
+        may_answer.wait()
+        return 200
+
+    second.answer = answer
+    put(s3, bucket, "earlier")
+    wait_until(is_busy.is_set, "the first event")
+    for job in "ab":
+        s3.put_object(Bucket=bucket, Key="ready", Metadata={"job": job})
+    may_answer.set()
+    objects = [each["Records"][0]["s3"]["object"] for each in messages(second, bucket, 3)]
+    assert [each.get("userMetadata", {}).get("X-Amz-Meta-Job") for each in objects] == [None, None, "b"]
 
 
 @pytest.mark.full

@@ -1,10 +1,10 @@
-"""Admin API views for the change feed: replaying events, the consumers' backlogs, and the queue's dead letters."""
+"""Admin API views for the change feed: replaying events, the consumers' backlogs, and dead letters."""
 
 from __future__ import annotations
 
 import logging
 from contextlib import closing
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import flask
 
@@ -16,6 +16,9 @@ from bleepstore.core.queue.envelope import envelopes, source_of
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import shown
+
+if TYPE_CHECKING:
+    from bleepstore.config.targets import TargetSettings
 
 bp = flask.Blueprint("events", __name__)
 
@@ -65,7 +68,7 @@ def get_feed_status() -> dict[str, Any]:
         "head": head if positions else None,
         "kept_after": min(positions.values(), default=None),
         "backlog_max": store.feed.backlog_max,
-        "dead_letters": dead_letters.count(store.metadata),
+        "dead_letters": sum(dead_letters.counts(store.metadata).values()),
         "consumers": [each._asdict() | {"error": each.error or None} for each in status.consumers(store)],
     }
 
@@ -89,44 +92,70 @@ def drop_backlog(name: str) -> dict[str, Any]:
 @bp.get("/dead-letters")
 @allowed("admin:ReadEvents")
 def list_dead_letters() -> dict[str, Any]:
-    asked = Paging.of(call().query(*PAGED))
-    letters = dead_letters.after(call().store.metadata, _position(asked.after or "0"))
-    return Paging(asked.after, min(asked.limit, LETTERS_PAGE_MAX)).page("dead-letters", letters, _described, "position")
+    metadata, query = call().store.metadata, call().query(*PAGED, "consumer")
+    asked, counts, consumer = Paging.of(query), dead_letters.counts(metadata), query.text("consumer") or CONSUMER
+    position = _position(asked.after or "0")
+    letters = dead_letters.after(metadata, position, consumer) if consumer in counts else ()
+    page = Paging(asked.after, min(asked.limit, LETTERS_PAGE_MAX)).page("dead-letters", letters, _described, "position")
+    return page | {"consumers": counts}
 
 
 @bp.post("/dead-letters/<position>/resend")
 @allowed("admin:ResendEvents")
 def resend_dead_letter(position: str) -> tuple[str, int]:
-    from bleepstore.config.queue_target import target_of
+    from bleepstore.core.notifications.refused import messages_of
     from bleepstore.core.queue.broker import Broker
     from bleepstore.core.targets.base import TargetError
 
-    letter, queue = _letter(position), call().server.config.queue
-    if not queue.enabled:
-        raise NotFound("This server has no broker: queue.enabled is off.")
+    consumer, letter = _letter(position)
     try:
-        with closing(Broker(target_of(queue))) as broker:
-            broker.send([letter.event])
+        with closing(Broker(_target_of(consumer))) as broker:
+            if consumer == CONSUMER:
+                broker.send([letter.event])
+            for message in messages_of(letter):
+                broker.send_messages([message])
     except TargetError as error:
         raise BrokerFailed(f"The dead letter {letter.position} is kept, because {error.reason}") from None
-    dead_letters.remove(call().store.metadata, letter.position)
+    dead_letters.remove(call().store.metadata, letter.position, consumer)
     return "", 204
 
 
 @bp.delete("/dead-letters/<position>")
 @allowed("admin:DropEvents")
 def discard_dead_letter(position: str) -> tuple[str, int]:
-    letter = _letter(position)
-    dead_letters.remove(call().store.metadata, letter.position)
-    _log.warning("queue.dead_letter_discarded", extra={"position": letter.position, "by": call().principal.name})
+    consumer, letter = _letter(position)
+    dead_letters.remove(call().store.metadata, letter.position, consumer)
+    fields = {"consumer": consumer, "position": letter.position, "by": call().principal.name}
+    _log.warning("queue.dead_letter_discarded", extra=fields)
     return "", 204
 
 
-def _letter(position: str) -> dead_letters.DeadLetter:
-    letter = dead_letters.find(call().store.metadata, _position(position))
-    if letter is None:
+def _letter(text: str) -> tuple[str, dead_letters.DeadLetter]:
+    """Return a dead letter with its consumer. A request that names none means the queue, or else the only one."""
+    metadata, named, position = call().store.metadata, call().query("consumer").text("consumer"), _position(text)
+    consumers = [each for each in dead_letters.counts(metadata) if not named or each == named]
+    found = {each: letter for each in consumers if (letter := dead_letters.find(metadata, position, each))}
+    if not found:
         raise NotFound(f"There is no dead letter with the position {position}.")
-    return letter
+    if CONSUMER in found:
+        return CONSUMER, found[CONSUMER]
+    if len(found) > 1:
+        raise ValidationError(f"{' and '.join(found)} have a dead letter at {position}. Name the consumer.")
+    return found.popitem()
+
+
+def _target_of(consumer: str) -> TargetSettings:
+    from bleepstore.config.queue_target import target_of
+    from bleepstore.core.notifications import config, targets
+
+    if consumer == CONSUMER:
+        if not (queue := call().server.config.queue).enabled:
+            raise NotFound("This server has no broker: queue.enabled is off.")
+        return target_of(queue)
+    for target in targets.available(call().store):
+        if config.consumer_name(target.id) == consumer:
+            return target
+    raise NotFound(f"The target of {consumer} is not configured on this server.")
 
 
 def _described(letter: dead_letters.DeadLetter) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from bleepstore import runtime
 from bleepstore.bootstrap.feed_metrics import observe
-from bleepstore.core.feed.consumer import Consumer, FeedObserver
+from bleepstore.core.feed.consumer import Consumer
 from bleepstore.core.feed.history import History
 from bleepstore.core.feed.subscriptions import HISTORY
 from bleepstore.core.feed.supervisor import Factory, Supervisor
@@ -30,9 +30,9 @@ def run(config: Config, store: Store, metrics: Metrics | None) -> None:
     factories: dict[str, Factory] = {
         HISTORY: lambda _: History(store),
         "replicate": lambda argument: _replication(store, argument),
+        "notify": lambda target: _notifier(store, target),
     }
     observer = observe(store, metrics)
-    factories["notify"] = lambda target: _notifier(store, target, observer)
     if metrics is not None:
         metrics.register(_ReplicationCollector(store))
     if config.queue.enabled:
@@ -44,10 +44,10 @@ def run(config: Config, store: Store, metrics: Metrics | None) -> None:
     Supervisor(store, factories, observer).run_forever()
 
 
-def _notifier(store: Store, target: str, observer: FeedObserver) -> Consumer:
+def _notifier(store: Store, target: str) -> Consumer:
     from bleepstore.core.notifications.notifier import Notifier
 
-    return Notifier(store, target, observer)
+    return Notifier(store, target)
 
 
 def _replication(store: Store, argument: str) -> Consumer:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from bleepstore.core.feed import status
 from bleepstore.core.feed.consumer import FeedObserver
 from bleepstore.core.queue import CONSUMER, backlog, dead_letters
-from bleepstore.observe.metrics.feed import FeedMetrics, feed_gauges, queue_gauges
+from bleepstore.observe.metrics.feed import FeedMetrics, feed_gauges, notification_gauge, queue_gauges
 from bleepstore.observe.metrics.store_collector import collect_or_skip
 
 if TYPE_CHECKING:
@@ -42,7 +42,9 @@ class FeedCollector:
     def _read(self) -> list[Metric]:
         store = self._store
         consumers = status.consumers(store)
-        metrics = feed_gauges(consumers, store.feed.backlog_max)
+        letters = dead_letters.counts(store.metadata)
+        queue_letters = letters.pop(CONSUMER, 0)
+        metrics = [*feed_gauges(consumers, store.feed.backlog_max), notification_gauge(sum(letters.values()))]
         for queue in (each for each in consumers if each.name == CONSUMER):
-            metrics += queue_gauges(queue.backlog, dead_letters.count(store.metadata), is_up=backlog.judge(queue).ok)
+            metrics += queue_gauges(queue.backlog, queue_letters, is_up=backlog.judge(queue).ok)
         return metrics

@@ -114,8 +114,8 @@ def _undelivered(store: Store) -> list[str]:
     consumers = status.consumers(store) if metadata.lists_consumers and metadata.keeps_notes else []
     if names := [each.name for each in consumers if each.backlog]:
         found.append(f"the events that wait for {', '.join(names)}")
-    if metadata.keeps_identities and dead_letters.count(metadata):
-        found.append("the queue's dead letters")
+    if metadata.keeps_identities and dead_letters.counts(metadata):
+        found.append("the dead letters")
     return found
 
 

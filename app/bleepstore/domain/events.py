@@ -76,6 +76,7 @@ class Event(NamedTuple):
     part_number: int | None = None
     is_replica: bool = False  # written by another server's replication
     rules: tuple[EventRule, ...] = ()  # the rules that covered the key when it was written, for any kind of event
+    attributes_crc: int | None = None  # tells apart two uploads of the same bytes that both have the id "null"
 
     @property
     def name(self) -> str:

@@ -316,11 +316,11 @@ groups:
           description: Events have been waiting for five minutes. If queue.consistency is sync, writes are committed but answered with 504.
           runbook: specs/alerts.md#bleepstorequeueisdown
       - alert: BleepStoreHasDeadLetters
-        expr: bleepstore_queue_dead_letters > 0
+        expr: bleepstore_queue_dead_letters > 0 or bleepstore_notification_dead_letters > 0
         labels: {severity: warning}
         annotations:
-          summary: The broker has refused events of BleepStore at {{ $labels.instance }}
-          description: "{{ $value }} events wait to be sent again or discarded. At 1,000, the next refused event stops the queue."
+          summary: A broker or webhook has refused events of BleepStore at {{ $labels.instance }}
+          description: "{{ $value }} events wait to be sent again or discarded. At 1,000, the next refused event stops that target's deliveries."
           runbook: specs/alerts.md#bleepstorehasdeadletters
       - alert: BleepStoreReplicationLags
         expr: bleepstore_replication_lag_seconds > 900

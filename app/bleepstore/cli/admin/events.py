@@ -7,7 +7,7 @@ import sys
 import time
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from bleepstore.cli import tables
 from bleepstore.cli.admin.client import AdminClient, AdminError
@@ -26,15 +26,18 @@ def add_events(group: Callable[..., Add]) -> None:
     add("status", _status, "Show each consumer's backlog, the age of its oldest change, and its last error.")
     named(add("drop", _drop, "Drop a consumer's backlog. Its events are never delivered.", "CONSUMER"), "CONSUMER")
 
-    add = group("dead-letters", "Manage the events that the queue's broker has refused.")
-    add("list", _list_letters, "List the dead letters, oldest first.")
+    add = group("dead-letters", "Manage the events that the queue's broker or a notification target has refused.")
+    parsers = [add("list", _list_letters, "List each consumer's dead letters, oldest first.")]
     for name, text in (
-        ("resend", "Send dead letters to the broker again."),
+        ("resend", "Send dead letters again."),
         ("discard", "Delete dead letters unsent."),
     ):
         parser = add(name, partial(_on_letters, name), text, "(POSITION … | --all)")
         parser.add_argument("positions", nargs="*", metavar="POSITION")
         parser.add_argument("--all", action="store_true", dest="takes_all", help="all dead letters, oldest first")
+        parsers.append(parser)
+    for parser in parsers:
+        parser.add_argument("--consumer", help="only the letters of this consumer, such as queue")
 
 
 def _events(client: AdminClient, options: Options) -> None:
@@ -66,21 +69,34 @@ def _drop(client: AdminClient, options: Options) -> None:
     print_one(client.request("DELETE", "feed", "consumers", options.name, "backlog"), options)
 
 
+def _letters(client: AdminClient, options: Options) -> list[dict[str, Any]]:
+    # A server before 0.13 knows only the queue's letters, and no parameter that names a consumer.
+    consumers = client.request("GET", "dead-letters", query={"limit": "1"}).get("consumers", [None])
+    return [
+        each | {"consumer": consumer}
+        for consumer in consumers
+        if options.consumer in (None, consumer)
+        for each in client.all("dead-letters", consumer=consumer)
+    ]
+
+
 def _list_letters(client: AdminClient, options: Options) -> None:
-    letters = list(client.all("dead-letters"))
+    letters = _letters(client, options)
     if not prints_json(letters, options):
         rows = [{"key": None, **each["event"]["data"], "type": each["event"]["type"], **each} for each in letters]
-        sys.stdout.write(tables.table(rows, ("position", "failed", "type", "bucket", "key", "reason")))
+        sys.stdout.write(tables.table(rows, ("position", "failed", "type", "bucket", "key", "consumer", "reason")))
 
 
 def _on_letters(verb: str, client: AdminClient, options: Options) -> None:
     """Resend or discard the letters in order. Stop at the first failure, so that no letter overtakes another."""
     if bool(options.positions) == options.takes_all:
         raise AdminError("give either positions or --all")
-    positions = options.positions or [str(each["position"]) for each in client.all("dead-letters")]
-    for position in positions:
+    given = [{"position": each, "consumer": options.consumer} for each in options.positions]
+    letters = given or _letters(client, options)
+    for letter in letters:
+        position, query = str(letter["position"]), {"consumer": letter["consumer"]}
         if verb == "resend":
-            client.request("POST", "dead-letters", position, "resend")
+            client.request("POST", "dead-letters", position, "resend", query=query)
         else:
-            client.request("DELETE", "dead-letters", position)
-    print_one({"resent" if verb == "resend" else "discarded": len(positions)}, options)
+            client.request("DELETE", "dead-letters", position, query=query)
+    print_one({"resent" if verb == "resend" else "discarded": len(letters)}, options)

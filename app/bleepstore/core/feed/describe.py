@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from bleepstore.core.store import Store
     from bleepstore.domain.config import replication
     from bleepstore.domain.encryption import Encryption
-    from bleepstore.domain.types import Bucket, NewBucket, Tags, Version
+    from bleepstore.domain.types import Attributes, Bucket, NewBucket, Tags, Version
 else:
     descriptions = LazyModule("bleepstore.core.feed.descriptions")
     replication = LazyModule("bleepstore.domain.config.replication")
@@ -34,6 +34,7 @@ def op_id(
     upload_id: str = "",
     part_number: int | None = None,
     operation: str = "",
+    attributes: Attributes | None = None,
 ) -> str:
     """Return the operation id for a write that changes `keys`. The keyword arguments become fields of its `Event`.
 
@@ -51,7 +52,7 @@ def op_id(
     if subject == "current":
         subject = "marker" if bucket.versioning else ""
     facts = (size_bytes, etag, upload_id, part_number)
-    return descriptions.described_op_id(store, bucket, keys, request, operation, subject, facts)
+    return descriptions.described_op_id(store, bucket, keys, request, operation, subject, facts, attributes)
 
 
 def bucket_of(store: Store, name: str) -> Bucket:
@@ -80,4 +81,12 @@ def removal_op_id(store: Store, bucket: Bucket | str, key: str, version_id: str 
 
 def update_op_id(store: Store, version: Version, subject: str = "") -> str:
     """Return the operation id for a change to an existing version."""
-    return op_id(store, version.bucket, version.key, subject=subject, size_bytes=version.size_bytes, etag=version.etag)
+    return op_id(
+        store,
+        version.bucket,
+        version.key,
+        subject=subject,
+        size_bytes=version.size_bytes,
+        etag=version.etag,
+        attributes=version.attributes,
+    )

@@ -2,7 +2,7 @@
 
 Every engine stores a write's operation id in the change, in the same commit. The description is appended to that id:
 
-    0f3c…9a["PutObject","","9F2A…","ann","10.0.0.7","4a02…",1024,"d41d…","",null,false,[RULE,…]]
+    0f3c…9a["PutObject","","9F2A…","ann","10.0.0.7","4a02…",1024,"d41d…","",null,false,[RULE,…],3141592653]
 
 32 random digits are followed by a JSON array with the fields of `Event`, from `operation` on (decision 0058).
 """
@@ -13,6 +13,7 @@ import json
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
+from zlib import crc32
 
 from bleepstore.core.feed import subscriptions
 from bleepstore.domain.config import replication
@@ -20,7 +21,7 @@ from bleepstore.domain.config.names import NOTIFICATION, REPLICATION
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.events import Event, EventRule, load_rules
 from bleepstore.domain.names import new_op_id
-from bleepstore.domain.types import NULL_VERSION, Bucket, Change, NewBucket
+from bleepstore.domain.types import NULL_VERSION, Attributes, Bucket, Change, NewBucket
 
 if TYPE_CHECKING:
     from bleepstore.core.feed.state import Request
@@ -39,6 +40,7 @@ def described_op_id(
     operation: str,
     subject: str,
     facts: tuple[int | None, str, str, int | None],
+    attributes: Attributes | None = None,
 ) -> str:
     """Return an operation id with a description, after registering any consumer that must see the write.
 
@@ -58,7 +60,12 @@ def described_op_id(
     if request is not None:
         operation = operation or request.operation_name
         caller, is_replica = (request.request_id, request.requester, request.remote_address), request.is_replica
-    return new_op_id() + _encode((operation, subject, *caller, bucket.owner_id, *facts, is_replica, rules))
+    crc = None if attributes is None else attributes_crc(attributes)
+    return new_op_id() + _encode((operation, subject, *caller, bucket.owner_id, *facts, is_replica, rules, crc))
+
+
+def attributes_crc(attributes: Attributes) -> int:
+    return crc32(ascii(sorted((*attributes.headers, *attributes.user_metadata))).encode())
 
 
 def read(store: Store, after: int, limit: int) -> list[Event]:
@@ -74,7 +81,8 @@ def event_of(change: Change) -> Event:
         return Event(*committed)
     fields = json.loads(op_id[_RANDOM_DIGITS:])
     rules = tuple(rule for rule in map(EventRule.of, fields[_RULES_AT]) if rule.covers(change.key))
-    event = Event._make((*committed, *fields[:_RULES_AT], rules))
+    crc = fields[_RULES_AT + 1] if len(fields) > _RULES_AT + 1 else None  # releases before 0.13 wrote none
+    event = Event._make((*committed, *fields[:_RULES_AT], rules, crc))
     if kind == "remove":
         # The delete also added a marker if versioning was enabled between the request's start and its commit.
         is_marker = not event.subject and event.version_id not in (NULL_VERSION, "")

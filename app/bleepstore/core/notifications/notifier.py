@@ -9,9 +9,9 @@ from itertools import chain
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.core.feed.consumer import Consumer, DeliveryFailed, FeedObserver, NotConfigured
+from bleepstore.core.feed.consumer import Consumer, DeliveryFailed, NotConfigured
 from bleepstore.core.iterate import bucket_names
-from bleepstore.core.notifications import records, targets
+from bleepstore.core.notifications import records, refused, targets
 from bleepstore.core.notifications.config import configuration, consumer_name
 from bleepstore.core.store import Store
 from bleepstore.core.targets.base import Message, Refused, Target, TargetError
@@ -32,10 +32,9 @@ class Notifier(Consumer):
     linger_s = 0.01  # reading the feed and waking the thread cost as much as several events
     retry_max_s = 10.0
 
-    def __init__(self, store: Store, target_id: str, observer: FeedObserver) -> None:
+    def __init__(self, store: Store, target_id: str) -> None:
         self._store = store
         self._target_id = target_id
-        self._observer = observer
         self._thread = runtime.Threads(1)
         self._target: Target | None = None
         self._settings = next((each for each in store.targets if each.id == target_id), None)
@@ -58,7 +57,8 @@ class Notifier(Consumer):
             try:
                 sent += self._thread.offload(self._send, [message for _, message in waiting[sent:]])
             except TargetError as error:
-                self._give_up_or_retry(events[waiting[sent][0]], error)
+                at, message = waiting[sent]
+                self._set_aside_or_retry(events[at], message, error)
                 sent += 1
         return waiting[sent][0] if sent < len(waiting) else len(events)
 
@@ -103,18 +103,19 @@ class Notifier(Consumer):
         self._accepted = messages[count - 1]
         return count
 
-    def _give_up_or_retry(self, event: Event, error: TargetError) -> None:
-        """Give up an event that the target keeps refusing while it accepts another, so that all buckets do not wait.
+    def _set_aside_or_retry(self, event: Event, message: Message, error: TargetError) -> None:
+        """Make a dead letter of a message that the target keeps refusing while it accepts another.
 
-        A receiver with a wrong secret or a bug may refuse everything, and must lose nothing. The other message is the
-        last one that the target accepted, because repeating it does not disturb the order.
+        All buckets would wait otherwise. A receiver with a wrong secret refuses everything, and its events keep their
+        order. The other message is the last one that the target accepted, because repeating it disturbs nothing.
 
         Raises: DeliveryFailed if the event must be sent again.
         """
         if event.id != self._refused_id or not isinstance(error, Refused):
             self._refused_id, self._refusals, self._accepts_others = event.id, 0, False
         if isinstance(error, Refused) and self._accepts_others:
-            self._observer.dropped(consumer_name(self._target_id), 1)
+            if not refused.keep(self._store, consumer_name(self._target_id), event, message, error.reason):
+                raise DeliveryFailed(f"there is no room for another dead letter, and {error.reason}")
             about = {"bucket": event.bucket, "key": event.key, "position": event.position}
             _log.error("notification.refused", extra={"target": self._target_id, **about, "reason": error.reason})
             return

@@ -13,6 +13,7 @@ from functools import lru_cache
 from typing import Any, Final
 from urllib.parse import quote_plus
 
+from bleepstore.core.feed.descriptions import attributes_crc
 from bleepstore.core.store import Store
 from bleepstore.core.targets.base import Message
 from bleepstore.domain.config.names import LIFECYCLE
@@ -153,6 +154,8 @@ def _version(store: Store, event: Event) -> Version | None:
         return None
     version = found.version
     if version is None or version.is_delete_marker or event.owner_id not in ("", found.bucket.owner_id):
+        return None
+    if version.version_id == NULL_VERSION and event.attributes_crc not in (None, attributes_crc(version.attributes)):
         return None
     return version if event.etag in ("", version.etag) else None
 

@@ -233,7 +233,9 @@ def complete_upload(
         found = bucket_of(store, bucket)
         state = new.attributes.replication or replication_state(found, key, new.tags, new.encryption)
         new = new._replace(attributes=new.attributes._replace(replication=state))
-        operation = op_id(store, found, key, size_bytes=new.size_bytes, etag=new.etag, upload_id=upload_id)
+        operation = op_id(
+            store, found, key, size_bytes=new.size_bytes, etag=new.etag, upload_id=upload_id, attributes=new.attributes
+        )
         try:
             published = store.metadata.publish(new, condition, operation)
         except (ConditionalRequestConflict, NoSuchUpload):

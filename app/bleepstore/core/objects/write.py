@@ -139,7 +139,7 @@ def publish(
         state = replication_state(bucket, new.key, new.tags, encryption)
         if state != new.attributes.replication:
             version = version._replace(attributes=new.attributes._replace(replication=state))
-        operation = op_id(store, bucket, new.key, size_bytes=size_bytes, etag=etag)
+        operation = op_id(store, bucket, new.key, size_bytes=size_bytes, etag=etag, attributes=new.attributes)
         if new.annotated is not None:
             return store.metadata.publish_annotated(version, condition, operation, new.annotated)
         return store.metadata.publish(version, condition, operation)

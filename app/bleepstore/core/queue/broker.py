@@ -25,6 +25,9 @@ class Broker:
         messages = [
             Message(each["id"], encode(each), each["data"]["bucket"], each["type"]) for each in runtime.paced(events)
         ]
+        return self.send_messages(messages)
+
+    def send_messages(self, messages: Sequence[Message]) -> int:
         return _THREADS.offload(self._target.send, messages)
 
     def check(self) -> None:

@@ -96,6 +96,10 @@ def feed_gauges(consumers: Sequence[Backlog], backlog_max: int) -> list[Metric]:
     ]
 
 
+def notification_gauge(dead_letters: int) -> Metric:
+    return gauge("notification_dead_letters", "Events that notification targets refused", {(): dead_letters})
+
+
 def queue_gauges(backlog: int, dead_letters: int, *, is_up: bool) -> list[Metric]:
     return [
         gauge("queue_up", "1 if the queue is publishing its events, as /health reports", {(): int(is_up)}),
