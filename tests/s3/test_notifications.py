@@ -12,7 +12,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest.mock import ANY
-from urllib.request import urlopen
 
 import pytest
 from botocore.exceptions import ClientError
@@ -335,8 +334,7 @@ def test_refused_messages_block_nothing_and_can_be_sent_again(start_server: Star
         assert [key for _, key in summary(messages(one, bucket, 4))] == ["before", "before", "after", "after"]
         assert sum(b"poison" in each.body for each in other.requests) == REFUSALS_MAX + 1
         assert re.search(r"notification\.refused.*poison", server.log())
-        with urlopen(f"http://{server.environ['BLEEPSTORE_SERVER_ADMIN_BIND']}/metrics") as scrape:
-            assert b"bleepstore_notification_dead_letters 2" in scrape.read()
+        assert b"notification_dead_letters 2" in raw.request(server, "GET", "/metrics", is_anonymous=True).body
         refused = {each.body for each in one.requests if b"poison" in each.body}
 
         letters = partial(command, server, "admin", "dead-letters")

@@ -96,6 +96,7 @@ def _apply(space: Workspace, state: State) -> plan.Result:
 
 
 def _seed(space: Workspace, bucket: str, paths: dict[str, Path]) -> None:
+    space = seeds.marking(space)
     for key in seeds.missing(space, bucket, paths):
         try:
             seeds.put(space, bucket, key, runtime.offload(paths[key].read_bytes))

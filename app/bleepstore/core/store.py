@@ -17,6 +17,7 @@ from bleepstore.core.integrity.recent import VerifiedBlobs
 from bleepstore.core.ownership.delete_gate import DeleteGate, OpenDeleteGate
 from bleepstore.core.placement import Placement
 from bleepstore.domain.errors import S3NotImplemented
+from bleepstore.domain.names import new_version_id
 from bleepstore.domain.types import BlobRef, Body
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import ObjectStorage
@@ -137,6 +138,7 @@ class Store:
     tiered: TieredBackend | None = None  # the main backend without its wrappers, if it is `tiered`
     verified: VerifiedBlobs = field(default_factory=VerifiedBlobs)
     converted: ConvertedPool | None = None  # None unless this is a node of a cluster
+    new_object_id: Callable[[], str] = new_version_id  # gives PutObject its version ids
 
     def needs_scrub(self, storage: ObjectStorage) -> bool:
         """Return whether a backend is on the store's own disks, and only the rows can reveal damage to its blobs."""

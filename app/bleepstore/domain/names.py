@@ -26,6 +26,7 @@ IDENTIFIER_LENGTH = 32  # the length of a version id or an upload id
 # Version ids and upload ids start with a decimal timestamp and end with random characters, so that a listing can resume
 # after an entry that has been deleted (specs/listing.md). Ids from older releases are 32 random characters.
 VERSION_TIME_DIGITS = 16  # microseconds since 1970
+SEED_ID_PREFIX = "0" * VERSION_TIME_DIGITS + "seed"
 _UPLOAD_TIME_DIGITS = 13  # milliseconds since 1970
 
 _BUCKET_CHARACTERS = re.compile(r"[a-z0-9.-]*")
@@ -127,6 +128,15 @@ def new_version_id() -> str:
     access.
     """
     return f"{time.time_ns() // 1_000:016d}{_text(random.getrandbits(96).to_bytes(12, 'big'))}"
+
+
+def new_seed_id() -> str:
+    """Return the version id for a seed object of a state file. As part of the id, the mark reaches every copy."""
+    return SEED_ID_PREFIX + new_version_id()[len(SEED_ID_PREFIX) :]
+
+
+def is_seed_id(version_id: str) -> bool:
+    return version_id.startswith(SEED_ID_PREFIX)
 
 
 def is_version_id(text: str) -> bool:

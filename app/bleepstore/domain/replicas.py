@@ -6,7 +6,7 @@ from typing import Final
 
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import InvalidArgument
-from bleepstore.domain.names import VERSION_TIME_DIGITS, has_version_time
+from bleepstore.domain.names import VERSION_TIME_DIGITS, has_version_time, is_seed_id
 from bleepstore.domain.object_lock import COMPLIANCE, Lock
 from bleepstore.domain.types import NULL_VERSION, Condition
 
@@ -15,12 +15,13 @@ NEWER_MAX: Final = 1_000
 AHEAD_MAX_MS: Final = 15 * 60_000  # the difference between two clocks that a signature tolerates
 
 
-def rank(modified_ms: int, version_id: str) -> tuple[int, str]:
+def rank(modified_ms: int, version_id: str) -> tuple[bool, int, str]:
     """Return a value that is greater for the newer of two versions, and that is the same on every server.
 
     The time decides. Within one millisecond, ids that begin with a timestamp decide, and rank above all other ids.
+    A seed is only a placeholder, so it ranks below every other version, however late it was stored (I17).
     """
-    return modified_ms, version_id if has_version_time(version_id) else ""
+    return not is_seed_id(version_id), modified_ms, version_id if has_version_time(version_id) else ""
 
 
 def check_origin(version_id: str, modified_ms: int, now_ms: int) -> None:

@@ -10,6 +10,7 @@ from uuid import UUID
 import pytest
 
 from bleepstore.domain.errors import NoSuchKey, NoSuchVersion, ObjectLocked, PreconditionFailed, QuotaExceeded, S3Error
+from bleepstore.domain.names import new_seed_id
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.quotas import Limits, Quota
 from bleepstore.domain.replicas import NEWER_MAX
@@ -102,6 +103,18 @@ class ReplicaContract(Contract):
         early, late = (replica(bucket, 0, version_id=str(UUID(digit * 32))) for digit in "f0")
         add(scene, second, early, third, late, first)
         assert_order(scene, [third, second, first, late, early])
+
+    @pytest.mark.parametrize("step", [1, -1])
+    def test_a_seed_ranks_below_older_versions_also_after_an_import(self, scene: Scene, step: int) -> None:
+        bucket = scene.bucket(Versioning.ENABLED)
+        seeds = [replica(bucket, age_ms, None, new_seed_id()) for age_ms in (1, 9)]
+        newest_first = [replica(bucket, 3, MARKER), replica(bucket, 4), *seeds]
+        add(scene, *newest_first[::step])
+        assert_order(scene, newest_first)
+        copy = Scene(MemoryStore())
+        copy.store.open()
+        load(copy.store, export(scene.store))
+        assert_order(copy, newest_first)
 
     def test_a_local_write_follows_a_replica_from_a_server_whose_clock_is_ahead(self, scene: Scene) -> None:
         bucket, other = scene.bucket(Versioning.ENABLED), scene.bucket(Versioning.ENABLED)

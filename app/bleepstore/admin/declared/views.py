@@ -63,7 +63,7 @@ def put_seed(bucket: str) -> dict[str, Any]:
     from bleepstore.admin.declared import access, seeds
 
     access.require_root(call().permissions, "apply seeds")
-    return {"created": seeds.put(_workspace(), bucket, call().query("key").need("key"), call().body)}
+    return {"created": seeds.put(seeds.marking(_workspace()), bucket, call().query("key").need("key"), call().body)}
 
 
 def _workspace() -> Workspace:

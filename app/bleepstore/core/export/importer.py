@@ -52,6 +52,7 @@ from bleepstore.domain.names import has_version_time, new_op_id
 from bleepstore.domain.quotas import NO_LIMITS, Limits
 from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.domain.types import (
+    REPLICA,
     BlobRef,
     NewBucket,
     NewVersion,
@@ -375,7 +376,10 @@ class Importer:
     ) -> None:
         self.report.versions += 1
         # Replicas can leave a key's ids out of order, and an ordinary write would then advance the timestamp in the id.
-        is_replica = self._metadata.replicates and has_version_time(version.version_id)
+        # It would also advance the time of a replica that stands above a later seed.
+        is_replica = self._metadata.replicates and (
+            has_version_time(version.version_id) or version.attributes.replication_status == REPLICA
+        )
         if version.is_delete_marker and not is_replica:
             self._flush_versions()
             marker = Removal(

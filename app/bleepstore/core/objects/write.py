@@ -120,7 +120,7 @@ def publish(
     version = NewVersion(
         bucket=new.bucket,
         key=new.key,
-        version_id=new_version_id(),
+        version_id=store.new_object_id(),
         owner_id=new.owner_id,
         created_ms=now_ms,
         size_bytes=size_bytes,

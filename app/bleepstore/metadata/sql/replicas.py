@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
+from bleepstore.domain.names import SEED_ID_PREFIX
 from bleepstore.domain.replicas import NEWER_MAX
 from bleepstore.domain.types import NewVersion
 from bleepstore.metadata.sql import objects
@@ -23,8 +24,12 @@ from bleepstore.metadata.sql.version_ids import has_time
 
 def _is_newer(row: str) -> str:
     """Return an SQL condition that is true if `row` ranks above the replica. See `rank` in domain/replicas.py."""
-    ids = [f"CASE WHEN {has_time(each)} THEN {each} ELSE '' END" for each in (f"{row}.version_id", ":version_id")]
-    return f"({row}.modified_ms, {ids[0]}) > (:modified_ms, {ids[1]})"
+    return f"{_rank(f'{row}.modified_ms', f'{row}.version_id')} > {_rank(':now_ms', ':version_id')}"
+
+
+def _rank(modified_ms: str, version_id: str) -> str:
+    is_real = f"substr({version_id}, 1, {len(SEED_ID_PREFIX)}) <> '{SEED_ID_PREFIX}'"
+    return f"({is_real}, {modified_ms}, CASE WHEN {has_time(version_id)} THEN {version_id} ELSE '' END)"
 
 
 def _oldest_newer(top: str) -> str:
