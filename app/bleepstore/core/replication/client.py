@@ -24,6 +24,7 @@ from bleepstore.util.http_client import Connection
 
 CONNECT_MAX_S: Final = 10.0
 SILENCE_MAX_S: Final = 120.0  # a service may need this long to complete a multipart upload
+CONTINUE_MAX_S: Final = 1.0  # some proxies never send "100 Continue", and wait for the body (RFC 9110, 10.1.1)
 IDLE_MAX_S: Final = 15.0  # a firewall may silently forget an older connection
 CONNECTING_MAX: Final = 4  # threads that resolve the name and shake hands
 RESPONSE_MAX_BYTES: Final = 1 << 20
@@ -31,7 +32,16 @@ PIECE_MAX_BYTES: Final = 1 << 19
 REASON_MAX_CHARS: Final = 300
 # These statuses say nothing about the object. Status 500 may, so the sender limits the attempts after it.
 _PASSING: Final = frozenset({408, 429, 502, 503, 504, 507})
-_PASSING_CODES: Final = frozenset({"RequestTimeout", "OperationAborted", "ConditionalRequestConflict", "QuotaExceeded"})
+_PASSING_CODES: Final = frozenset(
+    {
+        "RequestTimeout",
+        "OperationAborted",
+        "ConditionalRequestConflict",
+        "QuotaExceeded",
+        "XMinioAdminBucketQuotaExceeded",
+    }
+)
+_EXPECT: Final = b"\r\nexpect: 100-continue"
 
 A = TypeVar("A")
 R = TypeVar("R")
@@ -145,7 +155,10 @@ class Client:
         """
         if self._is_read_only and method not in ("GET", "HEAD"):
             raise Rejected("this client only reads")
-        response = self._exchange(self._head(method, key, query, headers, body), body).whole()
+        head = self._head(method, key, query, headers, body)
+        response = self._exchange(head, body).whole()
+        if response.status == 417:  # Expectation Failed
+            response = self._exchange(head.replace(_EXPECT, b""), body).whole()
         # CompleteMultipartUpload can report an error after it has sent the status 200.
         if response.status >= 300 or b"<Error>" in response.body:
             raise _error_in(response)
@@ -244,25 +257,54 @@ class _Connection(Connection):
         super().__init__(opened, "")
         opened.setblocking(False)
         self._has_body = True
+        self._silence_max_s = SILENCE_MAX_S
+        self._sends_continue = True
 
     def request(self, head: bytes, body: bytes | Stream) -> tuple[int, dict[str, str]]:
-        self._send(head if isinstance(body, Stream) else head + body)
-        runtime.wait_for_socket(self._socket.fileno(), SILENCE_MAX_S, is_write=False)  # a read would find nothing yet
-        status, headers = self._response_head()
-        if isinstance(body, Stream):
-            if status == 100:
-                with closing(body.open()) as chunks:
-                    for chunk in runtime.paced(chunks):
-                        self._send(chunk)
-            else:
-                self.is_reusable = False  # the service has answered without the body, and may still expect it
-        while status == 100:
-            status, headers = self._response_head()
         self._has_body = not head.startswith(b"HEAD")
-        return status, headers
+        if isinstance(body, Stream):
+            return self._stream(head, body)
+        self._send(head + body)
+        runtime.wait_for_socket(self._socket.fileno(), SILENCE_MAX_S, is_write=False)  # a read would find nothing yet
+        return self._final_head()
 
     def body(self, status: int, headers: dict[str, str]) -> Iterator[bytes]:
         return self._body(status, headers) if self._has_body else iter(())
+
+    def _stream(self, head: bytes, body: Stream) -> tuple[int, dict[str, str]]:
+        self._send(head)
+        early = self._early_head() if self._sends_continue and _EXPECT in head else None
+        if early is None or early[0] < 200:
+            try:
+                with closing(body.open()) as chunks:
+                    for chunk in runtime.paced(chunks):
+                        self._send(chunk)
+            except (ConnectionError, ssl.SSLError):
+                early = self._early_head()  # the service may have said why it closed the connection
+                if early is None or early[0] < 300:
+                    raise
+            else:
+                return self._final_head()
+        self.is_reusable = False  # the service has answered without the body, and may still expect it
+        return early
+
+    def _early_head(self) -> tuple[int, dict[str, str]] | None:
+        """Wait briefly for a response. If none comes, the next request on this connection does not wait."""
+        self._silence_max_s = CONTINUE_MAX_S
+        try:
+            return self._response_head()
+        except TimeoutError:
+            self._sends_continue = False
+            return None
+        finally:
+            self._silence_max_s = SILENCE_MAX_S
+
+    def _final_head(self) -> tuple[int, dict[str, str]]:
+        status, headers = self._response_head()
+        while status < 200:
+            self._sends_continue = True
+            status, headers = self._response_head()
+        return status, headers
 
     def _pieces(self, size_bytes: int) -> Iterator[bytes]:
         """Pass on what arrives, without a copy in the buffer."""
@@ -282,4 +324,4 @@ class _Connection(Connection):
                 is_write = call == self._socket.send
             except (ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
                 is_write = isinstance(error, ssl.SSLWantWriteError)
-            runtime.wait_for_socket(self._socket.fileno(), SILENCE_MAX_S, is_write=is_write)
+            runtime.wait_for_socket(self._socket.fileno(), self._silence_max_s, is_write=is_write)

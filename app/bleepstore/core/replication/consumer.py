@@ -76,7 +76,7 @@ class ReplicationConsumer(Consumer):
 
     def skipped(self, first: int, last: int) -> None:
         if sender := self._current_sender():
-            self._scan = scan.start(self._store, sender.bucket, self._id, Depth.COMPARE)
+            self._scan = progress.start_scan(self._store, sender.bucket, self._id, Depth.COMPARE)
 
     def close(self) -> None:
         if self._sender is not None:
@@ -136,7 +136,7 @@ class ReplicationConsumer(Consumer):
             self._scan = stored.unfinished_scan
         else:
             depth = Depth.COMPARE if stored.rules == _digest(None) else Depth.WAITING
-            self._scan = scan.start(self._store, bucket, self._id, depth, digest)
+            self._scan = progress.start_scan(self._store, bucket, self._id, depth, digest)
         return sender
 
     def _save(self, sender: Sender, advanced: Scan | None) -> None:

@@ -4,12 +4,20 @@ from __future__ import annotations
 
 import enum
 import json
+import secrets
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
+from bleepstore.core.store import Store
+from bleepstore.domain.config.replication import rules_of
+from bleepstore.domain.replication_state import State
 from bleepstore.domain.serialize import from_plain, to_plain
-from bleepstore.domain.types import Bucket
+from bleepstore.domain.types import Bucket, Version
 from bleepstore.metadata.base import MetadataStore, attempts_at
+
+RESTORED_NOTE: Final = "restored"  # when the store was last restored, rebuilt or imported, in milliseconds
+
+T = TypeVar("T")
 
 
 class Counts(NamedTuple):
@@ -57,27 +65,49 @@ class Progress(NamedTuple):
 
 
 def read(metadata: MetadataStore, bucket: Bucket, destination_id: str) -> Progress:
-    return _load(metadata.note(_name(bucket, destination_id)))
+    return _load(Progress, metadata.note(_name(bucket, destination_id)))
 
 
 def edit(
     metadata: MetadataStore, bucket: Bucket, destination_id: str, change: Callable[[Progress], Progress]
 ) -> Progress:
     """Store and return the result of `change`, which is called again if another process has changed the record."""
-    name = _name(bucket, destination_id)
-    for _ in attempts_at("the progress of replication"):
-        text = metadata.note(name)
-        old = _load(text)
-        new = change(old)
-        if new == old or metadata.put_note(name, json.dumps(to_plain(new), separators=(",", ":")), text):
-            break
-    return new
+    return _edit(metadata, _name(bucket, destination_id), Progress, change)
+
+
+def start_scan(store: Store, bucket: Bucket, destination_id: str, depth: Depth, rules: str | None = None) -> Scan:
+    """Have the destination's consumer scan the bucket from its beginning. An unfinished scan passes on its depth."""
+
+    def restarted(old: Progress) -> Progress:
+        deepest = max(depth, old.unfinished_scan.depth) if old.unfinished_scan else depth
+        return old._replace(rules=rules or old.rules, scan=Scan(secrets.token_hex(8), store.now_ms(), deepest))
+
+    scan = edit(store.metadata, bucket, destination_id, restarted).scan
+    assert scan is not None
+    return scan
+
+
+def is_in_doubt(metadata: MetadataStore, bucket: Bucket, version: Version) -> bool:
+    """Return whether a comparison has yet to reach a version, whose status COMPLETED may therefore be out of date."""
+    destinations = rules_of(bucket).enabled.keys() & State.of(version).copies.keys()
+    scans = (read(metadata, bucket, each).unfinished_scan for each in destinations)
+    return any(scan and scan.depth >= Depth.COMPARE and version.key > scan.after for scan in scans)
 
 
 def _name(bucket: Bucket, destination_id: str) -> str:
     return f"replication:{bucket.id}:{destination_id}"
 
 
-def _load(text: str | None) -> Progress:
-    found: Progress = from_plain(Progress, json.loads(text or "{}"))
+def _edit(metadata: MetadataStore, name: str, kind: type[T], change: Callable[[T], T]) -> T:
+    for _ in attempts_at("the progress of replication"):
+        text = metadata.note(name)
+        old = _load(kind, text)
+        new = change(old)
+        if new == old or metadata.put_note(name, json.dumps(to_plain(new), separators=(",", ":")), text):
+            break
+    return new
+
+
+def _load(kind: type[T], text: str | None) -> T:
+    found: T = from_plain(kind, json.loads(text or "{}"))
     return found

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Iterable
 from functools import partial
 from itertools import groupby
@@ -10,26 +9,13 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.core.lifecycle.rules import versions_of
-from bleepstore.core.replication import progress
-from bleepstore.core.replication.progress import Depth, Progress, Scan
+from bleepstore.core.replication.progress import Depth, Scan
 from bleepstore.core.replication.sender import KEYS_AT_ONCE, Sender
 from bleepstore.core.store import Store
 from bleepstore.domain.replication_state import PENDING, State
-from bleepstore.domain.types import Bucket, Version, VersionQuery
+from bleepstore.domain.types import Version, VersionQuery
 
 PAGE_VERSIONS: Final = 200
-
-
-def start(store: Store, bucket: Bucket, destination_id: str, depth: Depth, rules: str | None = None) -> Scan:
-    """Have the destination's consumer scan the bucket from its beginning. An unfinished scan passes on its depth."""
-
-    def restarted(old: Progress) -> Progress:
-        deepest = max(depth, old.unfinished_scan.depth) if old.unfinished_scan else depth
-        return old._replace(rules=rules or old.rules, scan=Scan(secrets.token_hex(8), store.now_ms(), deepest))
-
-    scan = progress.edit(store.metadata, bucket, destination_id, restarted).scan
-    assert scan is not None
-    return scan
 
 
 def advance(store: Store, sender: Sender, scan: Scan) -> Scan:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.core.feed import descriptions, lease, subscriptions
-from bleepstore.core.replication import progress, scan
+from bleepstore.core.replication import progress
 from bleepstore.core.replication.config import configuration
 from bleepstore.core.replication.destination import SUBJECT_OF_EVENT
 from bleepstore.core.replication.progress import Depth, Progress, Scan
@@ -77,7 +77,7 @@ def resync(store: Store, bucket: Bucket, name: str = "") -> dict[str, Scan]:
     for destination_id, (rule, *_) in configuration(bucket).enabled.items():
         if name in ("", destination_id, rule.destination.arn):
             subscriptions.require(store, consumer_name(bucket.name, destination_id))
-            started[rule.destination.arn] = scan.start(store, bucket, destination_id, Depth.RESYNC)
+            started[rule.destination.arn] = progress.start_scan(store, bucket, destination_id, Depth.RESYNC)
     if not started:
         raise InvalidRequest(f"No enabled rule has the destination {shown(name)}." if name else "No rule is enabled.")
     return started

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import Final, NamedTuple
 
+from bleepstore.core.replication import progress
 from bleepstore.core.replication.client import Client
 from bleepstore.core.replication.destination import Rejected, Unavailable
 from bleepstore.core.replication.remote import PROBE_KEY, probe
@@ -96,6 +97,8 @@ def register(store: Store, name: str, target: Target, secret_key: str, *, probes
     The target with the same id, or else with the same endpoint and bucket, is replaced and passes on its id. Without a
     region, the service is asked for it. A rehearsal, which must not call the service, unsets `probes`.
 
+    A new address starts a comparison, because the replicas may not have moved with it.
+
     Raises: NoSuchBucket, InvalidRequest.
     """
     bucket = store.metadata.bucket(name)
@@ -111,6 +114,8 @@ def register(store: Store, name: str, target: Target, secret_key: str, *, probes
     for rule in replication.rules_of(bucket).enabled.get(target.id, ()):
         check_rule(target, rule)
     _edit(store, name, lambda bucket: of_bucket(bucket) | {target.id: target})
+    if probes and target.id in of_bucket(bucket) and target.id not in known:
+        progress.start_scan(store, bucket, target.id, progress.Depth.COMPARE)
     return target
 
 

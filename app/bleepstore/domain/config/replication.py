@@ -208,7 +208,9 @@ def _check_rule(rule: Rule) -> None:
     if not rule.has_old_form and rule.delete_markers is None:
         raise InvalidRequest("DeleteMarkerReplication must be specified in a rule with a Filter.")
     if rule.tags and (rule.delete_markers or rule.version_deletes):
-        raise InvalidRequest("Deletions cannot be replicated by a rule that filters by tag.")
+        raise InvalidRequest(
+            "Deletions cannot be replicated by a rule that filters by tag. With mc, use --replicate existing-objects."
+        )
     if len({name for name, _ in rule.tags}) < len(rule.tags):
         raise InvalidRequest("Duplicate Tag Keys are not allowed.")
     for text in (rule.destination.storage_class, rule.destination.kms_key_id):
