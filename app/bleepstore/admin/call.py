@@ -85,6 +85,8 @@ def allowed(*actions: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
         @wraps(view)
         def guarded(*args: P.args, **names: P.kwargs) -> R:
             call().permissions.require(*actions)
+            if call().outcome.method not in ("GET", "HEAD"):
+                call().store.require_writable()
             return view(*args, **names)
 
         guarded.actions = actions  # type: ignore[attr-defined]  # for the test that compares them with the description

@@ -51,9 +51,10 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
     metrics = if_enabled(counters)
     if metrics is not None and isinstance(metadata, registry.Instrumented):
         metadata.watch = metrics.sqlite()
-    monitor = _ownership_monitor(config, metadata) if metadata.keeps_notes else None
-    guard = None if monitor is None else _guard(config, monitor)
     tiered = _tiered(config, metadata, metrics)
+    why_read_only = str if tiered is None else tiered.why_fenced
+    monitor = _ownership_monitor(config, metadata, why_read_only) if metadata.keeps_notes else None
+    guard = None if monitor is None else _guard(config, monitor)
     storage = registry.object_storages(config, None if metrics is None else metrics.backend, guard, tiered)
     rules = [
         Rule(each.name, each.buckets, each.location, each.is_default, each.storage_class)
@@ -98,6 +99,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         tiered=tiered,
         verified=VerifiedBlobs(config.storage.verify_reads),
         converted=_converted(config, metadata),
+        why_read_only=why_read_only,
     )
 
 
@@ -126,7 +128,7 @@ def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True
 def ensure_default_buckets(config: Config, store: Store) -> None:
     """Create the missing buckets of `server.default_buckets`. The store's metadata must be open. Raises: S3Error."""
     buckets = config.server.default_buckets
-    if buckets:
+    if buckets and not store.why_read_only():
         from bleepstore.core.buckets import defaults as default_buckets
 
         default_buckets.ensure(store, buckets, root(config).id)
@@ -134,7 +136,7 @@ def ensure_default_buckets(config: Config, store: Store) -> None:
 
 def check_state_file(config: Config, store: Store) -> None:
     """Check that the store would accept `server.state_file`. Its metadata must be open. Raises: ConfigError, S3Error."""
-    if config.server.state_file:
+    if config.server.state_file and not store.why_read_only():
         from bleepstore.bootstrap import state_file
 
         state_file.check(config, store)
@@ -278,7 +280,7 @@ def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) 
     return None
 
 
-def _ownership_monitor(config: Config, metadata: MetadataStore) -> OwnershipMonitor:
+def _ownership_monitor(config: Config, metadata: MetadataStore, why_read_only: Callable[[], str]) -> OwnershipMonitor:
     """Return a monitor for checking that this store owns its blob directories and remote buckets.
 
     The monitor starts out empty. Each storage location is added later, when its backend is built.
@@ -290,7 +292,8 @@ def _ownership_monitor(config: Config, metadata: MetadataStore) -> OwnershipMoni
     from bleepstore.core.ownership.monitor import OwnershipMonitor
 
     seen_as = f"{describe_locations(config)['metadata']} on {socket.gethostname()}"
-    return OwnershipMonitor(metadata, partial(home_in, config.data_dir), seen_as=seen_as, adopt=config.storage.adopt)
+    home = partial(home_in, config.data_dir)
+    return OwnershipMonitor(metadata, home, seen_as=seen_as, adopt=config.storage.adopt, why_read_only=why_read_only)
 
 
 def _guard(config: Config, monitor: OwnershipMonitor) -> Callable[[str, ObjectStorage], ObjectStorage]:
@@ -308,7 +311,9 @@ def _guard(config: Config, monitor: OwnershipMonitor) -> Callable[[str, ObjectSt
         """
         if not storage.keeps_mark:
             return storage
-        monitor.add(name, storage, locations["storage" if name == MAIN else f"storage.{name}"])
-        return GuardedBackend(name, storage, monitor)
+        # A fenced store still owns its hot tier, but it may share any other location with the server that replaced it.
+        why_read_only = str if name == MAIN else monitor.why_read_only
+        monitor.add(name, storage, locations["storage" if name == MAIN else f"storage.{name}"], why_read_only)
+        return GuardedBackend(name, storage, monitor, why_read_only=why_read_only)
 
     return guard

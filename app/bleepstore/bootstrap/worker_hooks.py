@@ -115,7 +115,7 @@ class Lifecycle:
             watch = None if counters is None else counters.background("access_logs")
             runtime.spawn(_deliver_access_logs, self.store, self.store.access_logs, holder, watch)
         if self.provisioner is not None:
-            self.provisioner.start(waits=not self.is_reload)
+            _provision(self.store, self.provisioner, waits=not self.is_reload)
 
     def leave(self) -> None:
         """Hand over the feed's consumers and flush buffered traces before the worker exits.
@@ -187,6 +187,22 @@ def _prepare_identities(store: Store) -> None:
     with suppress(ServiceUnavailable, SlowDown):  # the metadata server may be unavailable
         if metadata.keeps_identities and metadata.keeps_notes and metadata.note("identity_key") is not None:
             runtime.spawn(store.identities().prepare)
+
+
+def _provision(store: Store, provisioner: Provisioner, *, waits: bool) -> None:
+    """Apply the state file now, or in the background once the store is no longer read-only."""
+    from bleepstore import runtime
+    from bleepstore.core.background import READ_ONLY_POLL_S
+
+    def start_later() -> None:
+        while store.why_read_only():
+            runtime.sleep(READ_ONLY_POLL_S)
+        provisioner.start(waits=False)
+
+    if store.why_read_only():
+        runtime.spawn(start_later)
+    else:
+        provisioner.start(waits=waits)
 
 
 def _scrub(store: Store, schedule: Schedule, holder: str, counters: Metrics | None) -> None:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 BATCH_PAUSE_S = 0.020  # between the batches of a step, so that requests take priority
 LEASE_TTL_MS = 60_000
 LEASE_EVERY_S = 20.0
+READ_ONLY_POLL_S = 1.0
 
 
 class Background:
@@ -64,10 +65,13 @@ class Background:
         """Run the task's periodic steps until `stop()` returns True. A failed step is retried later.
 
         The steps run only while this process holds the task's lease, which the loop regularly tries to acquire or
-        renew.
+        renew. Nothing runs while the store is read-only (I13).
         """
         lease = Step("lease", self._take_lease, self.lease_every_s)
         while not stop():
+            if self._store.why_read_only():
+                self._sleep(READ_ONLY_POLL_S)
+                continue
             now_s = self._monotonic()
             step = lease
             if self._holds_lease and now_s < lease.due_s:

@@ -16,7 +16,7 @@ from bleepstore.core.helper_threads import Helpers
 from bleepstore.core.integrity.recent import VerifiedBlobs
 from bleepstore.core.ownership.delete_gate import DeleteGate, OpenDeleteGate
 from bleepstore.core.placement import Placement
-from bleepstore.domain.errors import S3NotImplemented
+from bleepstore.domain.errors import S3NotImplemented, ServiceUnavailable
 from bleepstore.domain.names import new_version_id
 from bleepstore.domain.types import BlobRef, Body
 from bleepstore.metadata.base import MetadataStore
@@ -88,6 +88,9 @@ class TieredBackend(Protocol):
     def acknowledge(self) -> None:
         """Wait until the commits so far may be acknowledged. Raises: ServiceUnavailable."""
 
+    def begin_write(self, bucket: str | None, key: str | None) -> Callable[[], None]:
+        """Return the `acknowledge` for a write that starts now. It also fails if the write's data is lost."""
+
     def is_hot(self, ref: BlobRef) -> bool:
         """Return whether the hot tier has a copy of a blob. This blocks."""
 
@@ -139,6 +142,12 @@ class Store:
     verified: VerifiedBlobs = field(default_factory=VerifiedBlobs)
     converted: ConvertedPool | None = None  # None unless this is a node of a cluster
     new_object_id: Callable[[], str] = new_version_id  # gives PutObject its version ids
+    why_read_only: Callable[[], str] = str  # returns "" unless the store is fenced or has `server.read_only`
+
+    def require_writable(self) -> None:
+        """Call this before a request changes anything, here or elsewhere (I13). Raises: ServiceUnavailable."""
+        if reason := self.why_read_only():
+            raise ServiceUnavailable(reason)
 
     def needs_scrub(self, storage: ObjectStorage) -> bool:
         """Return whether a backend is on the store's own disks, and only the rows can reveal damage to its blobs."""

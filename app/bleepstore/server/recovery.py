@@ -80,6 +80,9 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
 
             record_address(config, store.metadata)
         _warn_of_unread_sqlite(config, store.metadata)
+        # This comes first, because a fenced store must not take over its further backends.
+        if tier is not None and (fence := tier.ownership.check_at_start()):
+            _print(fence)
         unavailable = store.delete_gate.start() if isinstance(store.delete_gate, OwnershipMonitor) else {}
         for text in backend_warnings(unavailable):
             _print(text)
@@ -96,9 +99,7 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
                 main.clean_up()
             finally:
                 main.close()
-        if tier is not None and (fence := tier.ownership.check_at_start()):
-            _print(fence)
-        elif config.server.default_buckets and store.metadata.shared:
+        if config.server.default_buckets and store.metadata.shared:
             ensure_default_buckets(config, store)
     finally:
         store.metadata.close()

@@ -48,11 +48,13 @@ class GuardedBackend(ObjectStorage):
         below: ObjectStorage,
         monitor: OwnershipChecks,
         monotonic: Callable[[], float] = time.monotonic,
+        why_read_only: Callable[[], str] = str,
     ) -> None:
         self.stand_before(below)
         self._backend = backend
         self._below = below
         self._monitor = monitor
+        self._why_read_only = why_read_only
         self._monotonic = monotonic
         self._lock = threading.Lock()
         self._is_available = False  # the location passed the ownership check, and the backend is open
@@ -87,6 +89,8 @@ class GuardedBackend(ObjectStorage):
                 self._check_location_if_due()
             elif not (health := self._probe.health()).ok:
                 return health
+            if self._why_read_only():  # the backend's own check would write
+                return Health(ok=True, detail="read-only")
             health = self._below.check()
             if not health.ok and self._probe is None:
                 self._check_location()  # raises a clearer error if the storage location is the cause
@@ -98,6 +102,8 @@ class GuardedBackend(ObjectStorage):
     # -- blobs ---------------------------------------------------------------------------------------------------
 
     def create(self, size_hint: int | None = None) -> BlobWriter:
+        if reason := self._why_read_only():
+            raise ServiceUnavailable(reason)
         return self._call(lambda below: below.create(size_hint))
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:

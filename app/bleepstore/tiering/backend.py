@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from itertools import islice
 from logging import getLogger
@@ -19,6 +19,7 @@ from bleepstore.core.integrity.readers import verifying
 from bleepstore.core.objects.read import chunks
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, Checksum
+from bleepstore.metadata.sqlite.commit_log import Fenced
 from bleepstore.storage.base import MAIN, BlobInfo, BlobWriter, name_in
 from bleepstore.storage.local import files
 from bleepstore.storage.local.backend import LocalStorage, new_reference, options_of
@@ -79,6 +80,29 @@ class TieredStorage(LocalStorage):
     def acknowledge(self) -> None:
         if self.settings.ack == "cold" and self.log is not None:
             await_cold(self.log, self.settings.ack_timeout_s)
+
+    def begin_write(self, bucket: str | None, key: str | None) -> Callable[[], None]:
+        log = self.log
+        if self.settings.ack == "hot" or log is None:
+            return self.acknowledge
+        before = log.last_commit()
+
+        def acknowledge() -> None:
+            self.acknowledge()
+            if log.has_lost_since(before, bucket, key):  # the high-water mark passes lost blobs too
+                raise ServiceUnavailable(
+                    "The cold tier cannot confirm this write, because stored data was lost. Please upload it again."
+                )
+
+        return acknowledge
+
+    def why_fenced(self) -> str:
+        """Return a message for clients, or "" if the store is not fenced."""
+        try:
+            is_fenced = self.log is not None and self.log.metadata.is_tiered and self.log.is_fenced()
+        except S3Error as error:  # in doubt, change nothing
+            return error.message
+        return Fenced.default if is_fenced else ""
 
     def create(self, size_hint: int | None = None) -> BlobWriter:
         if self.log is not None:

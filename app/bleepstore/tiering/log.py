@@ -19,6 +19,14 @@ _BLOBS: Final = """
 SELECT ref, size_bytes, digest, position, dropped IS NOT NULL, is_lost, position <= hwm FROM tier_blobs, tier_state
 """
 
+_LOST_SINCE: Final = """
+SELECT 1 FROM tier_blobs INDEXED BY tier_blobs_by_position WHERE position > :position AND is_lost
+UNION ALL
+SELECT 1 FROM versions LEFT JOIN parts USING (upload_id) CROSS JOIN tier_blobs ON ref = ifnull(versions.blob, parts.blob)
+WHERE bucket_id = (SELECT id FROM buckets WHERE name = :bucket) AND key = :key AND sequence > :sequence AND is_lost
+LIMIT 1
+"""
+
 
 class State(NamedTuple):
     hwm: int  # the last position that the cold tier has, or 0
@@ -72,6 +80,9 @@ class CommitLog:
     def state(self) -> State:
         return State(*self._read(_READ_STATE)[0])
 
+    def is_fenced(self) -> bool:
+        return bool(self._read("SELECT fence FROM tier_state")[0][0])
+
     def require_room(self) -> None:
         """Check that the store may accept more data. Raises: Fenced, Lagging."""
         is_fenced, is_lagging = self._read(READ_LIMITS)[0]
@@ -88,6 +99,10 @@ class CommitLog:
         result = f"UPDATE tier_state SET {_assigned(columns)} WHERE {unchanged} RETURNING 1"
         columns |= {"was_hwm": before.hwm, "was_timeline": before.timeline, "was_next": before.next_timeline}
         return bool(self.metadata.write(Mutation("", None, (trim,), result), {"hwm": 0, **columns}).rows)
+
+    def last_commit(self) -> Commit:
+        """Return the last commit, without its changes."""
+        return Commit(*self._read(f"SELECT position, committed_ms, sequence, x'' FROM {LAST_COMMIT}")[0])
 
     def committed_ms(self, position: int) -> int | None:
         rows = self._read("SELECT committed_ms FROM tier_log WHERE position = :position", position=position)
@@ -122,8 +137,9 @@ class CommitLog:
         return self._blobs(_REFS, refs=json.dumps(refs))
 
     def published(self, after: int, last: int, limit: int = -1) -> list[Blob]:
-        """Return the blobs that the commits (after, last] have published."""
-        return self._blobs("position > :after AND position <= :last LIMIT :limit", after=after, last=last, limit=limit)
+        """Return the blobs that the commits (after, last] have published, except those that are recorded as lost."""
+        where = "position > :after AND position <= :last AND NOT is_lost LIMIT :limit"
+        return self._blobs(where, after=after, last=last, limit=limit)
 
     def all_blobs(self) -> Iterator[list[Blob]]:
         """Yield pages of blobs, in the order of their references."""
@@ -142,6 +158,10 @@ class CommitLog:
 
     def count_lost(self) -> int:
         return int(self._read("SELECT count(*) FROM tier_blobs WHERE is_lost AND dropped IS NULL")[0][0])
+
+    def has_lost_since(self, commit: Commit, bucket: str | None, key: str | None) -> bool:
+        """Return whether a later commit has added a blob that is lost, or a version of this key that needs one."""
+        return bool(self._read(_LOST_SINCE, position=commit.position, sequence=commit.sequence, bucket=bucket, key=key))
 
     def mark(self, blobs: Sequence[Blob], **columns: Value) -> None:
         if blobs:

@@ -71,7 +71,9 @@ class Shipper:
         while blobs := tier.log.published(state.hwm, last, PAGE_ROWS):
             tier.concurrently(ship, blobs)
             tier.ownership.require(state.timeline)
-            tier.log.mark(blobs, position=0)
+            # A lost blob keeps its position, by which a waiting request finds it.
+            shipped = [each for each in tier.log.blobs([blob.ref for blob in blobs]) if not each.is_lost]
+            tier.log.mark(shipped, position=0)
             self._shipped.clear()
 
     def _ship(self, state: State, blob: Blob) -> None:

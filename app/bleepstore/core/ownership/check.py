@@ -56,6 +56,7 @@ class StorageLocation(NamedTuple):
     * `storage`: the backend itself. The metadata may refer to a blob as "NAME:BLOB", but the backend expects only
       "BLOB".
     * `address`: the description of the location that operators see.
+    * `why_read_only`: returns why nothing may be written there, not even an ownership marker, or "".
 
     Log events and stored fields call a storage location a "place".
     """
@@ -63,6 +64,7 @@ class StorageLocation(NamedTuple):
     name: str
     storage: ObjectStorage
     address: str
+    why_read_only: Callable[[], str] = str
 
     def __str__(self) -> str:
         return self.address if self.name == MAIN else f"{self.address} (backend {self.name})"
@@ -322,6 +324,14 @@ def foreign_error(location: StorageLocation, token: str, last_seen: str) -> Plac
         "  * If the metadata is lost, restore it from a backup. If you have none, start the server once with "
         f"--storage.adopt {token}; `bleepstore fsck --adopt` then turns the blobs into objects.\n"
         f"  * If this metadata should take over the location, start the server once with --storage.adopt {token}.",
+    )
+
+
+def advice_for(record: OwnershipRecord) -> str:
+    return (
+        "Nothing is deleted there until you decide. `bleepstore fsck --adopt` turns the blobs that this metadata does "
+        "not know into objects. If these blobs may be deleted, start the server once with "
+        f"--storage.adopt {record.token}"
     )
 
 

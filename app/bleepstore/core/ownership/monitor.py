@@ -31,7 +31,7 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.core.clock.ticks import TICK_S, Ticks
-from bleepstore.core.ownership.check import Claim, OwnershipCheck, PlaceMissing, StorageLocation, token_of
+from bleepstore.core.ownership.check import Claim, OwnershipCheck, PlaceMissing, StorageLocation, advice_for, token_of
 from bleepstore.core.ownership.marker import OwnershipMarker, OwnershipRecord, ServerRun, UnreadableMark
 from bleepstore.core.ownership.marker_store import HEARTBEATS_MIN, MarkerStore
 from bleepstore.domain.errors import S3Error
@@ -66,6 +66,7 @@ class OwnershipMonitor:
     * `seen_as`: a description of where this store's metadata is. If another server finds that this store uses one of
       its locations, it shows this text to its operator.
     * `adopt`: the token that the operator passed to `--storage.adopt` to accept a location, or "".
+    * `why_read_only`: as in `Store`. A read-only store runs no heartbeats, and deletes nothing (I13).
 
     The attribute `is_outdated` becomes True if the metadata is rolled back while this process runs. The process should
     then be replaced, because its caches and connections reflect the metadata before the rollback.
@@ -81,8 +82,10 @@ class OwnershipMonitor:
         now_ms: Callable[[], int] = runtime.now_ms,
         monotonic: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], object] = runtime.sleep,
+        why_read_only: Callable[[], str] = str,
     ) -> None:
         self.is_outdated = False
+        self.why_read_only = why_read_only
         self._metadata = metadata
         self._ticks = Ticks(metadata)
         self._sleep = sleep
@@ -96,13 +99,13 @@ class OwnershipMonitor:
         self._due_s: dict[str, float] = {}  # when each location's next heartbeat is due
         self._written_s: dict[str, float] = {}  # when each location's marker was last written
 
-    def add(self, name: str, storage: ObjectStorage, location: str) -> None:
+    def add(self, name: str, storage: ObjectStorage, location: str, why_read_only: Callable[[], str] = str) -> None:
         """Add a storage backend to the set of backends whose ownership is monitored.
 
         `location` describes where the backend keeps its blobs, for use in messages to operators. `storage` must accept
         plain blob references, without the `name:` prefix that identifies a backend.
         """
-        self._locations[name] = StorageLocation(name, storage, location)
+        self._locations[name] = StorageLocation(name, storage, location, why_read_only)
 
     def forbid_takeover(self) -> None:
         """Prevent this process from taking ownership of any storage location.
@@ -194,7 +197,7 @@ class OwnershipMonitor:
         self.recognise(name)
         location = self._locations[name]
         record, marker = self._markers.record(name), self._markers.read_marker(location)
-        if record is not None and marker is not None:
+        if record is not None and marker is not None and not location.why_read_only():
             self._renew(location, record, marker)
 
     # -- for requests --------------------------------------------------------------------------------------------
@@ -208,7 +211,9 @@ class OwnershipMonitor:
         """
         location, record = self._locations[name], self._markers.record(name)
         claim = self._decide(location, record)
-        if claim is None or (record is not None and claim.location_id == record.place and not self._may_take_over):
+        if claim is None or location.why_read_only():
+            return
+        if record is not None and claim.location_id == record.place and not self._may_take_over:
             return
         if not self._may_take_over:
             raise PlaceUnavailable(
@@ -234,8 +239,8 @@ class OwnershipMonitor:
 
     def rejection(self, backend: str) -> str | None:
         location = self._locations.get(backend)
-        if location is None:
-            return None
+        if location is None or self.why_read_only():
+            return self.why_read_only() or None
         now_s = self._monotonic()
         try:
             self._ticks.read()  # a rollback of the metadata invalidates any cached result
@@ -289,7 +294,7 @@ class OwnershipMonitor:
         that.
         """
         location, record = self._locations.get(name), self._markers.record(name)
-        if location is not None and record is not None and record.unsettled:
+        if location is not None and record is not None and record.unsettled and not location.why_read_only():
             self._write(
                 location, self._change(location, record, record._replace(unsettled="", token="")), beats=HEARTBEATS_MIN
             )
@@ -317,7 +322,7 @@ class OwnershipMonitor:
             runtime.spawn(self._tick_forever)
         while True:
             try:
-                if self._metadata.lease(LEASE, holder, self._now_ms(), LEASE_TTL_MS):
+                if not self.why_read_only() and self._metadata.lease(LEASE, holder, self._now_ms(), LEASE_TTL_MS):
                     self.heartbeat()
             except Exception as error:
                 # This loop must not end. If another server takes over a location meanwhile, the next heartbeat detects
@@ -373,7 +378,7 @@ class OwnershipMonitor:
         """
         for location in self._locations.values():
             now_s, is_local = self._monotonic(), location.storage.threads is runtime.DISK
-            if now_s < self._due_s.get(location.name, now_s):
+            if now_s < self._due_s.get(location.name, now_s) or location.why_read_only():
                 continue
             self._due_s[location.name] = now_s + (HEARTBEAT_S if is_local else HEARTBEAT_REMOTE_S)
             try:
@@ -475,14 +480,6 @@ class OwnershipMonitor:
     def _log_suspension(self, location: StorageLocation, record: OwnershipRecord) -> None:
         fields = {"backend": location.name, "location": location.address, "reason": record.unsettled}
         _log.error("place.unsettled", extra={**fields, "advice": advice_for(record)})
-
-
-def advice_for(record: OwnershipRecord) -> str:
-    return (
-        "Nothing is deleted there until you decide. `bleepstore fsck --adopt` turns the blobs that this metadata does "
-        "not know into objects. If these blobs may be deleted, start the server once with "
-        f"--storage.adopt {record.token}"
-    )
 
 
 def _is_dead(before: OwnershipMarker, run: ServerRun) -> bool:
