@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import difflib
+import json
+import re
 import sys
 import time
 from collections.abc import Iterator
@@ -11,17 +13,18 @@ from typing import Any, Final
 import yaml
 
 from bleepstore.cli.admin.client import AdminClient, AdminError
-from bleepstore.cli.admin.common import Add, Options, print_rows, prints_json
+from bleepstore.cli.admin.common import Add, Options, print_rows
 from bleepstore.config import ConfigError
 from bleepstore.config.state.file import StateFile
-from bleepstore.config.state.schema import conformed
-from bleepstore.config.variables import escaped
+from bleepstore.config.state.schema import root, with_escapes
 
 PAUSE_S: Final = 1.0  # between attempts to reach a server that is not responding yet
 WAIT_MAX_S: Final = 3_600
 PROBLEMS_MAX: Final = 10  # that are printed
 
 _COLUMNS: Final = ("kind", "name", "change")
+# JSON allows these characters in a string. YAML, as which `apply` reads JSON too, refuses them or sees line breaks.
+_SPECIAL_IN_YAML: Final = re.compile(r"[\x7f-\x9f\u2028\u2029\ud800-\udfff\ufeff\ufffe\uffff]")
 
 Row = dict[str, Any]
 
@@ -43,9 +46,8 @@ def add_apply(add: Add) -> None:
 def _dump(client: AdminClient, options: Options) -> None:
     client.wait_up_to(WAIT_MAX_S)
     found = client.request("GET", "state", query={"secrets": "true" if options.with_secrets else None})
-    state = conformed(found["state"], escaped)
-    if not prints_json(state, options):
-        sys.stdout.write(_as_yaml(state))
+    state = with_escapes(found["state"], root())
+    sys.stdout.write(_as_json(state) if options.as_json else _as_yaml(state))
 
 
 def _apply(client: AdminClient, options: Options) -> None:
@@ -99,11 +101,22 @@ def _seed(client: AdminClient, file: StateFile, *, is_dry: bool) -> Iterator[Row
 def _diff(row: Row) -> Iterator[str]:
     yield f"{row['kind']} {row['name']}: {row['change']}\n"
     old, new = (_as_yaml(row[side]).splitlines(keepends=True) if row.get(side) else [] for side in ("before", "after"))
-    if old and old == new:
+    if old and old == new and "replication" not in row["after"]:
         yield "    (a secret differs)\n"
     for line in list(difflib.unified_diff(old, new))[3:]:
         yield "    …\n" if line.startswith("@@") else f"  {line[0]} {line[1:]}"
 
 
+def _as_json(value: object) -> str:
+    text = json.dumps(value, indent=2, ensure_ascii=False)
+    return _SPECIAL_IN_YAML.sub(lambda found: f"\\u{ord(found[0]):04x}", text) + "\n"
+
+
 def _as_yaml(value: object) -> str:
-    return yaml.safe_dump(value, sort_keys=False, allow_unicode=True, width=120)
+    return yaml.dump(value, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=120)
+
+
+class _Dumper(yaml.SafeDumper):
+    def represent_scalar(self, tag: str, value: str, style: str | None = None) -> yaml.ScalarNode:
+        """Only double quotes preserve every character. In single quotes, U+0085 would be read as a space."""
+        return super().represent_scalar(tag, value, style if value.isprintable() else '"')

@@ -7,10 +7,10 @@ from bisect import bisect_left
 from contextlib import suppress
 from typing import Any, Final
 
-import yaml
-
 from bleepstore.config.file_formats import is_toml
+from bleepstore.config.kinds import ConfigError
 from bleepstore.config.state.schema import Location
+from bleepstore.config.yaml_file import yaml_nodes
 from bleepstore.util.text_files import read_text
 
 _KEY: Final = r"""(?:[\w. \t-]|"[^"\n]*"|'[^'\n]*')++"""
@@ -21,14 +21,14 @@ def line_of(path: str, at: Location) -> int:
     """Return the line of the innermost part of `at` that the file has, or 0."""
     with suppress(ValueError):
         text = read_text(path)
-        return _in_toml(text, at) if is_toml(path, text) else _in_yaml(text, at)
+        return _in_toml(text, at) if is_toml(path, text) else _in_yaml(path, text, at)
     return 0
 
 
-def _in_yaml(text: str, at: Location) -> int:
+def _in_yaml(path: str, text: str, at: Location) -> int:
     line = 0
-    with suppress(yaml.YAMLError, ValueError, LookupError, AttributeError):
-        node: Any = yaml.compose(text, yaml.SafeLoader)
+    with suppress(ConfigError, ValueError, LookupError, AttributeError, TypeError):
+        node = yaml_nodes(path, text)
         for part in at:
             if isinstance(part, int):
                 start = node = node.value[part]

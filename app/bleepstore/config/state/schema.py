@@ -14,6 +14,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from bleepstore.config.kinds import Flag, Integer, Text, nearest, without_value
+from bleepstore.config.variables import escaped
+from bleepstore.config.yaml_file import DEPTH_MAX
 
 Schema = dict[str, Any]
 Entry = dict[str, Any]
@@ -21,6 +23,10 @@ State = dict[str, list[Entry]]  # the entries of each section, such as "users"
 Location = tuple[str | int, ...]  # such as ("buckets", 2, "cors")
 
 SEED_MAX_BYTES: Final = 64 << 20
+ITEMS_MAX: Final = 10_000  # in a list or mapping outside policies
+ENTRY_MAX_CHARS: Final = 1 << 20  # for an identity or a target
+BUCKET_MAX_CHARS: Final = 16 << 20
+KEY_MAX_CHARS: Final = 1_024
 
 _TYPES: Final = {"object": dict, "array": list, "boolean": bool, "integer": int, "string": str, "null": type(None)}
 
@@ -58,30 +64,66 @@ def conformed(document: object, edit_text: Callable[[str], str] = str) -> State:
     return {name: entries for name, entries in sections.items() if isinstance(entries, list)}
 
 
-def _conformed(value: Any, schema: Schema, at: Location, edit_text: Callable[[str], str]) -> Any:
+def with_escapes(value: Any, schema: Schema, key: str = "") -> Any:
+    """Return a server's state with each "${" escaped that a reader would expand. Nothing is checked."""
     schema = _alternative(value, schema)
+    if isinstance(value, list):
+        return [with_escapes(each, schema["items"]) for each in value]
+    if isinstance(value, dict) and "additionalProperties" in schema:
+        known, others = schema.get("properties", {}), schema["additionalProperties"] or {"type": "string"}
+        return {name: with_escapes(each, known.get(name, others), name) for name, each in value.items()}
+    return escaped(value) if _has_variables(key, value) else value
+
+
+def _has_variables(key: str | int, value: object) -> bool:
+    return isinstance(value, str) and not (key == "policy" and value.startswith("{"))
+
+
+def _check_size(entry: object, max_chars: int) -> None:
+    """Bound an entry, because the server applies its values without a pause. Raises: ValueError."""
+    chars, level = 0, [entry]
+    for _ in range(DEPTH_MAX):
+        below: list[object] = []
+        for value in level:
+            if isinstance(value, dict | list | tuple):
+                below += [*value, *value.values()] if isinstance(value, dict) else value
+                chars += 3 * len(value)  # roughly JSON's punctuation
+            else:
+                chars += len(str(value))
+            if chars > max_chars:
+                raise ValueError(f"the entry has more than {max_chars} characters")
+        if not (level := below):
+            return
+    raise ValueError(f"the entry is nested too deeply: over {DEPTH_MAX} levels")
+
+
+def _conformed(value: Any, schema: Schema, at: Location, edit_text: Callable[[str], str]) -> Any:
     try:
+        if len(at) == 2:
+            _check_size(value, BUCKET_MAX_CHARS if at[0] == "buckets" else ENTRY_MAX_CHARS)
+        if isinstance(value, dict | list) and len(value) > ITEMS_MAX:
+            raise ValueError(f"expected at most {ITEMS_MAX} entries")
+        schema = _alternative(value, schema)
         match schema["type"]:
             case "object":
                 return _mapping(value, schema, at, edit_text)
             case "array":
                 if not isinstance(value, list):
                     raise ValueError(f"{at[-1]} has to be a list")
-                if len(value) > schema.get("maxItems", len(value)):
-                    raise ValueError(f"expected at most {schema['maxItems']} entries")
                 return [_conformed(each, schema["items"], (*at, n), edit_text) for n, each in enumerate(value)]
             case "null":
                 return None
             case _:
-                is_expanded = isinstance(value, str) and not (at[-1] == "policy" and value.startswith("{"))
-                return _scalar(edit_text(value) if is_expanded else value, schema, at)
+                return _scalar(edit_text(value) if _has_variables(at[-1], value) else value, schema, at)
     except ValueError as error:
         raise Invalid(at, str(error)) from None
 
 
 def _alternative(value: object, schema: Schema) -> Schema:
     """Return the alternative that has the type of `value`, or else the first. A number such as 0123 counts as text."""
-    options = [resolved(each) for each in schema.get("anyOf", [schema])]
+    if "anyOf" not in schema:
+        return resolved(schema)
+    options = [resolved(each) for each in schema["anyOf"]]
     if isinstance(value, int) and not isinstance(value, bool) and str(value) != str(int(value)):
         value = str(value)
     return next((each for each in options if isinstance(value, _TYPES[each["type"]])), options[0])
@@ -99,6 +141,8 @@ def _mapping(value: Any, schema: Schema, at: Location, edit_text: Callable[[str]
     result = {}
     for key, each in value.items():
         name = _scalar(key, {"type": "string"}, at)
+        if len(name) > KEY_MAX_CHARS:
+            raise ValueError(f"a key has more than {KEY_MAX_CHARS} characters")
         if name not in known and not others:
             near = nearest(name, sorted(known))
             hint = f"did you mean {near}?" if near else f"there are {', '.join(known) or 'no keys'}"
@@ -115,7 +159,7 @@ def _scalar(value: object, schema: Schema, at: Location) -> Any:
         return Flag().parse(value)
     if schema["type"] == "integer":
         return int(Integer(0, (1 << 63) - 1).parse(value))
-    if schema.get("format") == "date-time" or (at[-1:] == ("Date",) and isinstance(value, date)):
+    if schema.get("format") == "date-time" or (at[-1:] == ("Date",) and "tags" not in at and isinstance(value, date)):
         return _moment(value)
     # YAML has lost the spelling of 1.10 and of yes. That matters in prefixes and tags, so they need quotes.
     is_exact = isinstance(value, str) or type(value) is date
@@ -125,9 +169,12 @@ def _scalar(value: object, schema: Schema, at: Location) -> Any:
         raise ValueError(f"expected one of {', '.join(schema['enum'])}")
     if len(text) < schema.get("minLength", 0):
         raise ValueError("must not be empty")
-    if not re.match(schema.get("pattern", ""), text):
+    if "pattern" in schema and not re.fullmatch(schema["pattern"], text):
         raise ValueError(f"expected the form {schema['pattern']}")
-    return text
+    try:  # JSON may spell a character as two surrogates, which PyYAML does not join
+        return text if text.isascii() else text.encode("utf-16", "surrogatepass").decode("utf-16")
+    except UnicodeError:
+        raise ValueError("expected text without lone surrogates") from None
 
 
 def _moment(value: object) -> str:
