@@ -51,6 +51,7 @@ def list_buckets(request: S3Request) -> S3Response:
         if not visible and not page.is_truncated:
             raise AccessDenied
         page = replace(page, entries=visible)
+    store_id = lookup.store_id(request.store)
     return xml_response(
         xml.list_all_my_buckets_result(
             page,
@@ -59,7 +60,8 @@ def list_buckets(request: S3Request) -> S3Response:
             prefix=prefix,
             next_token=encode_token(_TOKEN, page.last) if page.is_truncated else None,
             pause=runtime.Yielder().pause,
-        )
+        ),
+        headers={"x-bleepstore-store": store_id} if store_id else None,
     )
 
 
