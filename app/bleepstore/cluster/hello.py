@@ -62,6 +62,7 @@ class Hello:
     operation: str = ""  # the id and the number of the newest commit in the node's database; see gaps.py
     operation_number: int = 0
     voter: str = ""  # the state of the node's rqlited, as JSON; see voter_reports.py
+    record_format: int = 0  # see record_format.py
 
     @classmethod
     def parse(cls, found: Any) -> Hello:

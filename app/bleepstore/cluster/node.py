@@ -13,7 +13,7 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster import admission, hello, links, neighbours, state, takeover
+from bleepstore.cluster import admission, hello, links, neighbours, record_format, state, takeover
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.neighbours import Answers, Neighbours, greetings
 from bleepstore.cluster.state import Refusal, StateFile, Waiting
@@ -56,6 +56,7 @@ class ClusterNode:
         self._pool.open()
         self._layout = managed_rqlite.load_layout(self._directory)
         self._found: Layout | None = None  # the layout of a cluster that does not list this node
+        self._format = record_format.RecordFormat(self._directory)
         self._run = secrets.token_hex(8)
         self._started_s = time.monotonic()
         self._settings = hello.shared_settings(config)
@@ -278,6 +279,9 @@ class ClusterNode:
     def _take_part(self, layout: Layout, peers: Sequence[Hello]) -> None:
         if self._voter is not None:
             self._voter.step(layout, peers)
+        upgraded = {each.node for each in peers if each.record_format >= record_format.NEWEST}
+        if all(each.id in upgraded or each.id == self._file.state.node for each in layout.nodes):
+            self._format.announce()
         if self._file.state.is_formed:
             return
         # A write must not be acknowledged while the first voter is still alone.
@@ -321,6 +325,7 @@ class ClusterNode:
             operation=operation.id,
             operation_number=operation.number,
             voter="" if self._voter is None else self._voter.report.dump(),
+            record_format=record_format.NEWEST,
         )
 
     def _layout_route(self, _: dict[str, Any]) -> dict[str, Any]:

@@ -4,6 +4,10 @@
 
 The first word is the value of x-amz-replication-status. Each further word has a destination's id and the initial of the
 status there. A destination that chooses its own version ids adds the id of the copy, percent-encoded.
+
+    REPLICA arrived:C:1771761600123
+
+A replica's time of arrival has the form of a completed copy, which releases before 0.13 can read and keep.
 """
 
 from __future__ import annotations
@@ -17,6 +21,7 @@ from bleepstore.domain.types.objects import REPLICA, Version
 PENDING: Final = "PENDING"
 COMPLETED: Final = "COMPLETED"
 FAILED: Final = "FAILED"
+_ARRIVED: Final = "arrived"  # no destination has this id
 _BY_INITIAL: Final = {status[0]: status for status in (PENDING, COMPLETED, FAILED)}
 
 
@@ -30,6 +35,7 @@ class Copy(NamedTuple):
 class State(NamedTuple):
     copies: Mapping[str, Copy]  # by destination id
     is_replica: bool = False
+    arrived_ms: int = 0  # when this store received the replica; 0 if that is not recorded
 
     @classmethod
     def of(cls, version: Version) -> State:
@@ -38,7 +44,8 @@ class State(NamedTuple):
         for word in words:
             destination_id, _, rest = word.partition(":")
             copies[destination_id] = Copy(_BY_INITIAL[rest[0]], unquote(rest[2:]))
-        return cls(copies, status == REPLICA)
+        arrival = copies.pop(_ARRIVED, None)
+        return cls(copies, status == REPLICA, 0 if arrival is None else int(arrival.version_id))
 
     def dump(self) -> str:
         """Return the stored form, which is "" for a version that has nothing to do with replication."""
@@ -48,4 +55,6 @@ class State(NamedTuple):
             f"{destination_id}:{status[0]}{':' + quote(version_id, safe='') if version_id else ''}"
             for destination_id, (status, version_id) in self.copies.items()
         ]
+        if self.arrived_ms:
+            words.append(f"{_ARRIVED}:{COMPLETED[0]}:{self.arrived_ms}")
         return " ".join([REPLICA if self.is_replica else worst, *words])

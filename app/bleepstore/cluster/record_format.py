@@ -1,0 +1,33 @@
+"""Tells a node's workers when every node understands this release's records in the metadata.
+
+Each greeting names the newest format that its node knows. Once the supervisor has heard this release's format from all
+members at once, it creates an empty file in the data directory. The answer thus survives a restart while a node is down.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from bleepstore import runtime
+
+NEWEST: Final = 1  # replicas have a time of arrival
+
+
+class RecordFormat:
+    def __init__(self, directory: str) -> None:
+        self._file = Path(directory, f"record-format-{NEWEST}")
+        self._is_shared = False
+
+    def announce(self) -> None:
+        """Record that all nodes know the newest format. On a full disk, a later call tries again."""
+        if not self._is_shared:
+            with suppress(OSError):
+                self._file.touch(0o600)
+                self._is_shared = True
+
+    def is_shared(self) -> bool:
+        """Return whether all nodes know the newest format."""
+        self._is_shared = self._is_shared or runtime.offload(self._file.exists)
+        return self._is_shared
