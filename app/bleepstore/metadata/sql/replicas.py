@@ -24,7 +24,7 @@ from bleepstore.metadata.sql.version_ids import has_time
 
 def _is_newer(row: str) -> str:
     """Return an SQL condition that is true if `row` ranks above the replica. See `rank` in domain/replicas.py."""
-    return f"{_rank(f'{row}.modified_ms', f'{row}.version_id')} > {_rank(':now_ms', ':version_id')}"
+    return f"{_rank(f'{row}.modified_ms', f'{row}.version_id')} > {_rank(':modified_ms', ':version_id')}"
 
 
 def _rank(modified_ms: str, version_id: str) -> str:
