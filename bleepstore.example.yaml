@@ -18,6 +18,7 @@ server:
   workers: auto            # worker processes; auto: one per available CPU core, up to 8
   log_level: info          # debug, info, warning, error
   log_format: text         # text, json
+  read_only: false         # true: reject writes, and send and delete nothing; for a drill (docs/operation.md)
   trust_clock: false       # true: object locks and lifecycle rules follow this machine's clock, even if it jumps
                            # (docs/clocks.md)
   shutdown_timeout_s: 30

@@ -9,7 +9,7 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.hashes import SHA256
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
 
 LOCALHOST = x509.DNSName("localhost")
 LOOPBACK = x509.IPAddress(IPv4Address("127.0.0.1"))
@@ -17,23 +17,31 @@ LOOPBACK = x509.IPAddress(IPv4Address("127.0.0.1"))
 
 def self_signed(directory: Path, host: x509.GeneralName = LOCALHOST) -> Path:
     """Write a new key and a self-signed certificate for `host` to one file. The certificate is also its own CA."""
+    return signed(directory / "server.pem", host, None)
+
+
+def signed(pem: Path, host: x509.GeneralName, authority: Path | None) -> Path:
+    """Write a new key and a certificate for `host` that the key in the file `authority` has signed."""
     key = ec.generate_private_key(ec.SECP256R1())
     name, now = x509.Name.from_rfc4514_string(f"CN={host.value}"), datetime.now(UTC)
+    signer, issuer = key, name
+    if authority is not None:
+        signer = load_pem_private_key(authority.read_bytes(), None)
+        issuer = x509.load_pem_x509_certificate(authority.read_bytes()).subject
     certificate = (
         x509.CertificateBuilder()
         .subject_name(name)
-        .issuer_name(name)
+        .issuer_name(issuer)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
         .not_valid_before(now - timedelta(days=1))
         .not_valid_after(now + timedelta(days=2))
         .add_extension(x509.SubjectAlternativeName([host]), critical=False)
-        .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
+        .add_extension(x509.BasicConstraints(ca=authority is None, path_length=None), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
-        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(key.public_key()), critical=False)
-        .sign(key, SHA256())
+        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False)
+        .sign(signer, SHA256())
     )
-    pem = directory / "server.pem"
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     pem.write_bytes(private + certificate.public_bytes(Encoding.PEM))
     return pem

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 import re
 
-from bleepstore.config.kinds import host_and_port
+from bleepstore.config.kinds import host_and_port, shown
 
 CREDENTIAL_CHARS_MAX = 128
 TOKEN_CHARS_MAX = 4_000  # large enough for MinIO's bearer tokens, which have about 200 characters
@@ -19,7 +19,7 @@ def hostname(text: str) -> str | None:
     """Return an error message unless `text` is a host name, an IP address or empty."""
     if not text or _is_address(text) or (_HOSTNAME.fullmatch(text) and len(text) <= 253):
         return None
-    return f"expected a host name or an IP address, not {text!r}"
+    return f"expected a host name or an IP address{shown(text)}"
 
 
 def domains(text: str) -> str | None:
@@ -56,7 +56,7 @@ def network(text: str) -> str | None:
     try:
         ipaddress.ip_network(text, strict=False)
     except ValueError:
-        return f"expected an IP address or a network such as 10.0.0.0/8, not {text!r}"
+        return f"expected an IP address or a network such as 10.0.0.0/8{shown(text)}"
     return None
 
 

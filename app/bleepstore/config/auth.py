@@ -51,7 +51,7 @@ class Auth:
     admin_token_file: str = setting("", FilePath(), "file to read admin_token from")
     openid_config_url: str = setting(
         "",
-        Text(endpoint),
+        Text(endpoint, drops_login=True),
         "OpenID configuration URL of an identity provider, whose tokens can be exchanged for temporary credentials",
     )
     openid_client_id: str = setting("", Text(), "audience that OpenID tokens must have")
@@ -62,7 +62,9 @@ class Auth:
     openid_scopes: str = setting("openid,profile,email", Text(), "scopes that the console asks for, comma-separated")
     openid_claim_name: str = setting("policy", Text(), "OpenID token claim that lists the user's policies")
     openid_keys_url: str = setting(
-        "", Text(endpoint), "URL of the OpenID provider's public keys; empty: the jwks_uri in its configuration"
+        "",
+        Text(endpoint, drops_login=True),
+        "URL of the OpenID provider's public keys; empty: the jwks_uri in its configuration",
     )
     openid_ca_file: str = setting(
         "", FilePath(), "PEM file of CA certificates for verifying the OpenID provider; empty: the system's CAs"

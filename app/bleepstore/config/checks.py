@@ -16,6 +16,7 @@ from bleepstore.util.text_files import read_bytes
 
 ROOT_NAME = "root"
 MASK = "********"  # printed by `config show` in place of a secret
+_MASKED_LOGIN = f"://{MASK}@"
 
 
 def check(config: Config, given: Mapping[str, Given]) -> None:
@@ -49,13 +50,17 @@ def check(config: Config, given: Mapping[str, Given]) -> None:
 
 def _check_masks(config: Config, given: Mapping[str, Given]) -> None:
     """Reject masked secrets, which appear if the output of `config show` is used as a configuration file."""
-    secrets = [(_location(given, each.path), each.default) for each in walk(config) if each.is_secret]
+    secrets = [
+        (_location(given, each.path), each.default)
+        for each in walk(config)
+        if each.is_secret or _MASKED_LOGIN in str(each.default)
+    ]
     secrets += [(f"the secret key of {user.name}", user.secret_key) for user in config.auth.users]
     secrets += [
         (f"{backend.name}: {path}", value) for backend in config.storage.backends for path, value in backend.values
     ]
     for source, secret in secrets:
-        if secret == MASK:
+        if secret == MASK or _MASKED_LOGIN in str(secret):
             raise ConfigError(f"{source}: {MASK} is the mask that `config show` prints; replace it with the secret")
 
 

@@ -10,7 +10,7 @@ from bleepstore.config.buckets import DefaultBucket
 from bleepstore.config.checks import MASK
 from bleepstore.config.file_paths import absolute
 from bleepstore.config.keys import MasterKey
-from bleepstore.config.kinds import walk
+from bleepstore.config.kinds import walk, without_logins
 from bleepstore.config.model import DEFAULT_SECRET_KEY, Config, entry_settings
 from bleepstore.config.users import User
 
@@ -30,7 +30,7 @@ def shown(config: Config, sources: Mapping[str, str]) -> Iterator[Shown]:
         value = _value(setting.default, is_secret=setting.is_secret)
         if setting.path == "notifications.targets":
             value = [target.described() for target in config.notifications.targets]
-        yield Shown(setting.path, value, sources.get(setting.path, ""))
+        yield Shown(setting.path, without_logins(value), sources.get(setting.path, ""))
 
 
 def _value(value: object, *, is_secret: bool) -> object:

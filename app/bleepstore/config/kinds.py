@@ -12,9 +12,15 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
-from typing import Any, Literal, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
 
+from bleepstore.util.lazy_import import LazyModule
 from bleepstore.util.text_files import TypedNumber
+
+if TYPE_CHECKING:
+    from bleepstore.util import logins
+else:
+    logins = LazyModule("bleepstore.util.logins")
 
 Auto = Literal["auto"]
 T = TypeVar("T")
@@ -32,6 +38,9 @@ class ConfigError(Exception):
 
     The message says where the faulty setting was given and how to fix it. It never contains a secret.
     """
+
+    def __str__(self) -> str:
+        return logins.masked_in(super().__str__())
 
 
 class Kind(Protocol[Parsed_co]):
@@ -159,10 +168,12 @@ class Text:
     """A setting type for strings without control characters.
 
     The field `check` is an optional validator. It returns an error message for an invalid string, and otherwise None.
+    `drops_login` is for a URL whose login the server has no use for, and would otherwise pass on to its clients.
     """
 
     check: Callable[[str], str | None] | None = None
     is_secret: bool = False
+    drops_login: bool = False
 
     def parse(self, value: object) -> str:
         if isinstance(value, bool) or not isinstance(value, str | int):
@@ -174,7 +185,7 @@ class Text:
         complaint = self.check(text) if self.check else None
         if complaint:
             raise ValueError(complaint)
-        return text
+        return logins.removed(text) if self.drops_login and "@" in text else text
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,9 +277,9 @@ def host_and_port(text: str) -> tuple[str, int]:
     """Split "host:port", "[::1]:port" or ":port" into host (possibly empty) and port. Raises: ValueError."""
     host, colon, port = text.rpartition(":")
     if not colon or not port.isascii() or not port.isdigit() or not 0 < int(port[:6]) <= 65_535:
-        raise ValueError(f"expected HOST:PORT or :PORT, not {text!r}")
+        raise ValueError(f"expected HOST:PORT or :PORT{shown(text)}")
     if ":" in host and not (host.startswith("[") and host.endswith("]")):
-        raise ValueError(f"expected brackets around an IPv6 address, [::1]:PORT, not {text!r}")
+        raise ValueError(f"expected brackets around an IPv6 address, [::1]:PORT{shown(text)}")
     return host.removeprefix("[").removesuffix("]"), int(port)
 
 
@@ -296,8 +307,17 @@ def shown(value: object) -> str:
 
     For example, `"must be a number" + shown("abc")` gives "must be a number, not 'abc'".
     """
-    text = "nothing" if value is None else repr(value)
+    text = "nothing" if value is None else repr(without_logins(value))
     return f", not {text if len(text) <= 60 else text[:57] + '...'}"
+
+
+def without_logins(value: object) -> object:
+    """Return a setting's value with the login of every URL masked, also inside lists and mappings."""
+    if isinstance(value, dict):
+        return {name: without_logins(each) for name, each in value.items()}
+    if isinstance(value, list | tuple):
+        return [without_logins(each) for each in value]
+    return logins.masked(value) if isinstance(value, str) and "@" in value else value
 
 
 def _whole_number(value: object) -> int | None:

@@ -12,7 +12,9 @@ from bleepstore.config.storage import endpoint
 @dataclass(frozen=True, slots=True)
 class Raft:
     urls: tuple[str, ...] = setting(
-        (), TextList(Text(endpoint)), "comma-separated URLs of the rqlite nodes, such as http://rqlite-0:4001"
+        (),
+        TextList(Text(endpoint, drops_login=True)),
+        "comma-separated URLs of the rqlite nodes, such as http://rqlite-0:4001",
     )
     username: str = setting("", Text(), "rqlite user; needs the execute, query, status and ready permissions")
     password: str = setting("", Text(is_secret=True), "password of the rqlite user", is_secret=True)

@@ -153,11 +153,13 @@ class Server:
         True, Flag(), "false: console_bind serves only the API reference and health checks, and auto opens no port"
     )
     console_url: str = setting(
-        "", Text(endpoint), "URL at which browsers reach the console through a proxy; it may have a path"
+        "",
+        Text(endpoint, drops_login=True),
+        "URL at which browsers reach the console through a proxy; it may have a path",
     )
     public_url: str = setting(
         "",
-        Text(endpoint),
+        Text(endpoint, drops_login=True),
         "URL at which clients reach S3, for the links that the console shows; empty: the console's host on server.port",
     )
     admin_bind: str = setting(
@@ -184,6 +186,7 @@ class Server:
     )
     tls: Tls = Tls()
     limits: ServerLimits = ServerLimits()
+    read_only: bool = setting(False, Flag(), "reject writes and do no background work; for a copy of a store")
 
 
 @dataclass(frozen=True, slots=True)

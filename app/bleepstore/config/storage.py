@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from bleepstore.config.kinds import Flag, Integer, Size, Text, setting
+from bleepstore.config.kinds import Flag, Integer, Size, Text, setting, without_logins
 from bleepstore.config.paths import FilePath
 
 MEMORY_MAX_BYTES = 1 << 50
@@ -17,10 +18,15 @@ _PREFIX = re.compile(r"[A-Za-z0-9!_.*'()/-]{0,512}", re.ASCII)
 
 def endpoint(text: str) -> str | None:
     """Validate an endpoint URL. Return None if it is empty or a valid http(s) URL, otherwise an error message."""
-    parts = urlsplit(text)
-    if not text or (parts.scheme in ("http", "https") and parts.hostname and not parts.query and not parts.fragment):
-        return None
-    return f"expected a URL such as https://storage.example.com:9000, not {text!r}"
+    with suppress(ValueError):  # its message may quote the login
+        parts = urlsplit(text)
+        if not text or (parts.scheme in ("http", "https") and parts.hostname and not (parts.query or parts.fragment)):
+            # An unescaped slash in a password ends the host, and libraries would quote the password as a bad port.
+            if "@" in parts.path and ":" in parts.netloc:
+                return "expected a URL in which the special characters of the login and the path are percent-encoded"
+            return None
+    address, has_query, _ = str(without_logins(text)).partition("?")  # a query may hold a token
+    return f"expected a URL such as https://storage.example.com:9000, not {address + (has_query and '?…')!r}"
 
 
 def prefix(text: str) -> str | None:

@@ -13,7 +13,18 @@ from importlib.util import find_spec
 from typing import Final, NamedTuple
 from urllib.parse import SplitResult, urlsplit
 
-from bleepstore.config.kinds import Choice, Flag, Integer, Kind, Text, TextList, from_json, host_and_port, unknown
+from bleepstore.config.kinds import (
+    Choice,
+    Flag,
+    Integer,
+    Kind,
+    Text,
+    TextList,
+    from_json,
+    host_and_port,
+    unknown,
+    without_logins,
+)
 from bleepstore.config.paths import FilePath
 from bleepstore.util.text_files import read_bytes, read_secret
 from bleepstore.util.tls_client import tls_context
@@ -44,7 +55,9 @@ class TargetSettings(NamedTuple):
     def described(self) -> dict[str, object]:
         """Return the target as `config show` prints it. URLs are masked too, because they often hold credentials."""
         kinds = TYPES[self.type].options
-        options = {name: SECRET_MASK if _is_secret(kinds[name]) else value for name, value in self.options}
+        options = {
+            name: SECRET_MASK if _is_secret(kinds[name]) or _has_login(value) else value for name, value in self.options
+        }
         return {"name": self.name, "type": self.type, **options}
 
     def __repr__(self) -> str:
@@ -326,6 +339,10 @@ def _unusable_certificates(options: Options) -> str | None:
 
 def _is_secret(kind: Kind[object]) -> bool:
     return isinstance(kind, Text) and kind.is_secret
+
+
+def _has_login(value: object) -> bool:
+    return isinstance(value, str) and without_logins(value) != value
 
 
 def _uses_tls(options: Options) -> bool:

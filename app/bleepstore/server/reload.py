@@ -110,7 +110,9 @@ def _log_rejected(reason: str) -> None:
 def _with_data_of(at_startup: Config, wanted: Config) -> Config:
     """Return the new configuration `wanted`, but keep the startup values of settings that a reload cannot change."""
     kept = at_startup.server
-    server = replace(wanted.server, default_buckets=kept.default_buckets, grpc_bind=kept.grpc_bind)
+    server = replace(
+        wanted.server, default_buckets=kept.default_buckets, grpc_bind=kept.grpc_bind, read_only=kept.read_only
+    )
     cluster = replace(at_startup.cluster, read_consistency=wanted.cluster.read_consistency)
     return replace(wanted, server=server, metadata=at_startup.metadata, storage=at_startup.storage, cluster=cluster)
 

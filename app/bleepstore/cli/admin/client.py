@@ -6,7 +6,6 @@ import hashlib
 import http.client
 import json
 import socket
-import ssl
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -16,11 +15,12 @@ from urllib.parse import quote, urlencode, urlsplit
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import sign_headers
 from bleepstore.cli.endpoint import endpoint
+from bleepstore.cli.trust import trusting
 from bleepstore.config import DEFAULT_SECRET_KEY, Config, ConfigError
 from bleepstore.config.addresses import AUTO
 from bleepstore.config.kinds import fill, host_and_port
 from bleepstore.domain.principals import Principal
-from bleepstore.util.text_files import plain_path
+from bleepstore.util import logins
 
 ENDPOINT_VARIABLE: Final = "BLEEPSTORE_ADMIN_ENDPOINT"
 TIMEOUT_S: Final = 60.0
@@ -46,7 +46,7 @@ class AdminClient:
     """A client for the administration API at `url`. If `url` is empty, the address comes from the configuration.
 
     Requests carry `auth.admin_token` if it is set, and are otherwise signed with the root user's keys. `cert_file` is
-    the server's certificate, which is needed if no trusted CA has signed it.
+    the certificate of the server or of its authority, which is needed if the system does not trust that authority.
 
     Raises: ConfigError if neither `url` nor the configuration gives an address.
     """
@@ -57,6 +57,7 @@ class AdminClient:
         self._hint = f". {_CONFIG_HINT}" if not url and config.server.admin_bind in ("", AUTO) else ""
         cert_file = cert_file or ("" if url else config.server.tls.cert_file)
         url = url or endpoint(config, *host_and_port(config.admin_address or _automatic_address(config)))
+        url = logins.removed(url)  # it is never sent, and messages quote the URL
         self._url = url.rstrip("/") if "://" in url else f"http://{url.rstrip('/')}"
         parts = urlsplit(self._url)
         if parts.scheme not in ("http", "https") or not parts.hostname or parts.path:
@@ -170,20 +171,4 @@ def _connection(url: str, cert_file: str) -> http.client.HTTPConnection:
     return http.client.HTTPSConnection(host, parts.port, timeout=TIMEOUT_S, context=trusting(cert_file))
 
 
-def trusting(cert_file: str) -> ssl.SSLContext:
-    """Return a context that trusts the server with this certificate, or else the system's CAs. Raises: ConfigError."""
-    context = ssl.create_default_context()
-    if cert_file:
-        # Skip the host name check, because the certificate may cover only public names. This is safe because only the
-        # server has the certificate's private key.
-        try:
-            with plain_path(cert_file) as path:
-                context = ssl.create_default_context(cafile=path)
-        except OSError as error:  # includes SSLError
-            raise ConfigError(f"cannot use the certificate in {cert_file}: {error.strerror or error}") from None
-        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-        context.check_hostname = False
-    return context
-
-
-__all__ = ["ENDPOINT_VARIABLE", "AdminClient", "AdminError"]
+__all__ = ["ENDPOINT_VARIABLE", "AdminClient", "AdminError", "trusting"]

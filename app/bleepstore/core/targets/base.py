@@ -6,6 +6,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from bleepstore.util import logins
+
 
 class Message(NamedTuple):
     id: str  # printable ASCII, and the same in every attempt, so that brokers and receivers can drop duplicates
@@ -24,7 +26,7 @@ class TargetError(Exception):
 
     def __init__(self, summary: str, detail: object = "") -> None:
         self.summary = summary
-        self.reason = f"{summary}: {detail}" if str(detail) else summary
+        self.reason = f"{summary}: {logins.masked_in(str(detail))}" if str(detail) else summary
         super().__init__(self.reason)
 
 

@@ -1,0 +1,54 @@
+"""The TLS context for `--cert-file`, which holds a server's own certificate, an authority's, or a chain with both."""
+
+from __future__ import annotations
+
+import base64
+import re
+import socket
+import ssl
+from typing import Any, Final
+
+from bleepstore.config import ConfigError
+from bleepstore.util.text_files import plain_path
+
+_PEM: Final = re.compile(rb"-----BEGIN CERTIFICATE-----(.*?)-----END", re.DOTALL)
+
+
+def trusting(cert_file: str) -> ssl.SSLContext:
+    """Return a context for blocking sockets that trusts this file, or else the system's CAs. Raises: ConfigError."""
+    if not cert_file:
+        return ssl.create_default_context()
+    context = _PinningContext(ssl.PROTOCOL_TLS_CLIENT)
+    try:
+        with plain_path(cert_file) as path:
+            context.trust(path)
+    except OSError as error:  # includes SSLError
+        raise ConfigError(f"cannot use the certificate in {cert_file}: {error.strerror or error}") from None
+    return context
+
+
+class _PinningContext(ssl.SSLContext):
+    """Accepts a certificate from the file under any host name, and one that they have signed only under its own names.
+
+    A server's certificate often lacks the address at which a command reaches it. The file alone does not tell the two
+    cases apart, because `openssl req -x509` marks a server's self-signed certificate as an authority.
+    """
+
+    def trust(self, path: str) -> None:
+        self._by_name = ssl.create_default_context(cafile=path)
+        self._by_name.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+        self.load_verify_locations(path)
+        self.verify_flags, self.check_hostname = self._by_name.verify_flags, False
+        with open(path, "rb") as file:
+            self._pinned = {base64.b64decode(each) for each in _PEM.findall(file.read())}
+
+    def wrap_socket(self, sock: socket.socket, *args: Any, **options: Any) -> ssl.SSLSocket:
+        address, timeout_s = sock.getpeername()[:2], sock.gettimeout()
+        secured = super().wrap_socket(sock, *args, **options)
+        if secured.getpeercert(binary_form=True) in self._pinned:
+            return secured
+        # Python can check a name only during a handshake, so connect again. No request has been sent yet.
+        secured.close()
+        sock = socket.create_connection(address, timeout_s)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        return self._by_name.wrap_socket(sock, *args, **options)
