@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Mapping
 
+from bleepstore.cli.terminal import printable_json
 from bleepstore.config import Config
 from bleepstore.config.display import Shown, shown
 from bleepstore.config.locations import describe_locations, origins
@@ -46,5 +46,5 @@ def _lines(settings: Iterator[Shown]) -> Iterator[str]:
                 yield f"{'  ' * depth}{section}:"
         above = sections
         # JSON is also valid YAML.
-        line = f"{'  ' * len(sections)}{name}: {escaped(json.dumps(value))}"
+        line = f"{'  ' * len(sections)}{name}: {escaped(printable_json(value))}"
         yield f"{line:<{_COLUMN}} # {source}" if source else line

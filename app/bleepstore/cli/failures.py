@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import sys
 
+from bleepstore.cli.terminal import printable_lines
 from bleepstore.config import Config
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.server.locks import DataLocked
 from bleepstore.storage.base import PlaceUnavailable
+from bleepstore.util import logins
 from bleepstore.util.file_modes import with_user_advice
 
 
@@ -20,7 +22,8 @@ def print_error(error: Exception, where: str = "") -> int:
         reason = f"{error}. Stop the server first."
     else:
         reason = reason_of(error)
-    print(f"bleepstore: {where}{': ' if where else ''}{with_user_advice(reason)}", file=sys.stderr)
+    text = f"bleepstore: {where}{': ' if where else ''}{with_user_advice(reason)}"
+    print(printable_lines(logins.masked_in(text)), file=sys.stderr)
     return 1
 
 

@@ -10,6 +10,7 @@ from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.cli.store import opened
 from bleepstore.cli.tables import short_date
+from bleepstore.cli.terminal import printable
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.lifecycle.preview import next_actions
@@ -36,7 +37,7 @@ def preview(invocation: Invocation) -> int:
             for action in filter(None, next_actions(store, options.bucket, rules)):
                 verdict, name, _, is_held = action
                 shown = name if name.isprintable() else ascii(name)
-                why = f"rule {verdict.rule_id}" + (", after its legal hold" if is_held else "")
+                why = f"rule {printable(verdict.rule_id)}" + (", after its legal hold" if is_held else "")
                 print(f"{short_date(verdict.due_ms)}  {_action_label(verdict)}  {shown}  ({why})")
                 is_due = action.is_due(store.date_ms())
                 now, later = now + is_due, later + (not is_due)

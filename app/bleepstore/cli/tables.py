@@ -44,7 +44,7 @@ def shown(value: object, name: str = "") -> str:
     if isinstance(value, int) and name.endswith("_bytes"):
         return size(value)
     if isinstance(value, list):
-        return ", ".join(map(str, value)) or "-"
+        value = ", ".join(map(str, value)) or "-"
     text = json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else str(value)
     # Escape control characters, so that a name or description cannot inject terminal escape sequences.
     return text if text.isprintable() else text.encode("unicode_escape").decode()

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime
 from email.errors import HeaderParseError
-from email.header import decode_header, make_header
+from email.header import decode_header
 from email.utils import parsedate_to_datetime
 from typing import Final
 from urllib.parse import quote, urlencode
@@ -114,7 +114,8 @@ def _from_wire(value: str) -> str:
 def _metadata_value(value: str) -> str:
     """Undo the RFC 2047 encoding that S3 applies to values that are not ASCII."""
     if value.startswith("=?UTF-8?"):
-        with suppress(HeaderParseError, ValueError, LookupError):  # the value only looks encoded
-            if not (decoded := str(make_header(decode_header(value)))).isascii():
-                return decoded
+        with suppress(HeaderParseError, ValueError):  # the value only looks encoded
+            ((data, charset),) = decode_header(value)  # adjacent words with one character set come as one
+            if charset == "utf-8" and not data.isascii():
+                return str(data, "utf-8")
     return value

@@ -28,6 +28,7 @@ from bleepstore.cli.admin.common import (
 from bleepstore.cli.admin.events import add_events
 from bleepstore.cli.admin.replication import add_replication
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
+from bleepstore.cli.terminal import printable_lines
 from bleepstore.config.display import Shown
 
 _BUCKET_COLUMNS: Final = ("name", "owner", "objects", "size_bytes", "max_bytes", "versioning", "created")
@@ -78,7 +79,7 @@ def _add_options(parser: argparse.ArgumentParser) -> None:
         default="",
         dest="cert_file",
         metavar="FILE",
-        help="the server's certificate, if it is not signed by a trusted CA",
+        help="the certificate of the server or of its CA, if the system does not trust that CA",
     )
     parser.add_argument(
         "--json", action="store_true", dest="as_json", help="print the server's response as JSON, for scripts"
@@ -96,7 +97,7 @@ def _run(action: Action, invocation: Invocation) -> int:
         with closing(client):
             action(client, options)
     except AdminError as error:
-        print(f"bleepstore: {error}", file=sys.stderr)
+        print(f"bleepstore: {printable_lines(str(error))}", file=sys.stderr)
         return PROBLEMS
     return OK
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import json
 import sys
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -11,6 +10,7 @@ from typing import Any, Final, Protocol
 
 from bleepstore.cli import tables
 from bleepstore.cli.admin.client import AdminClient
+from bleepstore.cli.terminal import printable_json
 from bleepstore.config.kinds import Size
 from bleepstore.config.model import SIZE_MAX_BYTES
 
@@ -110,7 +110,7 @@ def prints_json(found: object, options: Options) -> bool:
 
 
 def print_json(found: object) -> None:
-    print(json.dumps(found, indent=2, ensure_ascii=False))
+    print(printable_json(found, indent=2))
 
 
 __all__ = [

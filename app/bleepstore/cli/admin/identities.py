@@ -45,8 +45,8 @@ def add_users(add: Add) -> None:
         add("remove", partial(remove, "users"), "Remove a user and their access keys. Their buckets are kept.", "NAME")
     )
     text = (
-        "Revoke all of a user's temporary credentials, including role sessions. Disable a leaked key first. The "
-        "root user's name is root."
+        "Revoke all of a user's temporary credentials, including role sessions, and end their console logins, shared "
+        "links and watches. Disable a leaked key first. The root user's name is root."
     )
     named(add("revoke-sessions", _revoke_sessions, text, "NAME"))
     add_quota(add, "users", "a user, across all buckets")

@@ -1,0 +1,20 @@
+"""Escapes stored text, so that a terminal shows it instead of obeying it."""
+
+from __future__ import annotations
+
+import json
+
+
+def printable(text: str) -> str:
+    """Escape control characters, line breaks and marks of text direction, as Python would."""
+    return text if text.isprintable() else "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
+
+
+def printable_lines(text: str) -> str:
+    return "\n".join(map(printable, text.split("\n")))
+
+
+def printable_json(value: object, indent: int | None = None) -> str:
+    """Return JSON in which the letters of all scripts stay readable. `json` alone would leave DEL and C1 controls."""
+    text = json.dumps(value, indent=indent, ensure_ascii=False)
+    return text.translate({ord(each): json.dumps(each)[1:-1] for each in set(text) - {"\n"} if not each.isprintable()})
