@@ -35,6 +35,7 @@ class Visitor:
     csrf_token: str
     until_s: int
     token: str | None  # the session token, if the credential is temporary
+    stamp: str = ""  # of the credential, as verified for this request
 
     @property
     def principal(self) -> Principal:

@@ -179,7 +179,8 @@ def replacement_warning(name: str) -> str:
 class AccessKey(IdentityRecord):
     """An access key.
 
-    `name` is the access key id, `user` is its owner (possibly ROOT), and `sealed` is the encrypted secret.
+    `name` is the access key id, `user` is its owner (possibly ROOT), and `sealed` is the encrypted secret. `id` is
+    the key's epoch, which changes whenever its logins and links must end (core/identities/stamps.py).
 
     `policy`, if not empty, restricts what the user may do with this key. It is either a policy document or the name of
     a managed policy. `inherited` holds further restrictions, which come from the credentials that created the key.

@@ -63,6 +63,7 @@ class Origin(NamedTuple):
       any intermediate sessions, to the user whose access key obtained the first session. Both fields are empty if the
       caller signed in through an identity provider.
     * `revocation`: a random string that changes whenever that user's sessions are revoked.
+    * `key_epoch`: the `AccessKey.id` of the stored access key that signed the request, if any.
 
     Every new access key and session inherits these restrictions:
 
@@ -82,6 +83,7 @@ class Origin(NamedTuple):
     expires_ms: int | None = None
     role_limits: PolicyLimits = ()
     may_call_iam: bool = True
+    key_epoch: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,9 +1,9 @@
 """The session cookie. It is encrypted with the store's identity key, so every worker and node can read it.
 
-    sealed([session id, CSRF token, expiry, access key, fingerprint]) [ "~" STS session token ]
+    sealed([session id, CSRF token, expiry, access key, stamp]) [ "~" STS session token ]
 
-Each request looks the access key up again. The fingerprint ends the session when the key's secret changes or its
-user's sessions are revoked. The ids of sessions that have logged out are kept in a system property until they expire.
+Each request looks the access key up again, and compares its stamp (core/identities/stamps.py). The ids of sessions that
+have logged out are kept in a system property until they expire.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import hmac
 import json
 import secrets
 import time
+from contextlib import suppress
 from functools import cache
 from hashlib import sha256
 from typing import Any, Final
@@ -22,8 +23,9 @@ from werkzeug import Response
 from bleepstore.auth.credentials import Credential
 from bleepstore.console.context import Visitor, console_origin, store
 from bleepstore.console.errors import Failure
+from bleepstore.core.identities import stamps
 from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE
-from bleepstore.domain.errors import InvalidToken
+from bleepstore.domain.errors import InvalidToken, S3Error
 from bleepstore.domain.identity_errors import ExpiredToken, SessionEnded
 from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata.base import STORE_NOTE, MetadataStore, attempts_at
@@ -34,8 +36,11 @@ LOGOUTS_MAX: Final = 1_000
 
 
 def begin(response: Response, credential: Credential, token: str | None = None) -> None:
+    if credential.access_key in store().identities().configured:
+        with suppress(S3Error):  # operators must be able to log in to a store that is full or read-only
+            stamps.record_configured(store().identities(), credential.access_key)
     fields = [secrets.token_urlsafe(9), secrets.token_urlsafe(18), int(time.time()) + SESSION_S, credential.access_key]
-    value = seal("session", [*fields, _fingerprint(credential, token)]) + ("" if token is None else f"~{token}")
+    value = seal("session", [*fields, _stamp(credential, token)]) + ("" if token is None else f"~{token}")
     if len(value) > COOKIE_MAX_CHARS:
         raise Failure("Your identity provider's token is too large for a cookie. It may list too many groups.")
     set_cookie(response, "session", value, SESSION_S)
@@ -50,16 +55,16 @@ def resume() -> Visitor | None:
     fields, token, now_s = unseal("session", sealed), rest or None, time.time()
     if fields is None:
         return None
-    session_id, csrf_token, until_s, access_key, fingerprint = fields
+    session_id, csrf_token, until_s, access_key, stamp = fields
     if now_s >= until_s or f'"{session_id}"' in (store().metadata.note(LOGOUTS_NOTE) or ""):
         return None
     try:
         credential = store().identities().any_credential(access_key, now_s, token)
     except (InvalidToken, ExpiredToken, SessionEnded):
         return None
-    if credential is None or fingerprint != _fingerprint(credential, token):
+    if credential is None or stamp != _stamp(credential, token):
         return None
-    return Visitor(credential, session_id, csrf_token, until_s, token)
+    return Visitor(credential, session_id, csrf_token, until_s, token, stamp)
 
 
 def revoke(visitor: Visitor) -> None:
@@ -101,7 +106,7 @@ def _short_id(metadata: MetadataStore) -> str:
     return sha256((metadata.note(STORE_NOTE) or "").encode()).hexdigest()[:8]
 
 
-def _fingerprint(credential: Credential, token: str | None) -> str:
-    origin = store().identities().origin_of(credential.principal.name) if token is None else None
-    state = "" if origin is None else f"{origin.user_id} {origin.revocation}"
-    return hmac.new(credential.secret_key.encode(), state.encode(), sha256).hexdigest()[:32]
+def _stamp(credential: Credential, token: str | None) -> str:
+    if token is None:
+        return stamps.stamp_of(store().identities(), credential)
+    return hmac.new(credential.secret_key.encode(), b"", sha256).hexdigest()[:32]  # the token decides when it ends

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from dataclasses import replace
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -15,10 +16,12 @@ from bleepstore.auth.signing import presign
 from bleepstore.config.storage import endpoint
 from bleepstore.console import forms, gateway
 from bleepstore.console.buckets import public
-from bleepstore.console.context import region, visitor
+from bleepstore.console.context import region, store, visitor
 from bleepstore.console.errors import Failure
+from bleepstore.console.objects import paths
 from bleepstore.console.objects.address import Address
 from bleepstore.console.pages import render
+from bleepstore.core.identities import stamps
 
 bp = flask.Blueprint("share", __name__)
 
@@ -27,24 +30,33 @@ QR_MAX_CHARS: Final = 1_500  # a camera cannot read a denser code from a screen
 
 @bp.post("/share/link")
 def link(bucket: str) -> str:
-    """A link cannot outlive the credential that signs it."""
+    """A link has a token, because a URL that the key itself signed would survive the revocation of its sessions."""
     address, who, now_s = Address.requested(bucket), visitor(), int(time.time())
     address.head()  # otherwise the link would not work
     expires_ms = who.until_s * 1000 if who.token else who.principal.origin.expires_ms
     valid_s = min(forms.number("valid_for") or 3_600, EXPIRES_MAX_S)
     if expires_ms is not None:
         valid_s = max(1, min(valid_s, expires_ms // 1000 - now_s))
-    token = [("X-Amz-Security-Token", who.token)] if who.token else []
+    credential, token = who.credential, who.token
+    if token is None:
+        issued = stamps.delegate(store().identities(), credential, who.stamp, now_s, now_s + valid_s)
+        credential, token = replace(credential, secret_key=issued.secret_key), issued.token
     url = presign(
         "GET",
         _server() + address.target(),
-        who.credential,
+        credential,
         expires_s=valid_s,
         region=region(),
         now_s=now_s,
-        query=token,
+        query=[("X-Amz-Security-Token", token)],
     )
-    return render("objects/shared", url=url, qr_code=_qr_code(url), key=address.key, until_ms=(now_s + valid_s) * 1000)
+    return render(
+        "objects/shared",
+        url=url,
+        qr_code=_qr_code(url),
+        file=_file_name(address.key),
+        until_ms=(now_s + valid_s) * 1000,
+    )
 
 
 @bp.post("/share/folder")
@@ -66,6 +78,11 @@ def _server() -> str:
     if not is_valid:
         raise Failure("The server's address must be a URL without a path, such as https://s3.example.com.")
     return url.removesuffix(":443" if url.startswith("https:") else ":80")
+
+
+def _file_name(key: str) -> str:
+    """Return the file for the curl command. Quotes do not stop pasted control characters, nor backslashes in fish."""
+    return "./" + "".join(each if each.isprintable() and each != "\\" else "_" for each in paths.basename(key))
 
 
 def _qr_code(url: str) -> str | None:

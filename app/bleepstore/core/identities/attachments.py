@@ -53,19 +53,19 @@ def put_inline_policy(
     Raises: NoSuchEntity, MalformedPolicyDocument, LimitExceeded, ValidationError (invalid policy name).
     """
     check_name("policy", policy)
-    _check_inline_size(of, [text])
+    check_inline_size(of, [text])
     text = checked(text, INLINE_MAX_CHARS)
 
     def edit(txn: IdentityTransaction) -> None:
         holder = txn.need(of, name)
         inline = {**holder.inline, policy: text}
-        _check_inline_size(of, inline.values())
+        check_inline_size(of, inline.values())
         txn.put(replace(holder, inline=inline))
 
     change(identities, by, f"Put{of.kind.title()}Policy", f"{of.kind}/{name} {policy}", edit)
 
 
-def _check_inline_size(of: type[PolicyTarget], texts: Iterable[str]) -> None:
+def check_inline_size(of: type[PolicyTarget], texts: Iterable[str]) -> None:
     """Raise LimitExceeded if these inline policies are too large in total."""
     whole = "".join(texts)
     if len(whole) > INLINE_STORED_MAX_CHARS or identity_policies.size_chars(whole) > INLINE_MAX_CHARS:
@@ -168,6 +168,6 @@ def checked(text: str, max_chars: int = identity_policies.IDENTITY_POLICY_MAX_CH
 
 
 __all__ = [
-    "attach_policy", "checked", "delete_inline_policy", "detach_policy", "put_inline_policy", "release", "set_boundary",
-    "tag", "untag", "use_boundary", "use_policy",
+    "attach_policy", "check_inline_size", "checked", "delete_inline_policy", "detach_policy", "put_inline_policy",
+    "release", "set_boundary", "tag", "untag", "use_boundary", "use_policy",
 ]  # fmt: skip

@@ -17,7 +17,7 @@ from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities import sessions
 from bleepstore.core.identities.records import BUILT_IN, Records
-from bleepstore.core.identities.sealing_key import IdentityKey
+from bleepstore.core.identities.sealing_key import EPOCHS_NOTE, IdentityKey
 from bleepstore.core.identities.sessions import Session, Ties
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
@@ -43,9 +43,13 @@ from bleepstore.domain.types import Tags
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.observe.identity_log import IdentityLog, log_identity
 from bleepstore.runtime import paced
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
+    from bleepstore.core.identities import stamps
     from bleepstore.core.identities.issuers import Issuers
+else:
+    stamps = LazyModule("bleepstore.core.identities.stamps")
 
 CACHED_MAX: Final = 16_384  # access keys and session tokens cached per process
 REFUSED_MAX: Final = 1_024  # unusable access keys cached per process
@@ -75,7 +79,7 @@ class Identities(Records):
         log: IdentityLog = log_identity,
     ) -> None:
         super().__init__(metadata, root, fixed, openid)
-        self._configured = configured
+        self.configured = configured
         self.key = key
         self.log = log  # called for every change, including rejected ones
         self._generation = -1
@@ -84,7 +88,7 @@ class Identities(Records):
 
     def over(self, copy: MetadataStore, log: IdentityLog) -> Identities:
         """Return the identities of a copy of the metadata."""
-        return Identities(copy, self.key.over(copy), self.root, self.fixed, self._configured, self.openid, log)
+        return Identities(copy, self.key.over(copy), self.root, self.fixed, self.configured, self.openid, log)
 
     @cached_property
     def issuers(self) -> Issuers:
@@ -96,13 +100,17 @@ class Identities(Records):
     def prepare(self) -> None:
         """Decrypt the identity key now, so that the first request need not wait for it.
 
-        The identity key protects the users' secrets. This method runs in the background. A failure is logged, not
-        raised.
+        Also end the logins and links of configured keys whose secrets have changed. This method runs in the background.
+        A failure is logged, not raised.
         """
+        event = "identity_key.not_opened"
         try:
             self.key.open()
+            event = "configured_keys.not_recorded"
+            if self.metadata.note(EPOCHS_NOTE):
+                stamps.record_configured(self)
         except S3Error as error:
-            _log.error("identity_key.not_opened", extra={"reason": str(error)})
+            _log.error(event, extra={"reason": str(error)})
 
     def credential(self, access_key: str, now_s: float) -> Credential | None:
         """Return the credential for a stored access key, or None if the key is unknown, disabled or expired.
@@ -128,7 +136,9 @@ class Identities(Records):
         principal, origin = self._user(key.user, access_key, key.limits), self.origin_of(key.user)
         if principal is None or origin is None:
             return None
-        origin = origin._replace(limits=key.limits, packed_limits=sessions.packed(key), expires_ms=key.expires_ms)
+        origin = origin._replace(
+            limits=key.limits, packed_limits=sessions.packed(key), expires_ms=key.expires_ms, key_epoch=key.id
+        )
         until_s = float("inf") if key.expires_ms is None else key.expires_ms / 1000
         return Credential(access_key, self.secret_of(key), replace(principal, origin=origin)), until_s
 
@@ -138,15 +148,26 @@ class Identities(Records):
         if found is None:
             generation = self._generation
             secret_key, session = sessions.read(self.key, access_key, token)
-            principal = self._read_consistently(lambda: self._of_session(session, access_key))
+            until_s: float = session.until_s
+            if sessions.STAMP in session.values:
+                principal = self._stamped(access_key, session.values[sessions.STAMP][0], now_s)
+                if principal is not None and principal.origin.expires_ms is not None:
+                    until_s = min(until_s, principal.origin.expires_ms / 1000)
+            else:
+                principal = self._read_consistently(lambda: self._of_session(session, access_key))
             if principal is None:
                 raise SessionEnded(AWSAccessKeyId=access_key)
-            found = Credential(access_key, secret_key, principal), session.until_s
+            found = Credential(access_key, secret_key, principal), until_s
             self._add_to_cache(access_key, token, found, generation)
         credential, until_s = found
         if now_s >= until_s:
             raise ExpiredToken
         return credential
+
+    def _stamped(self, access_key: str, stamp: str, now_s: float) -> Principal | None:
+        """Return the principal of an access key, provided that the key still has this stamp."""
+        found = self.any_credential(access_key, now_s)
+        return found.principal if found is not None and stamps.stamp_of(self, found) == stamp else None
 
     def principal_of(self, session: Session) -> Principal | None:
         """Return the principal of a session that the server itself uses, and that has no token. Nothing is cached."""
@@ -163,7 +184,7 @@ class Identities(Records):
         """
         if token is not None:
             return self.session(access_key, token, now_s)
-        return self._configured.get(access_key) or self.credential(access_key, now_s)
+        return self.configured.get(access_key) or self.credential(access_key, now_s)
 
     def origin_of(self, name: str) -> Origin | None:
         """Return the `Origin` to attach to credentials that are created on behalf of the user `name`.

@@ -13,6 +13,7 @@ from typing import Final
 
 from bleepstore.core.identities import attachments, groups, inheritance, users
 from bleepstore.core.identities.directory import Identities
+from bleepstore.core.identities.stamps import new_epoch
 from bleepstore.core.identities.transaction import IdentityTransaction, change
 from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, Kind, ManagedPolicy, PolicyTarget, User, new_id
 from bleepstore.domain.identity_errors import EntityAlreadyExists, LimitExceeded
@@ -47,13 +48,15 @@ def put_account(
         if key is None:
             if len(user.keys) >= users.KEYS_MAX:
                 raise LimitExceeded(f"A user has at most {users.KEYS_MAX} access keys.")
-            key = inheritance.limited(AccessKey(name=name, user=name, created_ms=now_ms), by)
+            key = inheritance.limited(
+                AccessKey(name=name, id=new_epoch(), user=name, sealed=sealed, created_ms=now_ms), by
+            )
             txn.add(key)
             user = replace(user, keys=(*user.keys, name))
         elif key.user != name:
             raise EntityAlreadyExists(f"{name} is already an access key of the user {key.user}.")
-        txn.put(inheritance.changed(key, replace(key, sealed=sealed, is_enabled=True), by))
-        txn.put(inheritance.switched(identities, user, by, is_enabled=is_enabled))
+        users.replace_key(txn, key, replace(key, sealed=sealed, is_enabled=True), by)
+        users.switch_user(txn, user, by, is_enabled=is_enabled)
 
     change(identities, by, "PutUser", f"user/{name}", edit)
     inheritance.report(name, by)

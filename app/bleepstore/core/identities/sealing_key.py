@@ -29,6 +29,7 @@ from bleepstore.metadata.base import MetadataStore, attempts_at
 
 NOTE: Final = "identity_key"
 LOGOUTS_NOTE: Final = "console_logouts"  # cookies that this key has sealed and that are revoked; copy it with the key
+EPOCHS_NOTE: Final = "configured_key_epochs"  # see stamps.py; copy it with the key
 TARGETS_NOTE: Final = "notification_targets"  # sealed with this key too
 KEY_BYTES: Final = 32
 ROUNDS: Final = 200_000  # PBKDF2 iterations; they take about 0.1 s per process and key

@@ -30,6 +30,7 @@ _COMPRESSED_PURPOSE: Final = "compressed session"
 # `Session.ties` is stored among the condition keys, because release 0.2 rejects a token with an unknown field. Policies
 # cannot read this key, because they look up condition keys in lower case.
 _TIES: Final = "Ties"
+STAMP: Final = "Stamp"  # stored likewise, in a token that stands for an access key (see `stamps.delegate`)
 
 
 class Ties(NamedTuple):
@@ -81,9 +82,9 @@ class SessionCredentials(NamedTuple):
     until_s: int
 
 
-def issue(key: IdentityKey, session: Session) -> SessionCredentials:
+def issue(key: IdentityKey, session: Session, access_key: str = "") -> SessionCredentials:
     """Return new credentials for a session. Raises: PackedPolicyTooLarge."""
-    access_key, secret_key = random_id(SESSION_KEY_PREFIX, 16), new_secret()
+    access_key, secret_key = access_key or random_id(SESSION_KEY_PREFIX, 16), new_secret()
     defaults = asdict(Session(until_s=0, issued_s=0))
     fields = {name: value for name, value in asdict(session).items() if value != defaults[name]}
     if "ties" in fields:
@@ -122,7 +123,11 @@ def packed(key: AccessKey) -> PolicyLimits:
     key instead.
     """
     is_long = len(json.dumps(key.limits)) > CARRIED_MAX_CHARS
-    return ((f"{_REFERENCE}{key.created_ms}/{key.name}",),) if is_long else key.limits
+    return (reference_to(key),) if is_long else key.limits
+
+
+def reference_to(key: AccessKey) -> tuple[str]:
+    return (f"{_REFERENCE}{key.created_ms}/{key.name}",)
 
 
 def unpacked(limits: PolicyLimits, find_key: Callable[[str], AccessKey | None]) -> PolicyLimits | None:

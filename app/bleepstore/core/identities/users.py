@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import secrets
+import time
 from dataclasses import replace
 from typing import Final
 
 from bleepstore.core.identities import attachments, inheritance
 from bleepstore.core.identities.directory import Identities
+from bleepstore.core.identities.stamps import new_epoch
 from bleepstore.core.identities.transaction import IdentityTransaction, change
 from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, Kind, User, UserSessions, new_id, new_secret
 from bleepstore.domain.identity_errors import DeleteConflict, LimitExceeded, NoSuchEntity, ValidationError
 from bleepstore.domain.principals import PolicyLimits
 from bleepstore.domain.types import Tags
+from bleepstore.keys.sealing import WrongKey
 
 KEYS_MAX: Final = 40  # per user; AWS allows 2, and MinIO has no limit
 GROUPS_MAX: Final = 100  # per user; AWS allows 10, and MinIO has no limit
@@ -113,13 +116,21 @@ def enable_user(identities: Identities, by: Actor, name: str, *, is_enabled: boo
     """
 
     def edit(txn: IdentityTransaction) -> None:
-        txn.put(inheritance.switched(identities, txn.need(User, name), by, is_enabled=is_enabled))
+        switch_user(txn, txn.need(User, name), by, is_enabled=is_enabled)
 
     change(identities, by, "EnableUser" if is_enabled else "DisableUser", f"user/{name}", edit)
 
 
+def switch_user(txn: IdentityTransaction, user: User, by: Actor, *, is_enabled: bool) -> None:
+    """Store a user as enabled or disabled. A change begins a new epoch for each of their keys. Raises: AccessDenied."""
+    txn.put(inheritance.switched(txn.identities, user, by, is_enabled=is_enabled))
+    for name in user.keys if is_enabled != user.is_enabled else ():
+        if (key := txn.find(AccessKey, name)) is not None:
+            txn.put(replace(key, id=new_epoch()))
+
+
 def revoke_sessions(identities: Identities, by: Actor, name: str) -> None:
-    """Revoke all temporary credentials (STS sessions) that a user has obtained, including those for assumed roles.
+    """Revoke a user's STS sessions, including those for assumed roles, and their logins, links and long requests.
 
     This also works for the root user and for users that are defined in the server's configuration.
 
@@ -175,6 +186,7 @@ def create_key(
         key = AccessKey(
             name=new_key, user=user_name, sealed=sealed, created_ms=now_ms, expires_ms=expires_ms, label=label,
             description=description, policy=narrowed, is_enabled=is_enabled, inherited=_checked_limits(inherited),
+            id=new_epoch(),
         )  # fmt: skip
         key = inheritance.limited(key, by)
         txn.add(key)
@@ -230,9 +242,26 @@ def update_key(
         )
         if inherited is not None:
             changed = replace(changed, inherited=_checked_limits(inherited))
-        txn.put(inheritance.changed(key, changed, by))
+        replace_key(txn, key, changed, by)
 
     change(identities, by, "UpdateAccessKey", key_id, edit)
+
+
+def replace_key(txn: IdentityTransaction, before: AccessKey, after: AccessKey, by: Actor) -> None:
+    """Store a changed key, in a new epoch if its logins and links must end. Raises: AccessDenied, LimitExceeded."""
+    after = inheritance.changed(before, after, by)
+    has_expired = before.expires_ms is not None and before.expires_ms <= time.time() * 1000
+    if has_expired or before.is_enabled != after.is_enabled or not _have_same_secret(txn.identities, before, after):
+        after = replace(after, id=new_epoch())
+    txn.put(after)
+
+
+def _have_same_secret(identities: Identities, before: AccessKey, after: AccessKey) -> bool:
+    """State files and provisioning scripts set the same secret again and again, which must end nothing."""
+    try:
+        return before.sealed == after.sealed or identities.secret_of(before) == identities.secret_of(after)
+    except WrongKey:  # a new secret also repairs a key whose old one cannot be decrypted
+        return False
 
 
 def _checked_limits(limits: PolicyLimits) -> PolicyLimits:
@@ -289,6 +318,6 @@ def check_key(key_id: str, secret: str) -> None:
 
 
 __all__ = [
-    "check_key", "create_key", "create_user", "delete_key", "delete_user", "enable_user", "keys_of", "revoke_sessions",
-    "update_key", "update_user",
+    "check_key", "create_key", "create_user", "delete_key", "delete_user", "enable_user", "keys_of", "replace_key",
+    "revoke_sessions", "switch_user", "update_key", "update_user",
 ]  # fmt: skip

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -21,6 +20,7 @@ from bleepstore.domain.errors import AccessDenied, InvalidArgument, NoSuchBucket
 from bleepstore.domain.events import Event, EventRule
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.s3.access.authorize import PolicyContext
+from bleepstore.s3.access.long_requests import Caller
 from bleepstore.s3.parsing.body import require_client
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.subresources import EVENTS
@@ -32,7 +32,6 @@ CHECK_EVERY_S: Final = 1.0  # for a client that has left or lost its rights, whi
 BATCH_PAUSE_S: Final = 0.001
 
 _ON_BUCKET: Final = "s3:ListenBucketNotification"
-_TOKEN: Final = "x-amz-security-token"
 _KEEP_ALIVE: Final = b'{"Records":null}\n'
 _HEADERS: Final = (("Content-Type", "text/event-stream"), ("Cache-Control", "no-cache"), ("X-Accel-Buffering", "no"))
 
@@ -98,21 +97,14 @@ class _Rights:
 
     def __init__(self, request: S3Request) -> None:
         self._request = request
+        self._caller = Caller(request)
         self._bucket = None if request.looked_up is None else request.looked_up.bucket
         self._found: dict[str, Bucket | None] = {}  # since the last refresh
         self._decided: dict[tuple[int, str, str], bool] = {}  # by the id, the name and the owner of a bucket
 
     def refresh(self) -> None:
         """Authenticate and authorise the request again. Raises: AccessDenied, and the errors of a session token."""
-        request, store = self._request, self._request.store
-        if request.enforces_access and request.is_signed and store.metadata.keeps_identities:
-            token = request.headers.get(_TOKEN) or next(
-                (request.query.get(name) for name in request.query if name.lower() == _TOKEN), None
-            )
-            credential = store.identities().any_credential(request.principal.access_key, time.time(), token)
-            if credential is None:
-                raise AccessDenied
-            self._request = replace(request, principal=credential.principal)
+        self._request = request = replace(self._request, principal=self._caller.current())
         self._found.clear()
         self._decided.clear()
         if self._bucket is not None:
