@@ -12,7 +12,7 @@ from bleepstore.domain.config import lifecycle
 from bleepstore.domain.config.lifecycle import DOCUMENT, Configuration, Verdict, VersionPosition
 from bleepstore.domain.errors import InternalError, InvalidStorageClass, NoSuchLifecycleConfiguration, S3NotImplemented
 from bleepstore.domain.names import new_op_id
-from bleepstore.domain.types import Bucket, Tags, Upload, Version
+from bleepstore.domain.types import REPLICA, Bucket, Tags, Upload, Version
 from bleepstore.metadata.base import MetadataStore
 
 
@@ -86,13 +86,22 @@ def evaluate(rules: Configuration, versions: Iterable[Version], day_ms: int) -> 
         older = next(remaining, None)
         newest = newest or version.sequence
         standing = VersionPosition(
-            superseded_ms=None if newer is None else newer.modified_ms,
+            superseded_ms=None if newer is None else written_here_ms(newer),
             newer_noncurrent=max(noncurrent - 1, 0),
             is_alone=newer is None and older is None,
         )
         yield Evaluation(version, lifecycle.verdicts(rules, version, standing, day_ms), newest)
         noncurrent += 1
         newer, version = version, older
+
+
+def written_here_ms(version: Version) -> int:
+    """Return when a version superseded the one below it. A sender must not be able to backdate that."""
+    if version.attributes.replication_status != REPLICA:
+        return version.modified_ms
+    from bleepstore.domain.replication_state import State  # imported lazily: most servers receive no replicas
+
+    return max(version.modified_ms, State.of(version).arrived_ms)
 
 
 def versions_of(metadata: MetadataStore, bucket: str, key: str) -> Iterator[Version]:
@@ -122,4 +131,5 @@ __all__ = [
     "evaluate_bucket",
     "put_configuration",
     "versions_of",
+    "written_here_ms",
 ]
