@@ -239,6 +239,18 @@ def test_changes_replace_tags_and_holds_but_never_weaken_a_retention(s3: Any, se
     assert ids(s3, sender) == [version_id]
 
 
+def test_every_kind_of_request_obeys_its_preconditions(s3: Any, sender: Sender) -> None:
+    version_id, held = s3.put_object(**sender.named)["VersionId"], {"x-amz-object-lock-legal-hold": "ON"}
+    for failing in ({"if-none-match": "*"}, {"if-match": OTHER_ETAG}):
+        assert sender.put(str(uuid4()), BODY, failing).status == sender.mark(str(uuid4()), failing).status == 412
+        assert sender.change(version_id, held | failing).status == 412
+        assert sender.send("DELETE", f"versionId={version_id}", b"", failing).status == 412
+    assert sender.change(version_id, held | {"x-amz-copy-source-if-match": OTHER_ETAG}).status == 412
+    assert outcome(sender.change(version_id, held | {"x-amz-copy-source": "other/k?versionId=null"})) == INVALID
+    assert ids(s3, sender) == [version_id]
+    assert "ObjectLockLegalHoldStatus" not in s3.head_object(**sender.named)
+
+
 def test_a_replicas_acl_applies_unless_the_bucket_has_acls_disabled(crowd: Crowd, s3: Any, sender: Sender) -> None:
     for ownership, status in (("ObjectWriter", 200), ("BucketOwnerEnforced", 403)):
         rules = {"Rules": [{"ObjectOwnership": ownership}]}
@@ -338,7 +350,6 @@ def test_a_denial_of_an_ordinary_action_also_denies_the_replica_with_the_same_ef
         ("null", {"x-minio-source-etag": f"{OTHER_ETAG}-2"}),
         ("null", {"x-amz-replication-status": None}),
         ("null", {"x-minio-source-replication-request": None}),
-        ("null", {"x-amz-copy-source": "other/k?versionId=null"}),
         ("null", {"x-bleepstore-wrapped-key": "a2V5"}),
         ("9" * 32, {}),
         ("short", {}),

@@ -22,6 +22,7 @@ from bleepstore.auth.authz.requirements import ALSO_NEEDS
 from bleepstore.auth.authz.resource import RequestContext
 from bleepstore.domain.policy.model import Verdict
 from bleepstore.domain.policy.patterns import Values, no_values
+from bleepstore.domain.policy.replicas import ReplicaSender
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Version
 
@@ -78,7 +79,7 @@ class IamIdentity:
         if by_policy:
             return True
         return resource.permits(
-            self.account, action, self._bucket_for_account(principal, bucket), version, key, context
+            self._account_of(principal), action, self._bucket_for_account(principal, bucket), version, key, context
         )
 
     def permits_on_keys(
@@ -88,7 +89,8 @@ class IamIdentity:
 
         See `resource.permits_on_keys()` for the arguments.
         """
-        decide = self.own_policies.ruling(principal, action, resource.values_of(bucket, None, context), late)
+        shared = resource.values_of(bucket, None, context, on_object=True)
+        decide = self.own_policies.ruling(principal, action, shared, late)
         by_account = resource.permits_on_keys(
             self.account, action, self._bucket_for_account(principal, bucket), context, late
         )
@@ -119,16 +121,24 @@ class IamIdentity:
         if bucket.owner_id == principal.id:
             return False
         own = self._verdict(principal, action, bucket, None, key, context)
-        return own is Verdict.ALLOWED and resource.permits_with_write(self.account, action, write, bucket, key, context)
+        return own is Verdict.ALLOWED and resource.permits_with_write(
+            self._account_of(principal), action, write, bucket, key, context
+        )
 
     def denies(
-        self, principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext
+        self,
+        principal: Principal,
+        action: str,
+        bucket: Bucket,
+        key: str | None,
+        context: RequestContext,
+        version: Version | None = None,
     ) -> bool:
         """Return whether any of the identity's policies explicitly denies the action.
 
         This includes policies that only restrict the identity, such as a session policy.
         """
-        values = resource.values_of(bucket, None, context)
+        values = resource.values_of(bucket, version, context, on_object=key is not None)
         return self.own_policies.deny(principal, action, _arn(bucket.name, key), values, context.late_keys())
 
     def allows(
@@ -142,7 +152,7 @@ class IamIdentity:
         if bucket.owner_id == principal.id:
             return Verdict.ALLOWED in (own, by_policy)
         return own is Verdict.ALLOWED and (
-            by_policy is Verdict.ALLOWED or resource.allows(self.account, action, bucket, key, context)
+            by_policy is Verdict.ALLOWED or resource.allows(self._account_of(principal), action, bucket, key, context)
         )
 
     def is_within_limits(
@@ -153,7 +163,7 @@ class IamIdentity:
         Session policies, an access key's policy and a permissions boundary are such limits. This method does not check
         whether the identity has been granted the permission.
         """
-        values = resource.values_of(bucket, None, context)
+        values = resource.values_of(bucket, None, context, on_object=True)
         limits = IdentityPolicies(None, self.own_policies.limits)
         return limits.verdict(principal, action, _arn(bucket.name, key), values, context.late_keys()) is Verdict.ALLOWED
 
@@ -162,6 +172,9 @@ class IamIdentity:
         if not self.own_policies.might_allow(principal, action):
             return False
         return bucket.owner_id == principal.id or resource.might_permit(self.account, action, bucket)
+
+    def _account_of(self, principal: Principal) -> Principal:
+        return ReplicaSender.of(self.account) if isinstance(principal, ReplicaSender) else self.account
 
     def _bucket_for_account(self, principal: Principal, bucket: Bucket) -> Bucket:
         """Return the bucket to use when checking the permissions of the identity's account.
@@ -213,7 +226,7 @@ class IamIdentity:
             return own_policies.verdict(principal, action, _arn(name, key), no_values)
         if context is None:
             return Verdict.DENIED  # the calling code retries with the request context
-        values = resource.values_of(bucket, version, context)
+        values = resource.values_of(bucket, version, context, on_object=key is not None)
         return own_policies.verdict(principal, action, _arn(name, key), values, context.late_keys())
 
 

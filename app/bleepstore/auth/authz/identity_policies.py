@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 from bleepstore.domain.policy.model import Policy, PolicyEvaluator, Verdict
 from bleepstore.domain.policy.patterns import Values
+from bleepstore.domain.policy.replicas import ReplicaSender
 from bleepstore.domain.principals import Principal
 from bleepstore.runtime import paced
 
@@ -88,6 +89,8 @@ class IdentityPolicies:
 
     def allow_below(self, principal: Principal, action: str, bucket: str) -> bool:
         """Return whether the action is certainly allowed on every object in the bucket, in any request context."""
+        if isinstance(principal, ReplicaSender):
+            return False  # the identity's ordinary requests share the cache
         cached = self._cache.get((action, bucket))
         if cached is None:
             if len(self._cache) >= _CACHE_MAX:

@@ -46,6 +46,8 @@ BUCKET_OWNER_ENFORCED = "BucketOwnerEnforced"
 BUCKET_OWNER_PREFERRED = "BucketOwnerPreferred"
 OBJECT_WRITER = "ObjectWriter"
 
+_NO_LISTING = dict.fromkeys(("s3:prefix", "s3:delimiter", "s3:max-keys"))
+
 
 class RequestContext(Protocol):
     """The facts about a request that a policy's conditions can test, besides principal, action and resource.
@@ -148,7 +150,7 @@ def policy_on_keys(
 
     needs_version = ACTIONS.get(action) in OBJECT_REQUIREMENTS
     decisions = {Verdict.DENIED: False, Verdict.ALLOWED: not needs_version, Verdict.SILENT: None}
-    ruling = policy.ruling(principal, action, values_of(bucket, None, context), late)
+    ruling = policy.ruling(principal, action, values_of(bucket, None, context, on_object=True), late)
     return lambda key, values: decisions[ruling.verdict(f"{bucket.name}/{key}", values)]
 
 
@@ -201,7 +203,14 @@ def permits_with_write(
     )
 
 
-def denies(principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext) -> bool:
+def denies(
+    principal: Principal,
+    action: str,
+    bucket: Bucket,
+    key: str | None,
+    context: RequestContext,
+    version: Version | None = None,
+) -> bool:
     """Return whether a statement in the bucket policy or in the caller's own policies denies `action`.
 
     A Deny overrides every other permission. If the bucket policy is public and RestrictPublicBuckets is set, every
@@ -209,9 +218,10 @@ def denies(principal: Principal, action: str, bucket: Bucket, key: str | None, c
     """
     from bleepstore.domain.policy.model import Verdict
 
-    if principal.member is not None and principal.member.denies(principal, action, bucket, key, context):
+    if principal.member is not None and principal.member.denies(principal, action, bucket, key, context, version):
         return True
-    return policy_verdict(principal, action, bucket, key, context) is Verdict.DENIED
+    policy = bucket_policy(bucket)
+    return policy is not None and _verdict(policy, principal, action, bucket, version, key, context) is Verdict.DENIED
 
 
 def allows(principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext) -> bool:
@@ -365,7 +375,8 @@ def _verdict(
     resource = bucket.name if key is None else f"{bucket.name}/{key}"
     if context is None or not policy.asks_request:
         return policy.verdict(principal, action, resource, no_values)
-    return policy.verdict(principal, action, resource, values_of(bucket, version, context), context.late_keys())
+    values = values_of(bucket, version, context, on_object=key is not None)
+    return policy.verdict(principal, action, resource, values, context.late_keys())
 
 
 def _is_blocked(principal: Principal, bucket: Bucket, policy: Policy) -> bool:
@@ -378,14 +389,20 @@ def _is_blocked(principal: Principal, bucket: Bucket, policy: Policy) -> bool:
     )
 
 
-def values_of(bucket: Bucket | None, version: Version | None, context: RequestContext) -> Values:
+def values_of(
+    bucket: Bucket | None, version: Version | None, context: RequestContext, *, on_object: bool = False
+) -> Values:
     """Return a function that looks up the values of a policy's condition keys for this request.
 
     If the bucket has attribute-based access control (ABAC) enabled, the function also resolves the condition keys that
     refer to the bucket's tags.
+
+    In a decision `on_object`, the keys of a listing have no value, even if the request selects its objects by a prefix.
     """
     from bleepstore.domain.policy import abac
 
+    if on_object:
+        context = ContextOverride(context, _NO_LISTING)
     documents = {} if bucket is None else bucket.documents
     if abac.DOCUMENT not in documents:
         return lambda name: context.policy_value(name, version)

@@ -16,6 +16,7 @@ from typing import Final
 from bleepstore.domain.policy.conditions import Condition
 from bleepstore.domain.policy.globs import AnyOf, Glob
 from bleepstore.domain.policy.patterns import Pattern, Values, no_values
+from bleepstore.domain.policy.replicas import STAND_INS, ReplicaSender
 from bleepstore.domain.principals import Principal
 
 # The prefix of an identity provider's name in `Principals.roles`. No role name can start with it.
@@ -139,7 +140,12 @@ class Statement:
     def is_about(self, principal: Principal, action: str) -> bool:
         """Return whether the statement applies to this caller and this action. Pass `action` in lower case."""
         covers = self.principals.cover(principal, with_account=self.denies and not self.others)
-        return covers != self.others and self.actions.holds(action)
+        return covers != self.others and (
+            self.actions.holds(action) or (isinstance(principal, ReplicaSender) and self._names_stand_in(action))
+        )
+
+    def _names_stand_in(self, action: str) -> bool:
+        return not (self.denies or self.actions.negated) and STAND_INS.get(action) in self.actions.texts
 
     @property
     def is_public(self) -> bool:

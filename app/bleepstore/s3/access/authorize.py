@@ -285,7 +285,7 @@ def _check_object_headers(request: S3Request, bucket: Bucket) -> None:
     Raises: AccessDenied.
     """
     if request.rule.operation not in _WRITES or request.rule.action == "s3:ReplicateObject":
-        return  # s3:ReplicateObject covers the lock and the ACL, and a replica's view checks the tags
+        return  # a replica's headers are checked with its twin (replicas.py)
     principal, key, write = request.principal, request.key, request.rule.action
     headers = request.policy_headers
     if _sets_tags(request) and not access.permits_with_write(

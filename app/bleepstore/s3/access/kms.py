@@ -77,7 +77,7 @@ def _values(request: S3Request, region: str, context: dict[str, str], object_arn
         # last, so that the client's encryption context cannot override it.
         "kms:encryptioncontext:aws:s3:arn": (object_arn,),
     }
-    return access.values_of(request.bucket, None, access.ContextOverride(PolicyContext(request), added))
+    return access.values_of(request.bucket, None, access.ContextOverride(PolicyContext(request), added), on_object=True)
 
 
 __all__ = ["DECRYPT", "GENERATE", "require_kms", "require_kms_for_new"]

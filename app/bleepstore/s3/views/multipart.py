@@ -213,15 +213,20 @@ def _upload(request: S3Request) -> Upload:
         raise AccessDenied from None
     if request.rule.action == "s3:PutObject" and replica_id_of(upload):
         raise AccessDenied("The upload belongs to a replica, so only replication can add to it or complete it.")
+    require_upload(request, upload)
+    return upload
+
+
+def require_upload(request: S3Request, upload: Upload) -> None:
+    """Check that the caller may use an upload. Raises: AccessDenied."""
     is_initiator = upload.initiator_id == request.principal.caller_id and not request.principal.is_anonymous
-    if request.rule.action == "s3:PutObject" and policies_apply(request):
+    if request.method in ("PUT", "POST") and policies_apply(request):
         # The bucket and identity policies must also allow a PutObject with the upload's properties, such as its tags.
         stored_headers.require(
             request, upload, partial(_require_write, is_initiator=is_initiator), or_none=is_initiator
         )
     elif not is_initiator and not may_use_any_upload(request):
         raise AccessDenied
-    return upload
 
 
 def _require_write(request: S3Request, *, is_initiator: bool) -> None:

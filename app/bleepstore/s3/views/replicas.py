@@ -9,27 +9,30 @@ from __future__ import annotations
 from typing import Final
 
 from bleepstore.auth.authz import resource as access
-from bleepstore.core import lookup
 from bleepstore.core.encryption.selection import choose_encryption
 from bleepstore.core.objects import multipart, replica_uploads, replicas
 from bleepstore.core.objects.replicas import Ciphertext, Origin
 from bleepstore.core.objects.write import NewObject
 from bleepstore.domain import conditions
 from bleepstore.domain.encryption import BUCKET_KEY, SSE_C, DataKey, EncryptionSpec
-from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, S3NotImplemented
+from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, PreconditionFailed, S3NotImplemented
 from bleepstore.domain.multipart import replica_id_of
-from bleepstore.domain.replicas import is_replacement
-from bleepstore.domain.types import REPLICA, Condition, Upload
+from bleepstore.domain.object_lock import Lock
+from bleepstore.domain.types import REPLICA, Upload
 from bleepstore.s3 import xml
-from bleepstore.s3.access.authorize import PolicyContext, may, policies_apply
-from bleepstore.s3.access.conditional import require_comparable
+from bleepstore.s3.access import replicas as rights
+from bleepstore.s3.access.authorize import authorise
+from bleepstore.s3.access.conditional import delete_condition, may_compare_version
+from bleepstore.s3.access.kms import DECRYPT, GENERATE, require_kms
 from bleepstore.s3.access.object_lock import requested_lock
+from bleepstore.s3.access.replicas import REPLICATE_DELETE, REPLICATE_OBJECT, commit_condition
 from bleepstore.s3.parsing import copy_source, replica_headers as source
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.parsing.encryption import key_of, written_headers
 from bleepstore.s3.parsing.headers import checksum_algorithm, reject_write_offset
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views import multipart as ordinary_uploads, object as ordinary_objects
 from bleepstore.s3.views.common import DELETE_MARKER, VERSION_ID, require_object
 from bleepstore.s3.views.parts import part_number
@@ -44,17 +47,7 @@ from bleepstore.s3.views.writing import (
 bp = S3Blueprint("replicas")
 
 OBJECT: Final = "/<bucket>/<key:key>"
-REPLICATE_OBJECT: Final = "s3:ReplicateObject"
 NAMES_VERSION: Final = ("versionId",)
-# The beginnings of header names, each with the ordinary actions that change the same property of a version.
-_ACL_ACTIONS: Final = ("s3:PutObjectAcl", "s3:PutObjectVersionAcl")
-_PROPERTY_ACTIONS: Final = {
-    "x-amz-tagging": ("s3:PutObjectTagging", "s3:PutObjectVersionTagging"),
-    "x-amz-acl": _ACL_ACTIONS,
-    "x-amz-grant-": _ACL_ACTIONS,
-    "x-amz-object-lock-mode": ("s3:PutObjectRetention",),
-    "x-amz-object-lock-legal-hold": ("s3:PutObjectLegalHold",),
-}
 
 
 @bp.put(OBJECT, action=REPLICATE_OBJECT, parameters=NAMES_VERSION)
@@ -65,43 +58,46 @@ def put_object(request: S3Request) -> S3Response:
     checksum_algorithm(headers)  # called only to reject an unknown algorithm
     new = _new_object(request)
     ciphertext = _ciphertext(request) if source.WRAPPED_KEY in headers else None
-    condition = _condition(request, origin.version_id)
+    condition = commit_condition(request, origin.version_id)
     stored = replicas.put_object(request.store, request.bucket, new, origin, request.payload, ciphertext, condition)
     request.object_bytes = stored.size_bytes
     described = [*checksum_headers(stored.checksum), *new_object_encryption_headers(request, new)]
     return S3Response(200, [("ETag", f'"{stored.etag}"'), (VERSION_ID, origin.version_id), *described])
 
 
-@bp.put(OBJECT, action=REPLICATE_OBJECT, parameters=NAMES_VERSION, copies=True)
+@bp.put(OBJECT, action=REPLICATE_OBJECT, needs=Needs.VERSION, parameters=NAMES_VERSION, copies=True)
 def copy_object(request: S3Request) -> S3Response:
     """Change the tags, the ACL or the lock of a version."""
     version_id = _begin(request)
     if copy_source.read(request.headers) != (request.bucket.name, request.key, version_id):
         raise source.invalid(request.headers, copy_source.HEADER, "the version that the request changes")
     tags = None if copy_source.copies_tags(request) else tags_in_header(request)
-    request.looked_up = lookup.version(request.store, request.bucket.name, request.key, version_id)
-    version = require_object(request)
-    _respect_denials(request, *_property_actions(request))
-    if tags is not None and not {name for name, _ in version.tags} <= {name for name, _ in tags}:
-        _respect_denials(request, "s3:DeleteObjectTagging", "s3:DeleteObjectVersionTagging")
-    if tags not in (None, version.tags):
-        _require(request, "s3:ReplicateTags")
+    version, lock = require_object(request), requested_lock(request)
     acl = None if access.is_enforced(request.bucket) else acl_in_headers(request, version.owner_id)
-    replicas.update(request.store, version, tags=tags, acl=acl, lock=requested_lock(request))
-    document = xml.copy_object_result(version.etag, version.modified_ms, version.checksum)
+    rights.require_change(request, version, tags, acl, lock or Lock())
+    may_read = may_compare_version(request, request.key, version_id)
+    if request.headers.beginning_with("x-amz-copy-source-if-") and not may_read:
+        raise AccessDenied("A condition on the version also needs the permission s3:GetObjectVersion.")
+    conditions.evaluate_copy_source(request.headers.get, version.etag, version.modified_ms)
+    condition = delete_condition(request)
+    if condition is not None and not condition.holds_for(version):
+        raise PreconditionFailed
+    replicas.update(request.store, version, tags=tags, acl=acl, lock=lock)
+    shown = version if may_read else version._replace(etag="", modified_ms=0, checksum=None)
+    document = xml.copy_object_result(shown.etag, shown.modified_ms, shown.checksum)
     return xml_response(document, headers={VERSION_ID: version_id})
 
 
-@bp.delete(OBJECT, action="s3:ReplicateDelete", parameters=NAMES_VERSION)
+@bp.delete(OBJECT, action=REPLICATE_DELETE, parameters=NAMES_VERSION)
 def delete_object(request: S3Request) -> S3Response:
     version_id = _begin(request)
     if request.headers.get(source.DELETE_MARKER) != "true":
-        _require(request, "s3:DeleteObjectVersion")
+        rights.require(request, "s3:DeleteObjectVersion")
         replicas.check_removal(request.store, request.bucket, request.key, version_id)
         return ordinary_objects.delete_object(request)
-    _respect_denials(request, "s3:DeleteObject")
+    rights.require_marker(request)
     bucket, modified_ms = request.bucket, source.modified_ms(request.headers)
-    owner_id, condition = request.principal.id or bucket.owner_id, _condition(request, version_id)
+    owner_id, condition = request.principal.id or bucket.owner_id, commit_condition(request, version_id)
     replicas.add_marker(request.store, bucket, request.key, version_id, modified_ms, owner_id, condition)
     return S3Response(204, [(VERSION_ID, version_id), (DELETE_MARKER, "true")])
 
@@ -139,6 +135,7 @@ def upload_part(request: S3Request) -> S3Response:
 def complete_multipart_upload(request: S3Request) -> S3Response:
     listed = xml.read_complete_multipart_upload(read_all(request.payload, xml.COMPLETE_MAX_BYTES, has_checksum=False))
     upload, headers = _upload(request), request.headers
+    require_kms(request, upload, GENERATE, DECRYPT)
     origin = Origin(replica_id_of(upload), source.modified_ms(headers), source.etag(headers, is_multipart=True))
     stored = replica_uploads.complete_upload(
         request.store,
@@ -147,7 +144,7 @@ def complete_multipart_upload(request: S3Request) -> S3Response:
         origin,
         [multipart.ListedPart(part.number, part.etag, part.checksums) for part in listed],
         ordinary_uploads.expected_object(request),
-        _condition(request, origin.version_id),
+        commit_condition(request, origin.version_id),
     )
     request.object_bytes = stored.size_bytes
     document = ordinary_uploads.completion_document(request, stored)
@@ -156,8 +153,8 @@ def complete_multipart_upload(request: S3Request) -> S3Response:
 
 @bp.delete(OBJECT, subresource="uploadId", action=REPLICATE_OBJECT)
 def abort_multipart_upload(request: S3Request) -> S3Response:
-    _require(request, REPLICATE_OBJECT)  # the pipeline leaves this operation's authorisation to the view
-    upload = multipart.require_open(_upload(request))
+    rights.require(request, REPLICATE_OBJECT)  # the pipeline leaves this operation's authorisation to the view
+    upload = multipart.require_open(_upload(request, "s3:AbortMultipartUpload"))
     multipart.abort_upload(request.store, upload.bucket, upload.key, upload.upload_id)
     return S3Response(204)
 
@@ -181,19 +178,23 @@ def _begin(request: S3Request) -> str:
     return request.version_id
 
 
-def _upload(request: S3Request) -> Upload:
+def _upload(request: S3Request, ordinary_action: str = "s3:PutObject") -> Upload:
+    """Return the replica's upload that the request names. Raises: AccessDenied, NoSuchUpload."""
     _admit(request)
+    twin = rights.twin(request, ordinary_action)
+    authorise(twin)
     upload_id = request.query.get("uploadId") or ""
-    return replica_uploads.find_upload(request.store, request.bucket.name, request.key, upload_id)
+    upload = replica_uploads.find_upload(request.store, request.bucket.name, request.key, upload_id)
+    for each in (request, twin):
+        ordinary_uploads.require_upload(each, upload)
+    return upload
 
 
 def _new_object(request: S3Request) -> NewObject:
     if request.headers.beginning_with("x-minio-replication-server-side-encryption-"):
         raise S3NotImplemented("The body is in MinIO's SSE-C format, which this server could never decrypt.")
-    _respect_denials(request, "s3:PutObject", *_property_actions(request))
+    rights.require_new_object(request)
     new = new_object(request)
-    if new.tags:
-        _require(request, "s3:ReplicateTags")
     encryption = source.customer_encryption(request.headers)
     if encryption is None:
         return new
@@ -203,39 +204,5 @@ def _new_object(request: S3Request) -> NewObject:
     return new._replace(data_key=DataKey(b"", encryption), attributes=new.attributes._replace(headers=headers))
 
 
-def _condition(request: S3Request, version_id: str) -> Condition | None:
-    """Parse and authorise the preconditions of a request that commits a replica."""
-    condition = conditions.delete_condition(request.headers.get)
-    require_comparable(request, condition)
-    if is_replacement(version_id, condition):
-        _require(request, "s3:ReplicateDelete")
-        _require(request, "s3:DeleteObjectVersion")
-    return condition
-
-
 def _ciphertext(request: S3Request) -> Ciphertext:
     return Ciphertext(source.seal(request.headers), source.plain_checksum(request.headers))
-
-
-def _property_actions(request: S3Request) -> list[str]:
-    return [
-        each
-        for start, actions in _PROPERTY_ACTIONS.items()
-        if request.headers.beginning_with(start)
-        for each in actions
-    ]
-
-
-def _respect_denials(request: S3Request, *actions: str) -> None:
-    """Refuse a replica if a policy denies an ordinary action with the same effect. Raises: AccessDenied.
-
-    "s3:*" includes the actions of replication, so a caller could otherwise use them to get around any such denial.
-    """
-    for action in actions if policies_apply(request) else ():
-        if access.denies(request.principal, action, request.bucket, request.key, PolicyContext(request)):
-            raise AccessDenied(f"A policy denies {action}, which also applies to replicas.")
-
-
-def _require(request: S3Request, action: str) -> None:
-    if not may(request, action, request.key, request.version):
-        raise AccessDenied(f"The request also needs the permission {action}.")
