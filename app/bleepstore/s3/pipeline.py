@@ -374,11 +374,15 @@ class Pipeline:
 
 def _write(request: S3Request) -> S3Response:
     """Call a view that may write. `core` needs the request to describe its writes in the change feed."""
+    store, target = request.store, request.target
+    if request.rule.operation != "IAM" and not _only_reads(request):  # IAM checks once it knows the action
+        store.require_writable()
+    acknowledge = None if store.tiered is None else store.tiered.begin_write(target.bucket, target.key)
     token = REQUEST.set(request)
     try:
         response: S3Response = request.rule.view(request)
-        if request.store.tiered is not None and not _only_reads(request):
-            request.store.tiered.acknowledge()
+        if acknowledge is not None and not _only_reads(request):
+            acknowledge()
         return response
     finally:
         REQUEST.reset(token)
