@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -12,7 +13,12 @@ import pytest
 
 from tests import ROOT
 from tests.admin.api import Admin
+from tests.clients import DOMAIN
+from tests.clients.drivers import resolving
 from tests.conftest import StartServer
+from tests.support.commands import administered
+from tests.support.components import require_aws_cli
+from tests.support.jobs import Jobs, allow, rows
 from tests.support.ports import free_port
 from tests.support.servers import ACCESS_KEY, SECRET_KEY
 
@@ -55,3 +61,36 @@ def test_the_documented_admin_commands_work(start_server: StartServer, tmp_path:
     admin = Admin(port, TOKEN)
     assert admin.ask("GET", "/admin/groups/editors").body["policies"] == ["photos"]
     assert admin.ask("GET", "/admin/users/ann").status == 404
+
+
+def test_the_steps_for_a_leaked_key_remove_what_it_left_behind(start_server: StartServer, tmp_path: Path) -> None:
+    server = start_server(environ=administered(BLEEPSTORE_AUTH_ADMIN_TOKEN=TOKEN), workers=1)
+    jobs, admin = Jobs(server), Admin(int(server.environ["BLEEPSTORE_SERVER_ADMIN_BIND"].rpartition(":")[2]), TOKEN)
+    s3, bucket, (name, control) = jobs.s3, jobs.bucket, jobs.user(allow("*"))
+    job = control.create_job(
+        **jobs.request({"S3DeleteObjectTagging": {}}, rows(bucket, "a"), ConfirmationRequired=True)
+    )
+    s3.create_bucket(Bucket="elsewhere")
+    for each in (bucket, "elsewhere"):
+        s3.put_bucket_versioning(Bucket=each, VersioningConfiguration={"Status": "Enabled"})
+    target = {"endpoint": server.endpoint, "bucket": "elsewhere", "access_key": ACCESS_KEY, "secret_key": SECRET_KEY}
+    arn = admin.ask("POST", f"/admin/buckets/{bucket}/targets", target).body["arn"]
+    rule = {"Status": "Enabled", "Prefix": "", "Destination": {"Bucket": arn}}
+    s3.put_bucket_replication(Bucket=bucket, ReplicationConfiguration={"Role": "", "Rules": [rule]})
+    inventory = {
+        "Id": "leak", "IsEnabled": True, "Schedule": {"Frequency": "Daily"}, "IncludedObjectVersions": "All",
+        "Destination": {"S3BucketDestination": {"Bucket": "arn:aws:s3:::elsewhere", "Format": "CSV"}},
+    }  # fmt: skip
+    s3.put_bucket_inventory_configuration(Bucket=bucket, Id="leak", InventoryConfiguration=inventory)
+    key = jobs.iam.list_access_keys(UserName=name)["AccessKeyMetadata"][0]["AccessKeyId"]
+    found = {"KEY": key, "NAME": name, "JOB": job["JobId"], "BUCKET": bucket, "ARN": arn, "INVENTORY": "leak"}
+    variables = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY, **resolving()}
+    options = ["--region=us-east-1", f"--endpoint-url=http://{DOMAIN}:{server.port}"]
+    aws = shlex.join(["env", *map("=".join, variables.items()), require_aws_cli(), *options])
+    steps = "".join(re.findall(r"^   ```sh\n(.*?)^   ```", PAGE, re.DOTALL | re.MULTILINE))
+    script = f'bleepstore() {{ "{sys.executable}" -m bleepstore "$@"; }}\naws() {{ {aws} "$@"; }}\n{steps}'
+    out = subprocess.check_output(["bash", "-euc", script], env=server.environment() | found, cwd=tmp_path, text=True)
+    assert [each for each in found.values() if each not in out] == []
+    jobs.wait(job["JobId"], "Cancelled")
+    assert admin.ask("GET", f"/admin/buckets/{bucket}/targets").body["targets"] == []
+    assert not s3.list_bucket_inventory_configurations(Bucket=bucket).get("InventoryConfigurationList")

@@ -156,7 +156,7 @@ def test_release_0_2_can_load_a_key_with_several_policies(root: Caller, administ
     made = root.key(owner, *NO_PUT).key(owner, *NO_GET)
     with identities_of(administered) as identities:
         record = json.loads(identities.metadata.identity("key", made.keys.access_key) or "")
-    assert set(record) == {"name", "user", "sealed", "created_ms", "policy"}
+    assert set(record) == {"name", "user", "sealed", "id", "created_ms", "policy"}
     assert isinstance(json.loads(record["policy"]), list)
     assert root.admin("POST", "credentials", {"user": owner, "policy": record["policy"]}).status == 400
 

@@ -30,8 +30,8 @@ def print_error(error: Exception, where: str = "") -> int:
 def reason_of(error: Exception) -> str:
     """Return the error's advice for operators if it has any, otherwise its message."""
     if isinstance(error, MetadataUnavailable | PlaceUnavailable) and error.advice:
-        return error.advice
-    return error.message if isinstance(error, S3Error) else str(error)
+        return logins.masked_in(error.advice)
+    return logins.masked_in(error.message if isinstance(error, S3Error) else str(error))
 
 
 def reason_in(config: Config, error: Exception) -> str:

@@ -168,7 +168,7 @@ class Text:
     """A setting type for strings without control characters.
 
     The field `check` is an optional validator. It returns an error message for an invalid string, and otherwise None.
-    `drops_login` is for a URL whose login the server has no use for, and would otherwise pass on to its clients.
+    `drops_login` is for a URL whose login the server has no use for, and could otherwise pass on in a link or an error.
     """
 
     check: Callable[[str], str | None] | None = None

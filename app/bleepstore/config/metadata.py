@@ -80,7 +80,9 @@ class Cosmos:
     database: str = setting("bleepstore", Text(), "Cosmos DB database for the metadata; created if missing")
     container: str = setting("metadata", Text(), "Cosmos DB container for the metadata; never change it")
     endpoint: str = setting(
-        "", Text(endpoint), "URL of the Cosmos DB account, for authenticating with the identity of the machine or pod"
+        "",
+        Text(endpoint, drops_login=True),
+        "URL of the Cosmos DB account, for authenticating with the identity of the machine or pod",
     )
     connection_string: str = setting(
         "",
@@ -94,4 +96,6 @@ class Cosmos:
 class DynamoDb:
     table: str = setting("", Text(), "DynamoDB table for the metadata; created if missing")
     region: str = setting("", Text(), "region of the table; empty: taken from the AWS configuration")
-    endpoint_url: str = setting("", Text(endpoint), "URL of a DynamoDB-compatible service; empty: use AWS")
+    endpoint_url: str = setting(
+        "", Text(endpoint, drops_login=True), "URL of a DynamoDB-compatible service; empty: use AWS"
+    )

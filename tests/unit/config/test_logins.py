@@ -9,6 +9,7 @@ import logging
 import pytest
 
 from bleepstore.cli.config_show import rendered
+from bleepstore.cli.failures import reason_of
 from bleepstore.config import Config, ConfigError, load_config
 from bleepstore.config.display import shown
 from bleepstore.config.kinds import fill, walk
@@ -64,8 +65,8 @@ def test_logs_and_errors_mask_a_login(url):
     error, log = OSError(f'cannot reach "{url}"'), io.BytesIO()
     fields = {"levelname": "ERROR", "msg": str(error), "url": url, "exc_info": (OSError, error, None)}
     EventHandler("json", log).emit(logging.makeLogRecord(fields))
-    text = log.getvalue().decode() + Unreachable("down", error).reason
-    assert ("hidden" in text, text.count("host.test:9000")) == (False, 4)
+    text = log.getvalue().decode() + Unreachable("down", error).reason + reason_of(error)
+    assert ("hidden" in text, text.count("host.test:9000")) == (False, 5)
 
 
 def test_other_text_with_an_at_sign_is_unchanged():

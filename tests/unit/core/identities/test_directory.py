@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.core.identities import users
+from bleepstore.core.identities import minio_users, stamps, users
 from bleepstore.core.identities.directory import REFUSED_MAX, Identities
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.identities import Actor, Kind
@@ -46,3 +46,22 @@ def test_the_cache_of_unknown_keys_is_bounded() -> None:
         for number in range(2 * REFUSED_MAX):
             assert identities.credential(f"key {number}", 1.0) is None
     assert metadata.reads >= 3 * REFUSED_MAX
+
+
+def test_a_stamp_survives_repeated_provisioning_but_never_returns() -> None:
+    metadata = MemoryStore()
+    identities = Identities(metadata, IdentityKey(metadata, "text"), Principal("r" * 64, "root", "root-key"), {}, {})
+
+    def stamp_with(secret: str) -> str:
+        minio_users.put_account(identities, BY, "ann", secret, 1)
+        return stamps.stamp_of(identities, identities.credential("ann", 1.0))
+
+    assert stamp_with("first-secret") == stamp_with("first-secret")
+    seen = [stamp_with(each) for each in ("first-secret", "other-secret", "first-secret")]
+    users.update_key(identities, BY, "ann", expires_ms=1)
+    users.update_key(identities, BY, "ann", never_expires=True)
+    seen.append(stamp_with("first-secret"))
+    for _ in range(users.KEYS_MAX - 1):  # all of them change in one commit
+        users.create_key(identities, BY, "ann", 1)
+    minio_users.put_account(identities, BY, "ann", "first-secret", 1, is_enabled=False)
+    assert len({*seen, stamp_with("first-secret")}) == 5
