@@ -30,6 +30,7 @@ from bleepstore.tiering.cold import ColdTier
 from bleepstore.tiering.compactor import Compactor
 from bleepstore.tiering.evictor import Evictor
 from bleepstore.tiering.history import Gap, route
+from bleepstore.tiering.hot import HotTier
 from bleepstore.tiering.log import CommitLog
 from bleepstore.tiering.rebuild import rebuild
 from bleepstore.tiering.shipper import Shipper
@@ -184,9 +185,8 @@ class Machine:
             self.metadata.forget(row.id, refs)
 
     def evict(self, max_bytes=0):
-        self.tier.hot.max_bytes = max_bytes
-        Evictor(self.tier).step()
-        self.tier.hot.max_bytes = HOT_MAX_BYTES
+        hot = HotTier(self.tier.hot.root_dir, str(self.directory), max_bytes)  # concurrent writes keep the real limit
+        Evictor(replace(self.tier, hot=hot)).step()
 
     def get(self, key):
         version = self.metadata.look_up(BUCKET, key, inline=True).version

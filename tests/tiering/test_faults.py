@@ -28,6 +28,7 @@ from bleepstore.tiering.tier import Tier
 from tests.reliability import aftermath
 from tests.reliability.storm import Plan, Storm
 from tests.support import fault_proxy, tiers
+from tests.support.damage import flip
 from tests.support.fault_proxy import ALWAYS, Fault
 from tests.support.jobs import client
 from tests.support.process_tree import tree
@@ -95,7 +96,7 @@ def test_a_kill_storm_loses_nothing(site):
 
 def test_writes_go_on_during_an_outage_until_the_lag_is_at_its_limit(site):
     """T-03."""
-    site.start(hot_max_bytes=20 * MIB)
+    site.start(hot_max_bytes=30 * MIB, lag_max_bytes=19 * MIB)
     written = {str(number): body(number, MIB) for number in range(29)}
     for number, (key, data) in enumerate(written.items()):
         if number == 10:
@@ -130,6 +131,37 @@ def test_with_ack_cold_a_write_that_is_not_shipped_is_not_acknowledged(site):
     with pytest.raises(HTTPError, match="503"):
         urlopen(Request(request.url, headers=dict(request.headers)))
     assert [user["UserName"] for user in client(site.server, "iam").list_users()["Users"]] == ["ann"]
+
+
+def test_with_ack_cold_no_write_that_needs_a_lost_blob_is_acknowledged(site):
+    site.start(ack="cold", ack_timeout_s=3_600)
+    upload = {"Bucket": BUCKET, "Key": "parts"}
+    upload["UploadId"] = site.s3.create_multipart_upload(**upload)["UploadId"]
+    released = threading.Event()
+    slow = site.proxy.add(Fault(lambda each: (released.wait(), fault_proxy.passing(each)), "PUT", (".segment",)))
+    with ThreadPoolExecutor(3) as pool:
+        try:
+            pool.submit(site.put, "earlier", b"")
+            wait_until(lambda: slow.met, "the shipper")
+            put = pool.submit(site.put, "key", body("key"))
+            part = pool.submit(site.s3.upload_part, **upload, PartNumber=1, Body=body("part"))
+            (listed,) = wait_until(lambda: site.s3.list_parts(**upload).get("Parts"), "the part")
+            wait_until(lambda: "key" in site.contents(), "the object")
+            for path in site.hot_files():
+                flip(path)
+        finally:
+            released.set()
+    parts = {"Parts": [{"PartNumber": 1, "ETag": listed["ETag"]}]}
+    for write in (
+        put.result,
+        part.result,
+        lambda: site.s3.complete_multipart_upload(**upload, MultipartUpload=parts),
+        lambda: site.s3.copy_object(Bucket=BUCKET, Key="copy", CopySource=f"{BUCKET}/key"),
+    ):
+        with pytest.raises(ClientError, match="stored data was lost"):
+            write()
+    site.put("key", body("key"))
+    site.s3.delete_object(Bucket=BUCKET, Key="copy")
 
 
 def test_a_stop_that_leaves_writes_unshipped_says_so(site):

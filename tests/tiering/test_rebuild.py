@@ -12,6 +12,7 @@ from botocore.exceptions import ClientError
 from bleepstore.tiering.ownership import READ_ONLY
 from tests.released.identities import dump_identities, fill_identities, outcomes
 from tests.support import storages, tiers
+from tests.support.comparer import assert_holds, snapshot
 from tests.support.servers import STORAGE_PREFIX, ServerDied
 from tests.support.waiting import let_pass, wait_until
 from tests.tiering.conftest import BUCKET
@@ -22,6 +23,7 @@ OBJECTS = {"inline": b"small", "blob": b"large" * 40_000, "empty": b""}
 def fill(site):
     for key, data in OBJECTS.items():
         site.put(key, data)
+    site.filled = snapshot(site.s3, BUCKET)
 
 
 def test_a_stopped_server_has_shipped_everything(site):
@@ -31,7 +33,7 @@ def test_a_stopped_server_has_shipped_everything(site):
     assert "tier.not_redundant" in site.server.log()
     assert site.server.terminate() == 0
     site.lose_machine()
-    assert site.contents() == OBJECTS
+    assert_holds(site.s3, BUCKET, site.filled)
 
 
 @pytest.mark.full
@@ -50,7 +52,7 @@ def test_two_rebuilds_give_the_state_at_the_high_water_mark_with_its_users(site)
     copies = [tiers.rebuilt(site.server, site.folder / name) for name in ("first", "second")]
     assert [tiers.command(each, "export", "--with-secrets", "-").splitlines()[1:] for each in copies] == [export] * 2
     site.use(copies[0])
-    assert site.contents() == OBJECTS
+    assert_holds(site.s3, BUCKET, site.filled)
     assert (outcomes(site.server, keys), dump_identities(site.server)) == before
     assert "errors 0" in site.run("fsck")
 
@@ -64,8 +66,9 @@ def test_with_ack_cold_a_lost_machine_loses_nothing_on_any_service(site, cold):
         site.run("tier", "flush", "--checkpoint")
         for key, data in objects.items():
             site.put(key, data)
+        before = snapshot(site.s3, BUCKET)
         site.lose_machine()
-        assert site.contents() == objects
+        assert_holds(site.s3, BUCKET, before)
 
 
 @pytest.mark.full
@@ -79,7 +82,7 @@ def test_an_earlier_state_can_be_read_beside_the_running_server(site):
     site.run("sweep", "--storage.garbage_grace_s", "0")
     site.run("tier", "flush", "--checkpoint")
     site.use(tiers.rebuilt(owner, site.folder / "copy", "--read-only", "--time", moment))
-    assert site.contents() == OBJECTS
+    assert_holds(site.s3, BUCKET, site.filled)
     with pytest.raises(ClientError, match="read-only"):
         site.put("new", b"")
     assert tiers.fence_of(site.server) == READ_ONLY
@@ -99,7 +102,7 @@ def test_with_auto_rebuild_an_empty_machine_never_starts_empty(site):
         site.server.start()
     site.proxy.come_back()
     site.server.start()
-    assert site.contents() == OBJECTS
+    assert_holds(site.s3, BUCKET, site.filled)
     site.settle()
 
 
@@ -133,7 +136,21 @@ def test_a_flush_repairs_a_history_that_could_not_be_rebuilt(site):
     site.take_from_cold(".checkpoint")
     assert "Taking a checkpoint" in site.run("tier", "flush")
     site.lose_machine()
-    assert site.contents() == OBJECTS
+    assert_holds(site.s3, BUCKET, site.filled)
+
+
+@pytest.mark.full
+def test_a_blob_that_has_left_the_cold_tier_fails_a_rebuild_until_a_flush_uploads_it(site):
+    site.start()
+    fill(site)
+    site.settle()
+    site.server.kill9()
+    site.take_from_cold("/blobs/")
+    empty = replace(site.server, data_dir=site.folder / "empty")
+    assert "lacks at least 1 blobs" in tiers.command(empty, "tier", "rebuild", code=1)
+    site.run("tier", "flush")
+    site.lose_machine()
+    assert_holds(site.s3, BUCKET, site.filled)
 
 
 @pytest.mark.full
@@ -186,7 +203,7 @@ def test_the_cold_tier_replaces_a_lost_hot_disk(site):
     shutil.rmtree(site.server.data_dir / "objects")
     assert "hot tier fails" in site.run("tier", "status", code=1)
     tiers.adopt(site.server.start(), site.server.log())
-    assert site.contents() == OBJECTS
+    assert_holds(site.s3, BUCKET, site.filled)
     site.put("new", OBJECTS["blob"])
 
 
@@ -205,7 +222,7 @@ def test_a_local_store_becomes_tiered_and_local_again(site):
     tiers.command(replace(site.server, environ=settings), "tier", "detach")
     site.proxy.go_away()
     site.server.start()
-    assert site.contents() == OBJECTS
+    assert_holds(site.s3, BUCKET, site.filled)
 
 
 @pytest.mark.full
@@ -218,7 +235,7 @@ def test_a_gateway_becomes_tiered_in_its_own_bucket(site):
     tiers.adopt(site.server, tiers.fence_of(site.server))
     site.run("tier", "flush")
     site.lose_machine()
-    assert site.contents() == OBJECTS
+    assert_holds(site.s3, BUCKET, site.filled)
 
 
 @pytest.mark.full

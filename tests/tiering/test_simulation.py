@@ -34,7 +34,7 @@ MUTANTS = {
     "a blob is not verified": (uploads._upload, "cold.has_blob(blob, reads=True)", "True"),
     "a segment is not verified": (ColdTier.put, "self.read(file)", "()"),
     "a kept state's blob is deleted": (Compactor._prune, "expired(horizon.last)", "expired(1 << 40)"),
-    "eviction passes HWM": (Evictor.step, "blob.is_shipped and ", ""),
+    "eviction passes HWM": (Evictor.step, "safe = {", "hot.remove(log.blobs(page)); safe = {"),
     "an upload in progress is evicted": (
         Evictor.step,
         "safe = {",

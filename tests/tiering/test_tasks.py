@@ -16,7 +16,7 @@ from bleepstore.tiering.history import Gap
 from bleepstore.tiering.ownership import Overtaken
 from bleepstore.tiering.status import read_status
 from tests.support.waiting import NEVER_S
-from tests.tiering.simulation import KEEP_MS, Clock, Machine, UnreliableService, name_of, rebuild_in
+from tests.tiering.simulation import KEEP_MS, Clock, Killed, Machine, UnreliableService, name_of, rebuild_in
 
 
 class Scene:
@@ -62,6 +62,83 @@ def test_eviction_takes_the_least_recently_read_of_the_shipped_blobs(scene, mach
     for max_bytes, kept in ((1_000, "abcde"), (400, "ade"), (0, "e")):
         machine.evict(max_bytes)
         assert "".join(key for key, ref in refs.items() if machine.tier.hot.has(ref)) == kept
+
+
+def test_eviction_never_removes_the_last_copy(scene, machine):
+    ref, damaged = scene.ship("a", b"data"), scene.ship("b", b"right")
+    right, scene.service.objects = scene.service.objects, {}
+    with pytest.raises(Overtaken):
+        machine.evict()
+    assert (machine.tier.hot.has(ref), scene.service.objects) == (True, {})
+    scene.service.objects = {name: data for name, data in right.items() if "/blobs/" not in name}
+    Path(machine.storage.path(damaged)).write_bytes(b"wrong")
+    machine.evict()
+    assert [machine.tier.hot.has(each) for each in (ref, damaged)] == [False, True]
+    assert scene.service.blob(ref) == b"data"
+
+
+def test_a_write_learns_that_its_blob_was_lost_behind_a_barrier(scene):
+    machine = scene.rebuilt()
+    before = machine.log.last_commit()
+    Path(machine.storage.path(machine.put("a", b"right"))).write_bytes(b"wrong")
+    machine.flush()
+    assert machine.log.has_lost_since(before, None, None)
+    assert not machine.log.has_lost_since(machine.log.last_commit(), None, None)
+
+
+@pytest.mark.parametrize("moment", ["running", "restarted", "killed in a restart"])
+def test_a_rebuild_follows_the_marker_past_a_rival_that_sorts_later(scene, machine, moment, monkeypatch):
+    with (
+        monkeypatch.context() as patch,
+        closing(Machine.new(scene.folder / "rival", UnreliableService(), scene.clock)) as rival,
+    ):
+        for number in range(5):
+            rival.publish("a", b"unconfirmed %d" % number)
+        patch.setattr("secrets.token_hex", lambda count: "ff" * count)
+        rival.flush()
+    scene.service.objects = rival.service.objects | scene.service.objects
+    early = scene.rebuilt("early")
+    scene.ship("a", b"confirmed")
+    with pytest.raises(Fenced):
+        early.flush()
+    time_ms = scene.clock()
+    if moment != "running":
+        machine.tier.ownership.take_over()
+    if moment == "killed in a restart":
+        del scene.service.objects[scene.names(".fork")[0]]
+    assert scene.rebuilt().contents() == scene.rebuilt("by time", time_ms).contents() == {"a": b"confirmed"}
+
+
+@pytest.mark.parametrize("marker", ["outdated", "damaged", "missing"])
+def test_a_rebuild_finds_the_newest_state_without_a_good_marker(scene, machine, marker):
+    (name,) = scene.names("identity.json")
+    old = scene.service.objects[name]
+    machine.restart_tasks()
+    scene.ship("a", b"newest")
+    del scene.service.objects[name]
+    scene.service.objects |= {"outdated": {name: old}, "damaged": {name: b"{"}, "missing": {}}[marker]
+    assert scene.rebuilt().contents() == {"a": b"newest"}
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+@pytest.mark.parametrize("is_rival", [False, True])
+def test_a_slow_takeover_gives_way_to_a_server_that_has_shipped_meanwhile(scene, machine, is_rival, is_killed):
+    slow, fast, service = scene.rebuilt("slow"), scene.rebuilt("fast") if is_rival else machine, scene.service
+
+    def replace_late(name, content):
+        del service.replace
+        fast.put("a", b"confirmed")
+        fast.flush()
+        service.replace(name, content)
+        if is_killed:
+            raise Killed
+
+    service.replace = replace_late
+    for error in (Killed, Overtaken, Fenced)[not is_killed :]:
+        with pytest.raises(error):
+            slow.flush()
+        assert scene.rebuilt(error.__name__).contents() == {"a": b"confirmed"}
+    fast.flush()
 
 
 def test_a_deleted_blob_stays_cold_for_the_kept_time_whatever_the_wall_clock_says(scene, machine):

@@ -7,6 +7,7 @@ import logging
 import os
 import sys
 import time
+from contextlib import closing
 from functools import partial
 from typing import Final
 
@@ -20,14 +21,16 @@ from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import InternalError, S3Error, ServiceUnavailable
 from bleepstore.metadata.sqlite import commit_log
 from bleepstore.metadata.sqlite.migrate import migrate
+from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.server.locks import DataLocked
 from bleepstore.storage.base import MAIN
 from bleepstore.tiering import rebuild, startup
+from bleepstore.tiering.audit import audit_blobs, count_missing
 from bleepstore.tiering.backend import TieredStorage
 from bleepstore.tiering.cold import reason_of
 from bleepstore.tiering.compactor import Compactor
 from bleepstore.tiering.history import Gap, exact_time, route
-from bleepstore.tiering.log import Blob
+from bleepstore.tiering.log import Blob, CommitLog
 from bleepstore.tiering.shipper import Shipper
 from bleepstore.tiering.status import read_status
 from bleepstore.tiering.tier import Tier
@@ -79,7 +82,10 @@ def _flush(invocation: Invocation) -> int:
         await_shipped(tier.log.state().lwm)
         if invocation.options.checkpoint or not _can_be_rebuilt(tier):
             Compactor(tier, await_shipped).step(forces_checkpoint=True)
-            await_shipped(tier.log.state().lwm)
+        else:
+            with tier.hot.lock("compactor", waits=True):
+                audit_blobs(tier, tier.log.state())
+        await_shipped(tier.log.state().lwm)
         state, lost = tier.log.state(), tier.log.count_lost()
         tier.ownership.require(state.timeline)
     if lost:
@@ -135,6 +141,14 @@ def _rebuild(invocation: Invocation) -> int:
     )
     if not options.read_only:
         print(f"`serve` or `tier flush` on it takes over {cold.address}. Stop any other server that uses it first.")
+    _report("checking that the cold tier has every blob; the server can start meanwhile")
+    with closing(SqliteStore(path)) as metadata:
+        metadata.open()
+        if missing := count_missing(CommitLog(metadata), cold):
+            raise ServiceUnavailable(
+                f"The store is rebuilt, but {cold.address} lacks at least {missing} blobs. After the first start, "
+                "`bleepstore fsck --quick` names their objects."
+            )
     return OK
 
 

@@ -6,12 +6,16 @@ from collections.abc import Iterator
 from functools import partial
 from heapq import merge
 from itertools import chain, groupby, islice
+from typing import Final
 
 from bleepstore.core.ownership.check import FAR_FUTURE_MS
 from bleepstore.storage.base import BlobInfo
-from bleepstore.tiering.log import PAGE_ROWS, Blob, State
+from bleepstore.tiering.cold import ColdTier
+from bleepstore.tiering.log import PAGE_ROWS, Blob, CommitLog, State
 from bleepstore.tiering.tier import Tier
 from bleepstore.tiering.uploads import ship_blob
+
+MISSING_MAX: Final = 100  # `count_missing` stops here
 
 
 def audit_blobs(tier: Tier, state: State) -> None:
@@ -19,17 +23,24 @@ def audit_blobs(tier: Tier, state: State) -> None:
 
     Unknown blobs come from commits that a lost machine did not finish shipping, or that a rebuild has left out.
     """
-    differences = _differences(tier, state.hwm)
+    differences = _differences(tier.log, tier.cold, state.hwm)
     while page := list(islice(differences, PAGE_ROWS)):
         tier.ownership.require(state.timeline)
         tier.log.add_strays({each.ref: each.size_bytes for each in page if isinstance(each, BlobInfo)})
         tier.concurrently(partial(ship_blob, tier, state.timeline), [each for each in page if isinstance(each, Blob)])
 
 
-def _differences(tier: Tier, hwm: int) -> Iterator[Blob | BlobInfo]:
+def count_missing(log: CommitLog, cold: ColdTier) -> int:
+    """Count the shipped blobs that the cold tier lacks. Each is looked up, in case the listing has left it out."""
+    unlisted = (each for each in _differences(log, cold, log.state().hwm) if isinstance(each, Blob))
+    missing = (blob for blob in unlisted if blob.is_lost or not cold.has_blob(blob, reads=False))
+    return len(list(islice(missing, MISSING_MAX)))
+
+
+def _differences(log: CommitLog, cold: ColdTier, hwm: int) -> Iterator[Blob | BlobInfo]:
     """Join the two lists. A service that lists out of order causes false differences, which cost only time."""
-    expected = chain.from_iterable(tier.log.all_blobs())
-    sources: list[Iterator[Blob | BlobInfo]] = [expected, tier.cold.storage.scan(FAR_FUTURE_MS)]
+    expected = chain.from_iterable(log.all_blobs())
+    sources: list[Iterator[Blob | BlobInfo]] = [expected, cold.storage.scan(FAR_FUTURE_MS)]
     for _, (first, *listed) in groupby(merge(*sources, key=lambda each: each.ref), key=lambda each: each.ref):
         if isinstance(first, BlobInfo):
             yield first

@@ -21,8 +21,9 @@ from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.metadata.base import STORE_NOTE
 from bleepstore.metadata.sqlite.commit_log import Fenced
 from bleepstore.tiering.cold import READS_MAX, ColdTier
-from bleepstore.tiering.history import FORK, TIMELINE, LogFile
+from bleepstore.tiering.history import FORK, LogFile, parse_name
 from bleepstore.tiering.log import CommitLog, State
+from bleepstore.tiering.timelines import followed, generation
 
 READ_ONLY: Final = "This store was rebuilt with --read-only."  # a fence that is never lifted
 _UNREADABLE: Final = OwnershipMarker("", "", "", metadata="an unknown server, whose identity.json is damaged")
@@ -70,17 +71,36 @@ class Ownership:
         marker, files = self._look(state)
         self._judge(state, marker, files)
         known = [state.timeline, "" if marker is None else marker.timeline, *(file.timeline for file in files[-1:])]
-        timeline = state.next_timeline or _timeline_after(max(filter(TIMELINE.fullmatch, known), default="0"))
+        timeline = state.next_timeline or f"{max(map(generation, known)) + 1:010}_{secrets.token_hex(4)}"
         # The database learns the name first, so that it recognises the marker after a crash. It also freezes HWM.
         if not self._log.swap(state, next_timeline=timeline):
             raise Overtaken
-        self._write_marker(timeline)
+        ours = marker
+        if ours is None or ours.timeline != timeline:
+            ours = self._new_marker(timeline, followed(marker, files))
+            self._cold.storage.write_mark(dump(ours).encode())
+        self._give_way_if_late(state, ours)
         if state.hwm:
             now_ms = self._now_ms()
             self._cold.put_fork(LogFile(timeline, state.hwm, state.hwm, now_ms, now_ms, 0, state.timeline, FORK))
         cleared = dict.fromkeys(("next_timeline", "fence", "token", "approved_token"), "")
         if not self._log.swap(state._replace(next_timeline=timeline), timeline=timeline, is_owner=True, **cleared):
             raise Overtaken
+
+    def _give_way_if_late(self, state: State, ours: OwnershipMarker) -> None:
+        """Return the marker to a server that shipped just before it was replaced, and may have confirmed writes."""
+        history, seen = followed(ours, self._cold.files()), parse_name(ours.newest_file)
+        if not history or (seen is not None and history[-1][:2] == seen[:2]):
+            return
+        newest = history[-1]
+        is_logged = newest.last <= state.hwm or self._log.committed_ms(newest.last) == newest.last_ms
+        if newest.timeline == ours.timeline or (newest.timeline == state.timeline and is_logged):
+            return
+        if self._log.state().timeline != ours.timeline:  # or a second shipper has finished this takeover
+            store = ours.store if state.timeline else ""  # the rival of a new store has another id
+            theirs = OwnershipMarker("", store, newest.timeline, FORMAT + 1, metadata="another database")
+            self._cold.storage.write_mark(dump(theirs._replace(timeline=newest.timeline)).encode())
+        raise Overtaken(f"Another server has shipped to {self._cold.address} during the takeover.")
 
     def _look(self, state: State) -> tuple[OwnershipMarker | None, list[LogFile]]:
         return read_marker(self._cold, (state.timeline, state.next_timeline)), self._cold.files()
@@ -110,7 +130,7 @@ class Ownership:
         if (
             marker.timeline == state.timeline
             and state.hwm
-            and not any(file[:2] >= (state.timeline, state.hwm) for file in files)
+            and not any(file.timeline == state.timeline and file.last >= state.hwm for file in files)
         ):
             return "lacks commits that were shipped to it, so it must be an old or incomplete copy"
         return ""
@@ -125,10 +145,10 @@ class Ownership:
             raise Overtaken
         raise Fenced(fence)
 
-    def _write_marker(self, timeline: str) -> None:
+    def _new_marker(self, timeline: str, history: Sequence[LogFile]) -> OwnershipMarker:
         store, seen = self._log.metadata.note(STORE_NOTE) or "", iso_date(self._now_ms())
         marker = OwnershipMarker("", store, timeline, FORMAT + 1, metadata=self._seen_as, seen=seen, timeline=timeline)
-        self._cold.storage.write_mark(dump(marker).encode())
+        return marker._replace(newest_file=history[-1].name if history else "")
 
 
 def read_marker(cold: ColdTier, expected: Collection[str] = ()) -> OwnershipMarker | None:
@@ -147,10 +167,5 @@ def read_marker(cold: ColdTier, expected: Collection[str] = ()) -> OwnershipMark
 
 def takeover_token(cold: ColdTier, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> str:
     """Identify the state of a cold tier. The token changes as long as a server ships to that tier."""
-    return token_of(
-        cold.address, "" if marker is None else marker.session, *(f"{file.timeline} {file.last}" for file in files[-1:])
-    )
-
-
-def _timeline_after(timeline: str) -> str:
-    return f"{int(timeline.partition('_')[0]) + 1:010}_{secrets.token_hex(4)}"
+    newest = (f"{file.timeline} {file.last}" for file in followed(marker, files)[-1:])
+    return token_of(cold.address, "" if marker is None else marker.session, *newest)

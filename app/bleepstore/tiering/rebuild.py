@@ -21,6 +21,7 @@ from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier, reason_of, rereadin
 from bleepstore.tiering.history import CHECKPOINT, SEGMENT, Gap, LogFile, Replay, exact_time, route
 from bleepstore.tiering.log import Commit
 from bleepstore.tiering.ownership import READ_ONLY, read_marker, takeover_token
+from bleepstore.tiering.timelines import followed
 
 DETOURS_MAX: Final = 10  # damaged or vanished files that one rebuild tries to get around
 
@@ -53,7 +54,9 @@ def rebuild(
     """
     marker, files = read_marker(cold), cold.files()
     token = "" if is_read_only else takeover_token(cold, marker, files)
-    timeline, position = _target(cold, files, time_ms)
+    timeline, position = _target(cold, followed(marker, files), time_ms)
+    if marker is None or all(file.timeline != marker.timeline for file in files):
+        report(f"identity.json names no timeline that has files, so this is the state of the timeline {timeline}")
     unusable: list[LogFile] = []
     for _ in range(DETOURS_MAX):
         checkpoint, replays = route([file for file in files if file not in unusable], timeline, position)

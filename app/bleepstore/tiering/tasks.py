@@ -17,7 +17,7 @@ from bleepstore.tiering.cold import reason_of
 from bleepstore.tiering.compactor import Compactor
 from bleepstore.tiering.evictor import Evictor
 from bleepstore.tiering.log import PAGE_ROWS
-from bleepstore.tiering.ownership import READ_ONLY
+from bleepstore.tiering.ownership import READ_ONLY, Overtaken
 from bleepstore.tiering.shipper import Shipper
 from bleepstore.tiering.tier import Tier
 
@@ -71,7 +71,7 @@ def _ship(tier: Tier, finishing: threading.Event, has_shipped: threading.Event) 
 
 
 def _evict(tier: Tier, evictor: Evictor) -> None:
-    scanned_s, stuck_at = -MAINTAIN_EVERY_S, None
+    scanned_s, stuck_at, retry_s = -MAINTAIN_EVERY_S, None, RETRY_MIN_S
     while True:
         began_s = time.monotonic()
         try:
@@ -79,10 +79,12 @@ def _evict(tier: Tier, evictor: Evictor) -> None:
             # If the last scan found too little to evict, another is useless until more has been shipped.
             if idle_s >= MAINTAIN_EVERY_S or (evictor.is_due() and (hwm != stuck_at or idle_s >= RESCAN_AFTER_S)):
                 stuck_at = None if evictor.step() else hwm
-                scanned_s = time.monotonic()
+                scanned_s, retry_s = time.monotonic(), RETRY_MIN_S
         except Exception as error:
-            _log_failure("eviction", error)
-            time.sleep(RETRY_MAX_S)
+            if not isinstance(error, Overtaken):  # normal while the shipper begins its timeline
+                _log_failure("eviction", error)
+            time.sleep(retry_s)
+            retry_s = min(2 * retry_s, RETRY_MAX_S)
         time.sleep(POLL_S)
 
 

@@ -16,8 +16,8 @@ from bleepstore.tiering.tier import Tier
 _log = getLogger("bleepstore.tier")
 
 
-def ship_blob(tier: Tier, timeline: str, blob: Blob) -> None:
-    """Return when the cold tier has a verified copy of a blob, or when the blob has been recorded as lost.
+def ship_blob(tier: Tier, timeline: str, blob: Blob) -> bool:
+    """Return True when the cold tier has a verified copy of a blob, or False when it has been recorded as lost.
 
     A lost blob does not stop the log, because that would leave every later write unprotected.
     """
@@ -30,6 +30,7 @@ def ship_blob(tier: Tier, timeline: str, blob: Blob) -> None:
             _log.error("tier.blob_lost", extra={"blob": blob.ref, "reason": str(error)})
     if is_lost != blob.is_lost:
         tier.log.mark([blob], is_lost=is_lost)
+    return not is_lost
 
 
 def _upload(tier: Tier, timeline: str, blob: Blob) -> None:

@@ -61,6 +61,7 @@ class OwnershipMarker(NamedTuple):
     # so that releases without this field refuse it too.
     cluster: str = ""
     timeline: str = ""  # set in the cold tier of a tiered store (tiering/ownership.py), also with the format 2
+    newest_file: str = ""  # in a cold tier: the last file of the history when `timeline` began
 
 
 class ServerRun(NamedTuple):
