@@ -22,6 +22,7 @@ from tests import ROOT
 from tests.conftest import StartServer
 from tests.reliability.instrumented import INSTRUMENTED, killed_at
 from tests.support import emulators, nowhere, storages
+from tests.support.comparer import assert_alike
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
 from tests.support.waiting import eventually, let_pass, wait_until
 
@@ -244,7 +245,7 @@ def test_killed_backup_or_restore_loses_nothing_and_can_be_rerun(
     else:
         command.run("restore", place, data=data)
     restored = start_server(data_dir=data)
-    check_restored(restored, {f"k/{number:03}": 1 for number in range(120)})
+    assert_alike(s3, BUCKET, restored.client(), BUCKET)
     assert "errors 0, orphans 0, young orphans 0" in command.fsck(data)
 
 
@@ -274,6 +275,9 @@ def test_backup_and_restore_failures_name_the_problem(start_server: StartServer,
     assert "There is no new backup" in out
     command.run("restore", folder, "--verify")
     assert len(command.run("backup", folder, "--list").splitlines()) == 1
+    command.run("backup", folder, "--skip-damaged", status=1)
+    for flags in (["--verify"], []):
+        assert "without 1 damaged" in command.run("restore", folder, *flags, data=tmp_path / "new", status=1)
 
 
 @pytest.mark.ci

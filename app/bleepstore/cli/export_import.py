@@ -6,8 +6,7 @@ import os
 import sys
 import tempfile
 from collections.abc import Callable
-from contextlib import ExitStack
-from functools import cache, partial
+from contextlib import ExitStack, closing
 from typing import TYPE_CHECKING
 
 from bleepstore.cli.progress import Display
@@ -17,10 +16,8 @@ if TYPE_CHECKING:
     import argparse
 
     from bleepstore.cli.invocation import Invocation
-    from bleepstore.config import Config
     from bleepstore.core.export.importer import Report
     from bleepstore.core.store import Store
-    from bleepstore.domain.types import BlobRef
 
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
 
@@ -122,8 +119,10 @@ def _undelivered(store: Store) -> list[str]:
 def import_(invocation: Invocation) -> int:
     from bleepstore import registry
     from bleepstore.cli.exclusive import exclusive_use
+    from bleepstore.cli.export_blobs import BlobFinder, report_missing
     from bleepstore.cli.failures import print_error
     from bleepstore.core.export.file_reader import ImportRefused, open_checked
+    from bleepstore.core.export.import_checks import blobs_in
     from bleepstore.core.export.importer import Importer, abandon, bucket_being_filled
     from bleepstore.domain.errors import S3Error
     from bleepstore.server.locks import DataLocked
@@ -135,11 +134,12 @@ def import_(invocation: Invocation) -> int:
         try:
             scratch = config.data_dir if config.data_dir is not None and os.path.isdir(config.data_dir) else None
             file = None if options.abandon else stack.enter_context(open_checked(options.file, scratch))
-            stack.enter_context(exclusive_use(config))
+            exclusive = stack.enter_context(ExitStack())
+            exclusive.enter_context(exclusive_use(config))
             metadata = registry.metadata_store(config.metadata.engine, config)
             metadata.migrate()
             metadata.open()
-            stack.callback(metadata.close)
+            exclusive.callback(metadata.close)
             if file is None:
                 bucket = bucket_being_filled(metadata)
                 print(ABANDONED if abandon(metadata) else "import: there is no unfinished import")
@@ -148,31 +148,14 @@ def import_(invocation: Invocation) -> int:
                 return 0
             display = stack.enter_context(Display())
             show = _progress_callback(display, "writing the metadata")
-            report = Importer(metadata, file, replaces=options.replace, has_blob=_blob_finder(config), tell=show).run()
+            blobs = stack.enter_context(closing(BlobFinder(config)))
+            report = Importer(metadata, file, replaces=options.replace, has_blob=blobs.has, tell=show).run()
+            exclusive.close()  # servers can start while the blobs are checked
         except (DataLocked, ImportRefused, OSError, S3Error) as error:
             return print_error(error)
         display.end()
-    _print(report)
-    return 0
-
-
-def _blob_finder(config: Config) -> Callable[[BlobRef], bool]:
-    """Return a function that checks whether a blob exists.
-
-    The function creates the storage backends on its first call, because most runs of `bleepstore import` never need
-    them.
-    """
-    from bleepstore import registry
-    from bleepstore.core.ownership.check import blob_exists
-
-    storage = cache(partial(registry.object_storages, config))
-
-    def has_blob(blob: BlobRef) -> bool:
-        holder = storage().holder(blob)
-        # A backend without an ownership marker cannot be read before `open`, so assume that it has the blob.
-        return not holder.keeps_mark or blob_exists(holder, blob)
-
-    return has_blob
+        _print(report)
+        return report_missing(blobs, blobs_in(file, file.buckets.keys() - report.kept))
 
 
 def _print(report: Report) -> None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.export.file_reader import GZIP_MAGIC
+from bleepstore.storage.local.files import sync_directory
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -62,6 +63,7 @@ def write_file(lines: Iterable[str], scratch: str, path: str) -> None:
         file.flush()
         os.fsync(fd)
     os.replace(temporary, path)
+    sync_directory(os.path.dirname(path))
 
 
 def _is_store_file(config: Config, path: str) -> bool:

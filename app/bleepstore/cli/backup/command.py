@@ -42,6 +42,12 @@ def add_commands(add: Add) -> None:
     parser.add_argument(
         "--skip-damaged", action="store_true", dest="skips_damaged", help="skip objects that cannot be read"
     )
+    parser.add_argument(
+        "--supersede",
+        action="store_true",
+        dest="supersedes",
+        help="back up even if this store is read-only, or older than the newest snapshot in PLACE",
+    )
     parser = add("restore", restore, "Restore a backup into an empty data directory, database or cluster.")
     parser.usage = "bleepstore restore [OPTION …] PLACE"
     _add_repository_options(parser)
@@ -100,7 +106,7 @@ def restore(invocation: Invocation) -> int:
 
 def _back_up(options: argparse.Namespace, config: Config) -> int:
     from bleepstore.cli.backup import engines
-    from bleepstore.cli.backup.repo_factory import open_repository, reject_data_directory, scratch
+    from bleepstore.cli.backup.repo_factory import open_repository, reject_data_directory, reject_own_bucket, scratch
     from bleepstore.cli.store import opened
     from bleepstore.core.backup.create import Backup
     from bleepstore.core.backup.prune import prune
@@ -112,11 +118,16 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
         needed_bytes = engines.snapshot_bytes(config, store.metadata)
         directory = stack.enter_context(scratch(options.scratch or config.data_dir or ".", needed_bytes))
         target = stack.enter_context(open_repository(options.repository, options.endpoint_url, makes=True))
+        reject_own_bucket(target, store.metadata)
         display = stack.enter_context(Display())
         os.nice(NICE)
         run = Backup(store, target, directory, display)
         try:
-            manifest = run.run(has_objects=not options.metadata_only, skips_damaged=options.skips_damaged)
+            manifest = run.run(
+                has_objects=not options.metadata_only,
+                skips_damaged=options.skips_damaged,
+                supersedes=options.supersedes,
+            )
             display.end()
             copied = run.report.copied_bytes + run.report.metadata_bytes
             print(
@@ -125,7 +136,14 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
             )
             if options.keep and not manifest.damaged:
                 run.report.begin("removing old snapshots")
-                pruned = prune(target, run.repository_lock, options.keep, run.tick, has_objects=manifest.has_objects)
+                pruned = prune(
+                    target,
+                    run.repository_lock,
+                    options.keep,
+                    run.tick,
+                    has_objects=manifest.has_objects,
+                    made=manifest.id,
+                )
                 display.end()
                 print(f"backup: {_removed(pruned)}")
         finally:
@@ -174,10 +192,10 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
         finally:
             display.end()
             _show(reader.report.problems)
-    print(f"restore: this backup is whole: {_described(manifest)}")
+    print(f"restore: this backup is {'incomplete' if manifest.damaged else 'whole'}: {_described(manifest)}")
     if advice := engines.advice(config, manifest.metadata_bytes):
         print(f"restore: {advice}")
-    return 0
+    return 1 if manifest.damaged else 0
 
 
 def _restore(options: argparse.Namespace, config: Config) -> int:
@@ -235,7 +253,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
     where = "in the database" if metadata.is_remote else f"in {directory}"
     where = "in the cluster" if config.is_cluster else "on the disks" if config.manages_rqlite else where
     print(f"restore: {_described(manifest)} is {where}")
-    return 1 if run.report.problems else 0
+    return 1 if run.report.problems or manifest.damaged else 0
 
 
 # -- Helpers -----------------------------------------------------------------------------------------------------

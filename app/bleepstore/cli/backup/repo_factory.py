@@ -13,6 +13,8 @@ from bleepstore.cli.progress import size
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.backup.repo_lock import RepositoryLock
 from bleepstore.core.backup.repository import BackupError, Repository, RepositoryError
+from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.local import files as local_files, temp_dir
 from bleepstore.util import file_modes
 
@@ -100,6 +102,26 @@ def require_room(directory: str, needed_bytes: int, remedy: str = "Choose anothe
         raise BackupError(
             f"{directory} has {size(free_bytes)} free, but a copy of the metadata needs {size(least_bytes)} there. {remedy}"
         )
+
+
+def reject_own_bucket(target: Repository, metadata: MetadataStore) -> None:
+    """Reject a bucket of the store itself, under any address (I12). Raises: ConfigError, RepositoryError.
+
+    A file that is written to such a repository appears in the store's metadata.
+    """
+    if not target.location.startswith("s3://"):
+        return
+    name = f"running/{secrets.token_hex(8)}"  # if this process is killed, the file expires like a lock
+    bucket, _, key = f"{target.location.removeprefix('s3://')}/{name}".partition("/")
+    with suppress(NoSuchBucket):
+        metadata.bucket(bucket)
+        target.put(name, [], 0)
+        try:
+            version = metadata.look_up(bucket, key).version
+        finally:
+            target.delete(name)
+        if version is not None:
+            raise ConfigError(f"{target.location} is a bucket of this store, so the backup would be lost with it")
 
 
 def reject_data_directory(repository: str, config: Config) -> None:

@@ -21,11 +21,11 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Final
 
-from bleepstore.core.backup import blob_copy, format as backup_format
+from bleepstore.core.backup import blob_copy, format as backup_format, lineage
 from bleepstore.core.backup.blob_copy import Damaged, Gone
 from bleepstore.core.backup.format import Manifest
 from bleepstore.core.backup.repo_lock import RepositoryLock
-from bleepstore.core.backup.repository import BackupError, Entry, Repository
+from bleepstore.core.backup.repository import BackupError, Listing, Repository
 from bleepstore.core.backup.snapshot import Origin, SnapshotWriter, required_blob
 from bleepstore.core.backup.workers import PROBLEMS_MAX, BackupReport, Progress, Workers
 from bleepstore.core.export.import_state import require_finished
@@ -53,19 +53,22 @@ class Backup:
         self._repository = repository
         self._scratch = scratch
         self._progress = progress
-        run = f"{store.now_ms():x}-{secrets.token_hex(8)}"
+        run = self._run = f"{store.now_ms():x}-{secrets.token_hex(8)}"
         self.repository_lock = RepositoryLock(repository, run)
         self._pin = GcPin(store, run)
 
-    def run(self, *, has_objects: bool = True, skips_damaged: bool = False) -> Manifest:
+    def run(self, *, has_objects: bool = True, skips_damaged: bool = False, supersedes: bool = False) -> Manifest:
         """Create a snapshot and return its manifest. If `has_objects` is False, it contains only the metadata.
 
-        Raises: BackupError, S3Error.
+        `supersedes` allows the snapshot to follow those of another copy of this store. Raises: BackupError, S3Error.
         """
         require_finished(self._store.metadata)  # a snapshot of a partial import could get a good one pruned
         owner = self._store.metadata.note(STORE_NOTE) or ""
         backup_format.claim(self._repository, owner)
         self.repository_lock.enter(lambda: self._begin("waiting while another backup removes old snapshots"))
+        if not supersedes:
+            lineage.require_successor(self._store, self._repository)
+        run = lineage.record(self._store.metadata, self._run)
         for number in range(ROUNDS_MAX):
             self._begin("copying the metadata")
             if has_objects:
@@ -84,7 +87,7 @@ class Backup:
                     self._begin("saving the metadata")
                     writer = SnapshotWriter(self._repository, self._scratch, self.report, self.tick)
                     engine = copy.engine or self._store.metadata.name
-                    origin = Origin(owner, engine, moment_ms, self.repository_lock.suffix)
+                    origin = Origin(owner, engine, moment_ms, self.repository_lock.suffix, run)
                     return writer.write(copy, origin, damaged.keys(), has_objects=has_objects)
             finally:
                 self._pin.end()
@@ -169,7 +172,7 @@ class Backup:
     def _blobs(self, copy: MetadataCopy) -> Iterator[tuple[CopiedBlob, bool]]:
         """Yield each blob that the snapshot needs, and whether the repository already has it."""
         for directory, backend in backup_format.in_order(copy.backends()):
-            there = _Listing(self._repository.list(directory))
+            there = Listing(self._repository.list(directory))
             for blob in copy.blobs(backend):
                 self.tick()
                 yield blob, there.size_of(required_blob(blob).name) == blob.size_bytes
@@ -202,22 +205,6 @@ class Backup:
                 f"There is no new backup: {len(damaged)} objects of the store cannot be read. "
                 "With --skip-damaged a backup is made without them."
             )
-
-
-class _Listing:
-    """Looks up file sizes in a sorted repository listing, without loading the whole listing.
-
-    The listing is read only once, so `size_of` must be called with names in ascending order.
-    """
-
-    def __init__(self, entries: Iterator[Entry]) -> None:
-        self._entries = entries
-        self._next = next(entries, None)
-
-    def size_of(self, name: str) -> int | None:
-        while self._next is not None and self._next.name < name:
-            self._next = next(self._entries, None)
-        return self._next.size_bytes if self._next is not None and self._next.name == name else None
 
 
 __all__ = ["Backup"]

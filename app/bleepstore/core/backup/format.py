@@ -23,7 +23,7 @@ from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple, Self
 from urllib.parse import quote, unquote
 
-from bleepstore.core.backup.repository import BackupError, FileMissing, Repository
+from bleepstore.core.backup.repository import BackupError, FileMissing, Repository, RepositoryError
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import MAIN, name_in
 
@@ -73,6 +73,7 @@ class Manifest:
     has_objects: bool = True
     damaged: int = 0  # objects that were left out because they could not be read
     format: int = FORMAT
+    run: str = ""  # see lineage.py; empty in the snapshots of releases before 0.13
 
     def dump(self) -> bytes:
         return json.dumps(asdict(self), indent=1).encode() + b"\n"
@@ -84,7 +85,7 @@ class Manifest:
             found: dict[str, Any] = json.loads(text)
             if found["format"] > FORMAT:
                 raise BackupError(f"{source} was written by a newer version of BleepStore ({found.get('version')}).")
-            known = {each.name: found[each.name] for each in fields(cls)}
+            known = {each.name: ({"run": ""} | found)[each.name] for each in fields(cls)}
             return cls(**(known | {"backends": tuple(known["backends"])}))
         except (ValueError, KeyError, TypeError) as error:
             raise BackupError(f"{source} is damaged: {type(error).__name__} {error}") from error
@@ -159,7 +160,7 @@ def snapshot_files(repository: Repository) -> dict[str, set[str]]:
         match = _SNAPSHOT.fullmatch(entry.name)
         if match is not None and match[2] in (METADATA_LIST, OBJECT_LIST, MANIFEST):
             found.setdefault(match[1], set()).add(match[2])
-    return found
+    return dict(sorted(found.items()))
 
 
 def complete(files: dict[str, set[str]]) -> list[str]:
@@ -186,6 +187,25 @@ def read_manifest(repository: Repository, snapshot: str) -> Manifest:
     if manifest.id != snapshot:
         raise BackupError(f"{name} in {repository.location} is the manifest of another snapshot, {manifest.id}")
     return manifest
+
+
+def newest_manifest(repository: Repository) -> Manifest | None:
+    """Return the newest intact manifest. Raises: RepositoryError."""
+    for snapshot in reversed(complete(snapshot_files(repository))):
+        try:
+            return read_manifest(repository, snapshot)
+        except BackupError as error:  # a damaged snapshot must not prevent the backup that replaces it
+            if isinstance(error, RepositoryError) and not isinstance(error, FileMissing):
+                raise
+    return None
+
+
+def size_of(repository: Repository, name: str) -> int | None:
+    """Measure a file by reading it, for when a listing may have left it out (I16). Return None if it is missing."""
+    try:
+        return sum(map(len, repository.get(name)))
+    except FileMissing:
+        return None
 
 
 def read_chunk_list(repository: Repository, manifest: Manifest) -> list[str]:
@@ -252,14 +272,17 @@ def claim(repository: Repository, store: str) -> bool:
     Raises: BackupError if the repository belongs to another store.
     """
     owner = owner_of(repository)
+    known = owner
+    if owner is None and (newest := newest_manifest(repository)) is not None:  # someone has deleted the file OWNER
+        known = newest.store
+    if known not in (None, store):
+        raise BackupError(
+            f"{repository.location} has the backups of another store ({known}). Use a different directory or prefix "
+            "for this store."
+        )
     if owner is None:
         text = json.dumps({"format": FORMAT, "store": store}, indent=1).encode() + b"\n"
         repository.put(OWNER, [text], len(text))
-    elif owner != store:
-        raise BackupError(
-            f"{repository.location} has the backups of another store ({owner}). Use a different directory or prefix "
-            "for this store."
-        )
     return owner is None
 
 

@@ -17,7 +17,7 @@ from functools import partial
 from bleepstore.core.backup import format as backup_format
 from bleepstore.core.backup.format import MANIFEST, in_snapshot
 from bleepstore.core.backup.repo_lock import RepositoryLock
-from bleepstore.core.backup.repository import Repository
+from bleepstore.core.backup.repository import BackupError, Repository
 from bleepstore.core.backup.workers import Workers
 
 
@@ -41,6 +41,7 @@ def prune(
     tick: Callable[[], object],
     *,
     has_objects: bool = True,
+    made: str = "",
 ) -> Pruned:
     """Keep the newest `keep` intact snapshots, and remove all older snapshots.
 
@@ -49,14 +50,14 @@ def prune(
     `has_objects` selects the kind of snapshot to prune: snapshots with object data if it is True, and metadata-only
     snapshots if it is False. Snapshots of the other kind are kept. Unfinished snapshots of either kind are removed.
 
-    Raises: BackupError.
+    `made` is the snapshot that this run has written. A listing without it is not trusted (I16). Raises: BackupError.
     """
     assert keep > 0, "the newest backup is never removed"
     pruned = Pruned()
     if not repository_lock.may_delete():
         pruned.must_wait = True
         return pruned
-    files = backup_format.snapshot_files(repository)
+    files = _snapshot_files(repository, made)
     complete = [backup_format.read_manifest(repository, snapshot) for snapshot in backup_format.complete(files)]
     whole = [each.id for each in complete if each.has_objects == has_objects and not each.damaged]
     oldest = whole[-keep:][0] if whole else ""
@@ -93,6 +94,16 @@ def prune(
     return pruned
 
 
+def _snapshot_files(repository: Repository, made: str) -> dict[str, set[str]]:
+    files = backup_format.snapshot_files(repository)
+    for snapshot, names in files.items():
+        if MANIFEST not in names and backup_format.size_of(repository, in_snapshot(snapshot, MANIFEST)) is not None:
+            names.add(MANIFEST)  # the listing has left it out
+    if made and MANIFEST not in files.get(made, ()):
+        raise BackupError(f"Nothing was removed, because {repository.location} does not list the new snapshot {made}.")
+    return files
+
+
 def _names(repository: Repository, manifest: backup_format.Manifest) -> Iterator[str]:
     return (blob.name for blob in backup_format.read_required_blobs(repository, manifest))
 
@@ -104,14 +115,18 @@ def _ignore(_: None) -> None:
 class _Names:
     """Tests whether names occur in a sorted stream of names, without loading the whole stream.
 
-    The stream is read only once, so `has` must be called with names in ascending order.
+    The stream is read only once. If a service lists a name out of order, `has` cannot tell, and returns True.
     """
 
     def __init__(self, names: Iterator[str]) -> None:
         self._names = names
+        self._asked = ""
         self._next = next(names, None)
 
     def has(self, name: str) -> bool:
+        if name < self._asked:
+            return True
+        self._asked = name
         while self._next is not None and self._next < name:
             self._next = next(self._names, None)
         return self._next == name

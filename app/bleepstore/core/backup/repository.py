@@ -70,4 +70,20 @@ class Repository(ABC):
     def close(self) -> None: ...
 
 
-__all__ = ["BackupError", "Entry", "FileMissing", "Repository", "RepositoryError"]
+class Listing:
+    """Looks up file sizes in a sorted repository listing, without loading the whole listing.
+
+    The listing is read only once, so `size_of` must be called with names in ascending order.
+    """
+
+    def __init__(self, entries: Iterator[Entry]) -> None:
+        self._entries = entries
+        self._next = next(entries, None)
+
+    def size_of(self, name: str) -> int | None:
+        while self._next is not None and self._next.name < name:
+            self._next = next(self._entries, None)
+        return self._next.size_bytes if self._next is not None and self._next.name == name else None
+
+
+__all__ = ["BackupError", "Entry", "FileMissing", "Listing", "Repository", "RepositoryError"]

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Final
 
+from bleepstore import runtime
 from bleepstore.core.backup import blob_copy, format as backup_format
 from bleepstore.core.backup.blob_copy import Damaged
 from bleepstore.core.backup.format import Manifest, RequiredBlob
@@ -25,6 +26,7 @@ from bleepstore.core.backup.workers import PROBLEMS_MAX, BackupReport, Progress,
 from bleepstore.core.batch.records import EPOCH_NOTE as JOB_EPOCH
 from bleepstore.core.feed.lease import NOTE_PREFIX as FEED_LEASES
 from bleepstore.core.gc.quarantine import NOTE as ORPHANS
+from bleepstore.core.replication.progress import RESTORED_NOTE
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import EditNotes, MetadataStore
 from bleepstore.storage.base import MAIN, ObjectStorage
@@ -234,14 +236,15 @@ def notes_for_full_restore(notes: Mapping[str, str]) -> dict[str, str]:
     those records. At start-up, its server recognises a location as its own because the location contains blobs that the
     restored metadata refers to.
 
-    Both kinds of restore also omit the epoch of batch jobs, which suspends every job that was running.
+    Both kinds of restore also omit the epoch of batch jobs, which suspends every job that was running. They
+    record the time of the restore, so that replication does not send outdated changes over newer ones.
     """
     return {
         name: text
         for name, text in notes.items()
         if name not in (PINS, SESSION, RESTORING, JOB_EPOCH)
         and not name.startswith((OWNERSHIP_RECORDS, ORPHANS, FEED_LEASES))
-    }
+    } | {RESTORED_NOTE: str(runtime.now_ms())}
 
 
 def notes_for_metadata_restore(notes: Mapping[str, str]) -> dict[str, str]:
@@ -258,7 +261,7 @@ def notes_for_metadata_restore(notes: Mapping[str, str]) -> dict[str, str]:
         name: text
         for name, text in notes.items()
         if name not in (PINS, RESTORING, JOB_EPOCH) and not name.startswith((ORPHANS, FEED_LEASES))
-    }
+    } | {RESTORED_NOTE: str(runtime.now_ms())}
     # In an ownership record, the session ids identify the run of the server that last used the location.
     return kept | {name: _without_session(text) for name, text in kept.items() if name.startswith(OWNERSHIP_RECORDS)}
 

@@ -24,7 +24,7 @@ from bleepstore.core.backup.format import (
     RequiredBlob,
     in_snapshot,
 )
-from bleepstore.core.backup.repository import Repository
+from bleepstore.core.backup.repository import BackupError, Listing, Repository
 from bleepstore.core.backup.workers import BackupReport, Workers
 from bleepstore.metadata.base import CopiedBlob, MetadataCopy
 from bleepstore.storage.base import MAIN
@@ -44,6 +44,7 @@ class Origin(NamedTuple):
     engine: str
     now_ms: int
     suffix: str
+    run: str = ""  # see lineage.py
 
 
 def required_blob(blob: CopiedBlob) -> RequiredBlob:
@@ -71,7 +72,7 @@ class SnapshotWriter:
         `without` has a name for each damaged object. The blobs among them are left out. Unless `has_objects` is set,
         the snapshot has only the metadata, and lists no blobs at all.
 
-        Raises: RepositoryError.
+        Raises: BackupError.
         """
         others = backup_format.snapshot_files(self._repository)
         snapshot = backup_format.new_id(origin.now_ms, others, origin.suffix)
@@ -96,7 +97,9 @@ class SnapshotWriter:
             backends=tuple(listed.backends),
             has_objects=has_objects,
             damaged=len(without),
+            run=origin.run,
         )
+        self._confirm(manifest)
         self._repository.sync()  # all files that the manifest refers to must be durable before it exists
         self._tick()
         text = manifest.dump()
@@ -104,16 +107,35 @@ class SnapshotWriter:
         self._repository.sync()
         return manifest
 
+    def _confirm(self, manifest: Manifest) -> None:
+        """Check that the repository still has every file of the snapshot (I14). Raises: BackupError."""
+        repository = self._repository
+        backup_format.claim(repository, manifest.store)
+        chunks = sorted(
+            (backup_format.name_of_chunk(sha256), min(CHUNK_BYTES, manifest.metadata_bytes - number * CHUNK_BYTES))
+            for number, sha256 in enumerate(backup_format.read_chunk_list(repository, manifest))
+        )
+        blobs = (blob[:2] for blob in backup_format.read_required_blobs(repository, manifest))
+        for directory, files in (("metadata/", chunks), ("objects/", blobs)):
+            there = Listing(repository.list(directory))
+            for name, size_bytes in files:
+                self._tick()
+                if there.size_of(name) != size_bytes and backup_format.size_of(repository, name) != size_bytes:
+                    raise BackupError(
+                        f"There is no new backup: {name} has vanished from {repository.location}. Make sure that "
+                        "nothing else deletes files there, and run the backup again."
+                    )
+
     def _save_metadata(self, copy: MetadataCopy) -> list[str]:
         """Store the metadata chunks that the repository lacks. Return the SHA-256 of every chunk, in order."""
-        there = {entry.name for entry in self._repository.list("metadata/") if entry.size_bytes}
+        there = {entry.name: entry.size_bytes for entry in self._repository.list("metadata/")}
         digests = []
         with Workers(self._tick) as workers:
             for chunk in copy.pieces(CHUNK_BYTES):
                 digests.append(hashlib.sha256(chunk).hexdigest())
                 name = backup_format.name_of_chunk(digests[-1])
-                if name not in there:
-                    there.add(name)
+                if there.get(name) != len(chunk):
+                    there[name] = len(chunk)
                     workers.submit(
                         partial(self._repository.put, name, [chunk], len(chunk)), partial(self._saved, len(chunk))
                     )

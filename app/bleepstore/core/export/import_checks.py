@@ -56,7 +56,7 @@ def require_blobs(
 
     Raises: ImportRefused if a blob is gone.
     """
-    needed = _blobs(file, buckets)
+    needed = blobs_in(file, buckets)
     while batch := dict(islice(needed, GARBAGE_SLICE_MAX)):
         for blob in metadata.unreferenced(list(batch)):
             if not has_blob(blob):
@@ -66,7 +66,7 @@ def require_blobs(
                 )
 
 
-def _blobs(file: CheckedFile, buckets: Collection[str]) -> Iterator[tuple[BlobRef, str]]:
+def blobs_in(file: CheckedFile, buckets: Collection[str]) -> Iterator[tuple[BlobRef, str]]:
     """Yield (blob, "bucket/key") for each blob that the file refers to in `buckets`, including upload parts."""
     for _, line in file.numbered() if buckets else ():
         record = parse(line)
@@ -77,4 +77,4 @@ def _blobs(file: CheckedFile, buckets: Collection[str]) -> Iterator[tuple[BlobRe
                 yield blob, f"{row.bucket}/{row.key}"
 
 
-__all__ = ["is_own_export", "require_blobs", "require_unlocked"]
+__all__ = ["blobs_in", "is_own_export", "require_blobs", "require_unlocked"]

@@ -25,6 +25,7 @@ from typing import Any, Final
 
 from bleepstore import runtime
 from bleepstore.core import tasks
+from bleepstore.core.backup.lineage import NOTE as BACKUP_RUNS
 from bleepstore.core.encryption import key_checks
 from bleepstore.core.export import import_checks, import_multipart
 from bleepstore.core.export.file_reader import (
@@ -44,6 +45,7 @@ from bleepstore.core.export.file_reader import (
 from bleepstore.core.export.import_state import NOTE, ImportProgress
 from bleepstore.core.feed import subscriptions
 from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE, NOTE as IDENTITY_KEY, TARGETS_NOTE
+from bleepstore.core.replication.progress import RESTORED_NOTE
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.config import replication, reports
 from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, NoSuchBucket, NoSuchUpload, S3Error
@@ -156,6 +158,8 @@ class Importer:
 
     def _resume_replication(self) -> None:
         """Register the consumers that send the waiting versions. Any earlier, the import itself would fill the feed."""
+        if self._file.buckets.keys() - self._state.kept:
+            self._metadata.put_note(RESTORED_NOTE, str(runtime.now_ms()), self._metadata.note(RESTORED_NOTE))
         for name in self._file.buckets if self._metadata.replicates else ():
             for destination_id in replication.rules_of(self._metadata.bucket(name)).enabled:
                 subscriptions.register(self._metadata, replication.consumer_name(name, destination_id))
@@ -269,13 +273,13 @@ class Importer:
 
         Two properties are imported only conditionally:
 
-        * The id of the exported store is imported only if the destination store is new and empty.
+        * The id of the exported store, with the list of its backups, is imported only into a new, empty store.
         * The key that encrypts the users' secrets is imported only if the file's users are imported too. The
           console's logouts and the declared notification targets go with it.
         """
         if name == key_checks.NOTE:
             key_checks.import_check_values(self._metadata, text)
-        elif (name == STORE_NOTE and self._state.is_new) or (
+        elif (name in (STORE_NOTE, BACKUP_RUNS) and self._state.is_new) or (
             name in (IDENTITY_KEY, LOGOUTS_NOTE, TARGETS_NOTE) and not self._state.keeps_identities
         ):
             self._metadata.put_note(name, text, self._metadata.note(name))

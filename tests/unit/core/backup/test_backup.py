@@ -9,18 +9,18 @@ import os
 import re
 import threading
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing
+from contextlib import closing, nullcontext
 from pathlib import Path
 
 import pytest
 
 from bleepstore.cli.backup.repo_folder import DirectoryRepository
-from bleepstore.core.backup import format as backup_format
+from bleepstore.core.backup import format as backup_format, lineage
 from bleepstore.core.backup.create import Backup
 from bleepstore.core.backup.format import Manifest
 from bleepstore.core.backup.prune import Pruned, prune
 from bleepstore.core.backup.repo_lock import LAPSE_S, STALE_S, RepositoryLock
-from bleepstore.core.backup.repository import BackupError, RepositoryError
+from bleepstore.core.backup.repository import BackupError, Entry, RepositoryError
 from bleepstore.core.backup.restore import Restore, SnapshotReader, find
 from bleepstore.core.gc import pins
 from bleepstore.core.gc.sweep import Sweeper
@@ -92,7 +92,9 @@ class Site:
         try:
             manifest = run.run(**options)
             if keep:
-                assert not prune(target or self.target(), run.repository_lock, keep, run.tick).must_wait
+                assert not prune(
+                    target or self.target(), run.repository_lock, keep, run.tick, made=manifest.id
+                ).must_wait
             return manifest
         finally:
             run.repository_lock.leave()
@@ -257,31 +259,46 @@ def test_a_backup_retries_when_its_gc_pin_expires_or_is_ignored(
     assert site.restored.keys() == {"k0"}
 
 
-def test_without_the_check_for_deleted_blobs_a_backup_is_damaged(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    """R-30. A mutant that treats every outcome as a successful copy produces a backup that fails verification."""
-    monkeypatch.setattr("bleepstore.core.gc.garbage.is_pinned", lambda *_: False)
-    monkeypatch.setattr("bleepstore.core.backup.create.Backup._save", _careless)
-    for number in range(30):
-        site.world.put(f"k{number}", os.urandom(100))
+@pytest.mark.parametrize("pattern", ["objects/*/*/*", "metadata/*/*", "snapshots/*/metadata.txt"])
+def test_a_backup_fails_if_its_files_vanish_while_it_runs(site: Site, pattern: str) -> None:
+    class Losing(DirectoryRepository):
+        def put(self, name: str, chunks: Iterable[bytes], size_bytes: int) -> None:
+            super().put(name, chunks, size_bytes)
+            for path in site.place.glob(pattern):
+                path.unlink()
 
-    def delete_all() -> None:
-        for number in range(30):
-            site.world.delete(f"k{number}")
-        site.sweep()
-
-    site.back_up(Interrupting(site, delete_all))
-    with pytest.raises(BackupError, match="damaged"):
-        site.check()
+    site.world.put("k", b"bytes")
+    with pytest.raises(BackupError, match="has vanished|is missing"):
+        site.back_up(Losing(str(site.place), makes=True))
+    assert not list(site.place.glob("snapshots/*/manifest.json"))
 
 
-def _careless(backup: Backup, blob: object) -> int:
-    from bleepstore.core.backup import blob_copy
-    from bleepstore.core.backup.snapshot import required_blob
+@pytest.mark.parametrize("fault", ["reversed", "objects/", "manifest.json", "snapshots/"])
+def test_a_faulty_listing_makes_pruning_remove_nothing_that_is_needed(site: Site, fault: str) -> None:
+    class Faulty(DirectoryRepository):
+        def list(self, prefix: str) -> Iterator[Entry]:
+            found = (each for each in super().list(prefix) if fault not in each.name)
+            return iter(sorted(found, reverse=fault == "reversed"))
 
-    try:
-        return blob_copy.save(backup._store.storage, required_blob(blob), backup._repository)
-    except blob_copy.Damaged:
-        return 0
+    site.back_up()
+    for key in "abc":
+        site.world.put(key, b"bytes")
+    site.world.later(5)
+    with pytest.raises(BackupError, match="Nothing was removed") if fault == "snapshots/" else nullcontext():
+        site.back_up(Faulty(str(site.place), makes=True), keep=1)
+    site.restore("restored")
+    assert site.restored.keys() == set("abc")
+
+
+def test_a_backup_follows_a_snapshot_whose_run_is_forgotten_or_not_recorded(site: Site) -> None:
+    site.back_up()
+    site.world.later(1)
+    later = " ".join(f"{site.world.now_ms():x}-{number}" for number in range(lineage.RUNS_MAX))
+    site.metadata.put_note(lineage.NOTE, later, site.metadata.note(lineage.NOTE))
+    path = site.place / "snapshots" / site.back_up().id / "manifest.json"
+    path.write_text(path.read_text().replace('"run"', '"unknown"'))
+    site.check()
+    site.back_up()
 
 
 def test_a_killed_backup_blocks_garbage_collection_until_its_pin_expires(site: Site) -> None:
