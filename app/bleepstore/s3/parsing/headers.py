@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Sequence
+from itertools import chain, repeat
 from typing import Protocol
 
 from bleepstore.domain import acl
@@ -314,14 +315,16 @@ def _in_ascii(value: str) -> str:
     """
     if value.isascii():
         return value
-    from email.header import Header  # rarely needed
+    from email.charset import Charset  # rarely needed
 
     # `value` has one character for each byte that the client sent. Read the bytes as UTF-8, or failing that as latin-1.
     try:
         text = value.encode("latin-1").decode("utf-8")
     except UnicodeDecodeError:
         text = value
-    return Header(text, "utf-8").encode(linesep="").replace("=?utf-8?", "=?UTF-8?")  # upper case, as on AWS
+    # `email.header.Header` has these line lengths, but takes U+0085, U+2028 and U+2029 for line breaks and drops them.
+    words = Charset("utf-8").header_encode_lines(text, chain([78], repeat(77)))
+    return " ".join(filter(None, words)).replace("=?utf-8?", "=?UTF-8?")  # upper case, as on AWS
 
 
 def _replaced(stored: Iterable[tuple[str, str]], overrides: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:

@@ -12,6 +12,7 @@ from bleepstore.domain.names import check_key, shown
 from bleepstore.domain.types import Condition
 from bleepstore.s3.access.authorize import authorise, policies_apply
 from bleepstore.s3.access.kms import require_kms_for_new
+from bleepstore.s3.access.long_requests import Caller
 from bleepstore.s3.parsing.body import require_client
 from bleepstore.s3.parsing.headers import DEFAULT_CONTENT_TYPE, UNPACK
 from bleepstore.s3.request import Headers, S3Request, S3Response
@@ -40,9 +41,11 @@ def unpack(request: S3Request) -> S3Response:
     ignores_errors = _is_true(request, IGNORE_ERRORS)
     common = replace(request, headers=Headers(item for item in request.headers if item[0] not in _ARCHIVE_HEADERS))
     mapper = _ObjectMapper(common, _prefix(request), ignores_directories=_is_true(request, IGNORE_DIRECTORIES))
+    caller = Caller(request)
     archive = Archive(request.store, mapper.template, request.payload, partial(require_client, request.payload))
     try:
         archive.check(mapper.object_for, ignores_errors=ignores_errors)
+        caller.check()  # the client may have taken hours to send the archive
         unpacked = archive.unpack(mapper.object_for, condition, ignores_errors=ignores_errors)
     finally:
         archive.close()

@@ -70,14 +70,17 @@ class _Finder:
     """Looks up the objects of one archive, and authorises each of them. `is_list`: the client has listed the keys."""
 
     def __init__(self, request: S3Request, *, is_list: bool) -> None:
+        from bleepstore.s3.access.long_requests import Caller  # imported here, because most servers never need it
+
         self._request = request
+        self._caller = Caller(request)
         self._is_list = is_list
         self.skips_unreadable = _skips_unreadable(request)
 
     def find(self, keys: Iterable[str], *, with_bytes: bool = True) -> Iterator[archives.Found]:
         """Yield the objects with these keys, except those that the archive omits. Raises: the errors of `_require`."""
         request = self._request
-        keys = _while_connected(request, keys)
+        keys = self._caller.checking(_while_connected(request, keys))
         for key, found in paced(
             lookup.current_versions(request.store, request.bucket.name, keys, with_bytes=with_bytes)
         ):
