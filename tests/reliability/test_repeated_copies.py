@@ -86,3 +86,16 @@ def test_an_import_succeeds_only_while_the_storage_has_the_exported_objects(live
     lose_metadata()
     next(live.data_dir.glob("objects/blobs/*/*/*")).unlink()
     assert f"does not have the bytes of '{BUCKET}/" in command(live, "import", file, code=1)
+
+
+def test_a_drill_on_a_read_only_copy_gives_everything(live, start_server, tmp_path):
+    drill = {"data_dir": tmp_path / "drill", "environ": {"BLEEPSTORE_SERVER_READ_ONLY": "true"}}
+    command(live, "backup", str(tmp_path / "backups"))
+    command(RunningServer(**drill), "restore", str(tmp_path / "backups"))
+    copy = start_server(**drill)
+    assert_alike(live.client(), BUCKET, copy.client(), BUCKET)
+    command(copy, "fsck")
+    command(copy, "healthcheck", "--port", str(copy.port))
+    copy.environ = {}
+    copy.restart()
+    copy.client().put_object(Bucket=BUCKET, Key="new", Body=bytes(100_000))

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import shutil
 from contextlib import ExitStack, closing
+from dataclasses import replace
 from pathlib import Path
 
 import apsw
 import pytest
 
+from bleepstore.core.background import Background
+from bleepstore.core.gc.sweep_steps import Step, SweepReport
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.metadata.sqlite.commit_log import Fenced
 from bleepstore.tiering.compactor import DAY_MS, MERGE_MIN
@@ -301,3 +304,17 @@ def test_writes_of_a_release_without_the_log_are_shipped_as_a_checkpoint(scene, 
         connection.execute("UPDATE versions SET key = 'b'; UPDATE plan SET sequence = sequence + 1")
     scene.start("first").flush()
     assert scene.rebuilt().contents() == {"b": b"data"}
+
+
+def test_background_work_pauses_for_as_long_as_the_store_is_fenced(scene, machine):
+    store, runs, pauses = replace(machine.tier.store, why_read_only=machine.storage.why_fenced), [], []
+
+    def lift_fence(_):
+        pauses.append(len(runs))
+        machine.log.update(fence="")
+
+    task = Background("test", store, "holder", SweepReport(), sleep=lift_fence)
+    task.steps = [Step("work", runs.append, NEVER_S)]
+    machine.log.update(fence="fenced")
+    task.run_forever(lambda: bool(runs))
+    assert pauses == [0]

@@ -52,7 +52,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
     if metrics is not None and isinstance(metadata, registry.Instrumented):
         metadata.watch = metrics.sqlite()
     tiered = _tiered(config, metadata, metrics)
-    why_read_only = str if tiered is None else tiered.why_fenced
+    why_read_only = _why_read_only(config, tiered)
     monitor = _ownership_monitor(config, metadata, why_read_only) if metadata.keeps_notes else None
     guard = None if monitor is None else _guard(config, monitor)
     storage = registry.object_storages(config, None if metrics is None else metrics.backend, guard, tiered)
@@ -185,6 +185,12 @@ def _tiered(config: Config, metadata: MetadataStore, metrics: Metrics | None) ->
     return storage
 
 
+def _why_read_only(config: Config, tiered: TieredStorage | None) -> Callable[[], str]:
+    if config.server.read_only:
+        return lambda: "This server is read-only, because server.read_only is set."
+    return str if tiered is None else tiered.why_fenced
+
+
 def _converted(config: Config, metadata: MetadataStore) -> ConvertedPool | None:
     if not (config.is_cluster and config.storage.backend == "erasure"):
         return None
@@ -312,7 +318,7 @@ def _guard(config: Config, monitor: OwnershipMonitor) -> Callable[[str, ObjectSt
         if not storage.keeps_mark:
             return storage
         # A fenced store still owns its hot tier, but it may share any other location with the server that replaced it.
-        why_read_only = str if name == MAIN else monitor.why_read_only
+        why_read_only = str if name == MAIN and not config.server.read_only else monitor.why_read_only
         monitor.add(name, storage, locations["storage" if name == MAIN else f"storage.{name}"], why_read_only)
         return GuardedBackend(name, storage, monitor, why_read_only=why_read_only)
 

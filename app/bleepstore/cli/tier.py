@@ -78,6 +78,8 @@ def _status(invocation: Invocation) -> int:
 def _flush(invocation: Invocation) -> int:
     with opened(invocation.config) as store:
         tier = Tier.of(store)
+        if tier.is_read_only:
+            raise ServiceUnavailable(store.why_read_only())
         await_shipped = partial(_await_shipped, tier, Shipper(tier), invocation.options.timeout)
         await_shipped(tier.log.state().lwm)
         if invocation.options.checkpoint or not _can_be_rebuilt(tier):

@@ -89,7 +89,7 @@ class GuardedBackend(ObjectStorage):
                 self._check_location_if_due()
             elif not (health := self._probe.health()).ok:
                 return health
-            if self._why_read_only():  # the backend's own check would write
+            elif self._why_read_only():  # the check of a service would write to it
                 return Health(ok=True, detail="read-only")
             health = self._below.check()
             if not health.ok and self._probe is None:

@@ -55,6 +55,7 @@ class TieredStorage(LocalStorage):
         storage = config.storage
         super().__init__(storage.local.root_dir, **options_of(config))
         self.settings = storage.tiered
+        self.is_read_only = config.server.read_only
         self.hot = HotTier(storage.local.root_dir, config.data_dir or ".", storage.tiered.hot.max_bytes)
         self.cold = ColdTier(cold, describe_locations(config)["cold_tier"])
         self.log: CommitLog | None = None

@@ -35,7 +35,7 @@ _log = getLogger("bleepstore.tier")
 
 def run(tier: Tier, finishing: threading.Event, reserve_bytes: int | None) -> None:
     """Work until `finishing` is set, and then until everything is shipped or an attempt fails."""
-    if tier.log.state().fence == READ_ONLY:
+    if tier.is_read_only or tier.log.state().fence == READ_ONLY:
         finishing.wait()
         return
     has_shipped = threading.Event()

@@ -29,6 +29,7 @@ class Tier:
     cold: ColdTier
     ownership: Ownership
     transfers_max: int = TRANSFERS_MAX
+    is_read_only: bool = False  # `server.read_only`
 
     @classmethod
     def of(cls, store: Store) -> Self:
@@ -37,7 +38,15 @@ class Tier:
         assert backend.log is not None
         seen_as = f"{backend.log.metadata.path} on {socket.gethostname()}"
         ownership = Ownership(backend.log, backend.cold, seen_as, store.now_ms)
-        return cls(store, backend.settings, backend.log, backend.hot, backend.cold, ownership)
+        return cls(
+            store,
+            backend.settings,
+            backend.log,
+            backend.hot,
+            backend.cold,
+            ownership,
+            is_read_only=backend.is_read_only,
+        )
 
     def concurrently(self, transfer: Callable[[T], R], items: Iterable[T]) -> list[R]:
         """Return the results in order. After an error, the running transfers finish, and the others are cancelled."""

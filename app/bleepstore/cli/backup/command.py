@@ -226,7 +226,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         # This comes before the nodes are paused, because they may be those of the wrong cluster.
         engines.require_unused(config, metadata)
         if config.storage.backend == "tiered":
-            _require_own_cold_tier(config, manifest)
+            _require_own_cold_tier(config, manifest, writes=not options.metadata_only)
         stack.enter_context(exclusive_use(config))
         _require_no_metadata(config)
         parent = options.scratch or config.data_dir or tempfile.gettempdir()
@@ -287,7 +287,7 @@ def _require_no_metadata(config: Config) -> None:
         )
 
 
-def _require_own_cold_tier(config: Config, manifest: Manifest) -> None:
+def _require_own_cold_tier(config: Config, manifest: Manifest, *, writes: bool) -> None:
     from bleepstore.core.backup.repository import BackupError
     from bleepstore.tiering.backend import TieredStorage
     from bleepstore.tiering.ownership import read_marker
@@ -295,6 +295,8 @@ def _require_own_cold_tier(config: Config, manifest: Manifest) -> None:
     cold = TieredStorage.from_config(config).cold
     if (marker := read_marker(cold)) is not None and marker.store != manifest.store:
         raise BackupError(f"{cold.address} belongs to another store. Restore to an empty prefix.")
+    if marker is not None and writes and config.server.read_only:
+        raise BackupError(f"{cold.address} is in use. Restore a read-only copy to an empty prefix.")
 
 
 def _described(manifest: Manifest) -> str:
