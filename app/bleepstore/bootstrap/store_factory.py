@@ -100,6 +100,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         verified=VerifiedBlobs(config.storage.verify_reads),
         converted=_converted(config, metadata),
         why_read_only=why_read_only,
+        are_nodes_upgraded=_upgrade_check(config),
     )
 
 
@@ -189,6 +190,14 @@ def _why_read_only(config: Config, tiered: TieredStorage | None) -> Callable[[],
     if config.server.read_only:
         return lambda: "This server is read-only, because server.read_only is set."
     return str if tiered is None else tiered.why_fenced
+
+
+def _upgrade_check(config: Config) -> Callable[[], bool]:
+    if not config.is_cluster:
+        return lambda: True
+    from bleepstore.cluster.record_format import RecordFormat
+
+    return RecordFormat(config.cluster.data_dir).is_shared
 
 
 def _converted(config: Config, metadata: MetadataStore) -> ConvertedPool | None:

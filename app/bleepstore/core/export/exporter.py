@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from bleepstore.core.backup.lineage import NOTE as BACKUP_RUNS
 from bleepstore.core.encryption.key_checks import NOTE as KEY_CHECKS
-from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE, NOTE as IDENTITY_KEY, TARGETS_NOTE
+from bleepstore.core.identities.sealing_key import EPOCHS_NOTE, LOGOUTS_NOTE, NOTE as IDENTITY_KEY, TARGETS_NOTE
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.iterate import bucket_names
 from bleepstore.domain.annotations import Annotation
@@ -71,7 +71,7 @@ class Exporter:
 
     def _texts(self) -> Iterator[str]:
         yield _text({"kind": "metadata", "format": FORMAT, "has_secrets": self._has_secrets})
-        secret = (IDENTITY_KEY, LOGOUTS_NOTE, TARGETS_NOTE) if self._has_secrets else ()
+        secret = (IDENTITY_KEY, EPOCHS_NOTE, LOGOUTS_NOTE, TARGETS_NOTE) if self._has_secrets else ()
         for name in (*secret, BACKUP_RUNS, KEY_CHECKS, STORE_NOTE):
             text = self._metadata.note(name)
             if text is not None:

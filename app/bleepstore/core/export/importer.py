@@ -44,7 +44,7 @@ from bleepstore.core.export.file_reader import (
 )
 from bleepstore.core.export.import_state import NOTE, ImportProgress
 from bleepstore.core.feed import subscriptions
-from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE, NOTE as IDENTITY_KEY, TARGETS_NOTE
+from bleepstore.core.identities.sealing_key import EPOCHS_NOTE, LOGOUTS_NOTE, NOTE as IDENTITY_KEY, TARGETS_NOTE
 from bleepstore.core.replication.progress import RESTORED_NOTE
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.config import replication, reports
@@ -280,7 +280,7 @@ class Importer:
         if name == key_checks.NOTE:
             key_checks.import_check_values(self._metadata, text)
         elif (name in (STORE_NOTE, BACKUP_RUNS) and self._state.is_new) or (
-            name in (IDENTITY_KEY, LOGOUTS_NOTE, TARGETS_NOTE) and not self._state.keeps_identities
+            name in (IDENTITY_KEY, EPOCHS_NOTE, LOGOUTS_NOTE, TARGETS_NOTE) and not self._state.keeps_identities
         ):
             self._metadata.put_note(name, text, self._metadata.note(name))
 
