@@ -178,3 +178,14 @@ def test_order_limits_and_aggregates_span_batches(monkeypatch: pytest.MonkeyPatc
 @pytest.mark.parametrize("text", ['"Ann"', "\u2018Ann\u2019"])
 def test_a_string_in_the_wrong_quotes_gets_a_hint(text: str) -> None:
     assert "single quotes" in failure(f"{ALL} WHERE name = {text}", ROW)
+
+
+@pytest.mark.parametrize(
+    "projections",
+    [f"{'ARRAY[' * 14}1{']' * 14}", ", ".join([f"COUNT({'(' * 4}true{' AND true) = true' * 4})"] * 20)],
+    ids=["to parse", "to translate"],
+)
+def test_a_statement_that_takes_exponential_time_is_refused(projections: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    require_select()
+    monkeypatch.setattr("bleepstore.core.select.sql.expressions.NODES_MAX", 1_000, raising=False)
+    assert "too complex" in failure(f"SELECT {projections} FROM S3Object", ROW)

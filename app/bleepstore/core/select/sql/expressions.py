@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from itertools import count
 from typing import Final, NamedTuple
 
 from sqlglot import exp
@@ -11,6 +12,7 @@ from sqlglot import exp
 from bleepstore.core.select.sql import dates, operators
 from bleepstore.core.select.sql.statement import (
     AGGREGATES,
+    TOO_COMPLEX,
     Name,
     Node,
     Statement,
@@ -35,6 +37,7 @@ from bleepstore.core.select.sql.values import (
 from bleepstore.domain import errors
 
 SQL_MAX_CHARS: Final = 4 << 20  # of a translated expression, in which some operands are repeated
+NODES_MAX: Final = 300_000  # translated for one clause, with those repetitions
 
 _COMPARISONS: Final = {exp.EQ: "=", exp.NEQ: "<>", exp.LT: "<", exp.LTE: "<=", exp.GT: ">", exp.GTE: ">="}
 _CASTS: Final = {
@@ -61,6 +64,7 @@ class Translator:
     def __init__(self, statement: Statement, table: Table, *, aggregates: bool = False) -> None:
         self._statement, self._table, self._aggregates = statement, table, aggregates
         self.subtotals: list[Subtotal] = []
+        self._nodes = count()
 
     def value(self, node: Node) -> Value:
         if type(node) not in _NODES:
@@ -68,8 +72,8 @@ class Translator:
         translate, parts = _NODES[type(node)]
         require_only(node, "this", *parts.split())
         value = translate(self, node)
-        if len(value.sql) > SQL_MAX_CHARS:
-            raise errors.UnsupportedSqlStructure("The SQL expression is too complex.")
+        if len(value.sql) > SQL_MAX_CHARS or next(self._nodes) >= NODES_MAX:
+            raise errors.UnsupportedSqlStructure(TOO_COMPLEX)
         return value
 
     def holds(self, node: Node, truth: bool = True) -> str:
@@ -218,7 +222,9 @@ class Translator:
             return Value(
                 self._total("count(c0)" if isinstance(self._table, JsonTable) else "count(*)", "sum"), Type.INT
             )
-        value = Translator(self._statement, self._table).value(argument)
+        inner = Translator(self._statement, self._table)
+        inner._nodes = self._nodes
+        value = inner.value(argument)
         if name == "COUNT":
             return Value(self._total(f"count({value.sql})", "sum"), Type.INT)
         type_ = numeric_type(value)

@@ -20,6 +20,9 @@ from bleepstore.domain.errors import InvalidKeyPath, ParseUnexpectedToken, Unsup
 Node = Any  # a node of sqlglot's syntax tree, whose children are untyped
 
 AGGREGATES: Final = frozenset({"AVG", "COUNT", "MAX", "MIN", "SUM"})
+PARSER_STEPS_MIN: Final = 20_000
+PARSER_STEPS_PER_TOKEN: Final = 5
+TOO_COMPLEX: Final = "The SQL expression is too complex."
 _SHAPE: Final = "The statement must have the form SELECT ... FROM S3Object [alias] [WHERE ...] [LIMIT number]."
 
 logging.getLogger("sqlglot").disabled = True  # its warnings would copy statements into the server's log
@@ -72,6 +75,17 @@ class _Parser(Parser):
     FUNCTIONS = {}
     NO_PAREN_FUNCTIONS = {}
     FUNCTION_PARSERS = {name: Parser.FUNCTION_PARSERS[name] for name in ("CAST", "EXTRACT", "SUBSTRING", "TRIM")}
+
+    def __init__(self, steps_max: int) -> None:
+        super().__init__()
+        self._steps_left = steps_max
+
+    def _advance(self, times: int = 1) -> None:
+        """Count the steps, because sqlglot backtracks, and needs exponential time for ARRAY[ARRAY[…]]."""
+        self._steps_left -= 1
+        if self._steps_left < 0:
+            raise UnsupportedSqlStructure(TOO_COMPLEX)
+        super()._advance(times)
 
 
 def parse(text: str) -> Statement:
@@ -152,7 +166,7 @@ def _find(tokens: list[Token], start: int, *types: TokenType) -> int:
 
 def _parse(tokens: list[Token], text: str) -> Node:
     try:
-        trees = _Parser().parse(tokens, text)
+        trees = _Parser(PARSER_STEPS_MIN + PARSER_STEPS_PER_TOKEN * len(tokens)).parse(tokens, text)
     except ParseError as error:
         place = " at line {line}, column {col}, near {highlight}".format(**error.errors[0]) if error.errors else ""
         raise ParseUnexpectedToken(f"The SQL expression has a syntax error{place}.") from None
