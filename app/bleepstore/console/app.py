@@ -16,6 +16,7 @@ from bleepstore.console import context, forms, guards, pacing, pages
 from bleepstore.console.access import groups, keys, policies, users
 from bleepstore.console.buckets import home, lifecycle, notifications, public, replication, rules, settings, web
 from bleepstore.console.errors import Failure
+from bleepstore.console.form_parser import FormRequest
 from bleepstore.console.login import openid, views as login
 from bleepstore.console.monitoring import overview, traffic
 from bleepstore.console.objects import (
@@ -50,6 +51,7 @@ _log = logging.getLogger("bleepstore.console")
 def create_console(services: context.Services) -> Application:
     """Return the console's WSGI application. This compiles all templates, so do not call it on the hub."""
     app = flask.Flask(__package__, static_folder=None)
+    app.request_class = FormRequest
     app.extensions["bleepstore"] = services
     app.config.update(MAX_CONTENT_LENGTH=FORM_MAX_BYTES, MAX_FORM_MEMORY_SIZE=FORM_MAX_BYTES)
     app.add_url_rule(f"/static/{__version__}/<path:filename>", "static", _asset)

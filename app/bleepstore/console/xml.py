@@ -7,6 +7,7 @@ from typing import TypeAlias
 from lxml import etree
 
 from bleepstore.console.errors import Failure
+from bleepstore.runtime import paced
 
 Element: TypeAlias = etree._Element
 
@@ -24,7 +25,7 @@ def build(name: str, /, **children: object) -> Element:
     """Return an element. A child is a text, a number, a dictionary of children, a list of those, or None for no child."""
     element = etree.Element(name)
     for tag, values in children.items():
-        for value in values if isinstance(values, list) else [values]:
+        for value in paced(values) if isinstance(values, list) else [values]:
             if isinstance(value, dict):
                 element.append(build(tag, **value))
             elif value is not None:

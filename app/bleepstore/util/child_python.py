@@ -6,10 +6,35 @@ import os
 import subprocess
 import sys
 from collections.abc import Mapping
-from typing import Any
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+_NEEDED_VARIABLES: Final = ("LD_LIBRARY_PATH", "PYTHONHOME", "PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX")
 
 
 def start_module(name: str, *arguments: str, environ: Mapping[str, str], **options: Any) -> subprocess.Popen[bytes]:
     """Start `python -m name` with this process's import path, which gunicorn.conf.py may have extended."""
     environ = {**environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     return subprocess.Popen([sys.executable, "-P", "-m", name, *arguments], env=environ, **options)
+
+
+def bare_environ() -> dict[str, str]:
+    """Return only the variables that the interpreter needs. The others may contain credentials."""
+    return {name: os.environ[name] for name in _NEEDED_VARIABLES if name in os.environ}
+
+
+def confine(heap_bytes: int) -> None:
+    """Let the calling process, which is about to parse a user's object, allocate only `heap_bytes` more."""
+    import resource  # only child processes need it
+
+    with suppress(OSError, ValueError):  # there is no /proc, or the server itself has a lower limit
+        # What the libraries have reserved so far does not count, because it may include a stack for every CPU.
+        heap_bytes += int(Path("/proc/self/statm").read_text().split()[5]) * resource.getpagesize()
+        resource.setrlimit(resource.RLIMIT_DATA, (heap_bytes, heap_bytes))
+    # A core dump would put plaintext on a disk. The filter also covers dumps to a program, which ignore the limit.
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    with suppress(OSError):
+        Path("/proc/self/coredump_filter").write_text("0")
+    with suppress(OSError):  # if the machine runs out of memory, the kernel kills this process and not a worker
+        Path("/proc/self/oom_score_adj").write_text("1000")

@@ -84,7 +84,7 @@ def step(bucket: str, action: str) -> str | flask.Response:
         unquote(forms.exact("after")),
         forms.number("succeeded") or 0,
         forms.number("failed") or 0,
-        forms.several("problem"),
+        forms.several("problem")[:PROBLEMS_MAX],
     )
     remaining = _selected(bucket, action, items, progress.after)
     if action in ("delete", "purge"):

@@ -2,24 +2,30 @@
 
 from __future__ import annotations
 
+import io
 import re
 from typing import Final
 
+from bleepstore.runtime import paced
+
 DEPTH_MAX: Final = 20  # deeper levels are not indented further
-_TOKEN: Final = re.compile(r'"(?:[^"\\]|\\.)*+"?|\[\]|\{\}|[\[\]{}]|[,:] *+')
+INDENTED_MAX_CHARS: Final = 1 << 20
+_TOKEN: Final = re.compile(r'"(?:[^"\\]|\\.)*+"?|\[\]|\{\}|[\[\]{}]|([,:]) *+|[^"\[\]{},:]++')
 
 
 def indented(text: str) -> str:
-    """Indent JSON that is on one line. Any other text already has its layout."""
-    depth = 0
-
-    def spaced(match: re.Match[str]) -> str:
-        nonlocal depth
-        token = match[0].rstrip(" ")
+    """Indent JSON that is on one line, unless it would grow too long. Any other text already has its layout."""
+    if "\n" in text.strip():
+        return text
+    result, depth = io.StringIO(), 0
+    for match in paced(_TOKEN.finditer(text)):
+        token = match[1] or match[0]
         depth += (token in ("[", "{")) - (token in ("]", "}"))
         new_line = "\n" + "  " * min(depth, DEPTH_MAX)
         if token in ("]", "}"):
-            return new_line + token
-        return token + (new_line if token in ("[", "{", ",") else " " * (token == ":"))
-
-    return text if "\n" in text.strip() else _TOKEN.sub(spaced, text)
+            result.write(new_line + token)
+        else:
+            result.write(token + (new_line if token in ("[", "{", ",") else " " * (token == ":")))
+        if result.tell() > INDENTED_MAX_CHARS:
+            return text
+    return result.getvalue()

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Final
+
+ANCESTORS_MAX: Final = 32
+
 
 def parent(key: str) -> str:
     """Return the folder that contains an object or a folder, or "" at the top of the bucket."""
@@ -13,5 +17,6 @@ def basename(key: str) -> str:
 
 
 def ancestors(key: str) -> list[str]:
-    """Return the folders above a key, outermost first."""
-    return [key[: at + 1] for at, character in enumerate(key[:-1]) if character == "/"]
+    """Return the nearest folders above a key, outermost first. All of them would take the square of its length."""
+    ends = [at + 1 for at, character in enumerate(key[:-1]) if character == "/"]
+    return [key[:end] for end in ends[-ANCESTORS_MAX:]]

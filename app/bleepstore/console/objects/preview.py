@@ -7,15 +7,15 @@ import zlib
 from typing import Any, Final, NamedTuple
 
 import flask
-from markdown_it import MarkdownIt
 
 from bleepstore import runtime
 from bleepstore.console import forms, gateway
 from bleepstore.console.errors import Failure
 from bleepstore.console.guards import SANDBOX_POLICY
-from bleepstore.console.objects import json_text, kinds, tables
+from bleepstore.console.objects import json_text, kinds, markdown, tables
 from bleepstore.console.objects.address import Address
 from bleepstore.console.pages import render
+from bleepstore.domain.errors import SlowDown
 from bleepstore.util.text_files import text_stream
 
 bp = flask.Blueprint("preview", __name__)
@@ -33,7 +33,7 @@ class Beginning(NamedTuple):
 def frame(bucket: str) -> flask.Response:
     try:
         shown = _content(Address.requested(bucket), forms.text("sql"))
-    except Failure as failure:
+    except (Failure, SlowDown) as failure:
         shown = {"problem": failure.message}
     page = render("objects/preview", max_bytes=PREVIEW_MAX_BYTES, **shown)
     return flask.Response(page, headers={"Content-Security-Policy": SANDBOX_POLICY})
@@ -51,18 +51,22 @@ def _content(address: Address, sql: str) -> dict[str, Any]:
     if kind == "csv":
         return {"table": runtime.offload_scan(tables.from_csv, text, is_cut)}
     if kind == "markdown":
-        markdown = MarkdownIt("js-default").disable("image")  # this preset escapes HTML
-        return {"html": runtime.offload_scan(markdown.render, text), "is_cut": is_cut}
-    return {"text": runtime.offload_scan(json_text.indented, text) if kind == "json" else text, "is_cut": is_cut}
+        html = markdown.to_html(text)
+        return {"html": html, "text": text, "is_too_complex": html is None, "is_cut": is_cut}
+    return {"text": json_text.indented(text) if kind == "json" else text, "is_cut": is_cut}
 
 
 def _beginning(address: Address, size_bytes: int) -> Beginning:
-    is_cut = size_bytes > PREVIEW_MAX_BYTES
     data = (
         gateway.s3("GET", address.target(), headers={"range": f"bytes=0-{PREVIEW_MAX_BYTES - 1}"}).content
         if size_bytes
         else b""
     )
+    return decoded(data, size_bytes > PREVIEW_MAX_BYTES)
+
+
+def decoded(data: bytes, is_cut: bool) -> Beginning:
+    """Decompress and decode an object's first bytes. Raises: Failure."""
     if is_gzip := data.startswith(b"\x1f\x8b"):
         inflater = zlib.decompressobj(zlib.MAX_WBITS | 16)
         try:

@@ -28,7 +28,7 @@ def requested() -> list[str]:
     They are percent-encoded in the form, because a browser would change line ends and NULs.
     """
     items: list[str] = []
-    for item in sorted({unquote(each) for each in forms.several("item")}):
+    for item in sorted({unquote(each) for each in paced(forms.several("item"))}):
         if not (items and is_folder(items[-1]) and item.startswith(items[-1])):
             items.append(item)
     if not 1 <= len(items) <= ITEMS_MAX:

@@ -20,8 +20,10 @@ from bleepstore.s3 import select_events
 ROWS_MAX: Final = 200
 COLUMNS_MAX: Final = 100
 RESULT_MAX_BYTES: Final = 2 << 20
+RECORD_VALUES_MAX: Final = 50_000  # estimated from commas and brackets, because a record is parsed in one step
 FIRST_ROWS: Final = f"SELECT * FROM S3Object LIMIT {ROWS_MAX + 1}"  # noqa: S608 - a constant
 
+_TOO_COMPLEX: Final = "A record of the result is too complex to show. Select only some of its fields."
 _QUOTED: Final = re.compile('"[^"]*"')
 
 
@@ -70,6 +72,11 @@ def select(address: Address, sql: str, source: Mapping[str, object]) -> Table:
             result += payload if headers.get(":event-type") == "Records" else b""
             if is_cut := len(result) > RESULT_MAX_BYTES or result.count(b"\n") > ROWS_MAX:
                 break
+    return from_records(result, is_cut)
+
+
+def from_records(result: bytes, is_cut: bool) -> Table:
+    """Return the table for lines of JSON objects. Raises: Failure."""
     records = [_cells(line) for line in paced(result.split(b"\n", ROWS_MAX)[:-1])]
     columns = list(dict.fromkeys(name for each in records for name in each))[: COLUMNS_MAX + 1]
     return _table(columns, [[each.get(name, "") for name in columns] for each in records], is_cut)
@@ -77,11 +84,16 @@ def select(address: Address, sql: str, source: Mapping[str, object]) -> Table:
 
 def _cells(line: bytes) -> dict[str, str]:
     """Return a record's values as text. A number keeps all of its digits."""
-    exact, parsed = json.loads(line, parse_float=str, parse_int=str), json.loads(line)
-    return {
-        name: value if isinstance(value, str) else json.dumps(parsed[name], ensure_ascii=False)
-        for name, value in exact.items()
-    }
+    if sum(map(line.count, b",[{")) > RECORD_VALUES_MAX:
+        raise Failure(_TOO_COMPLEX)
+    try:
+        exact, parsed = json.loads(line, parse_float=str, parse_int=str), json.loads(line)
+        return {
+            name: value if isinstance(value, str) else json.dumps(parsed[name], ensure_ascii=False)
+            for name, value in paced(exact.items())
+        }
+    except (RecursionError, ValueError):  # the latter for an integer with thousands of digits
+        raise Failure(_TOO_COMPLEX) from None
 
 
 def _table(columns: list[str], rows: list[list[str]], is_cut: bool) -> Table:

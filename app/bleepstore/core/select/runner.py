@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import pickle
 import socket
 import subprocess
@@ -19,7 +18,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain import errors
 from bleepstore.domain.types import Body
 from bleepstore.storage.base import CHUNK_MAX_BYTES
-from bleepstore.util.child_python import start_module
+from bleepstore.util.child_python import bare_environ, start_module
 
 SLOT_WAIT_MAX_S: Final = 10.0
 STATUS_WAIT_MAX_S: Final = 15.0  # the response begins after the first batch, or after this time
@@ -27,8 +26,6 @@ KEEP_ALIVE_S: Final = 1.0
 CHECK_EVERY_S: Final = 0.1  # for a free slot, a client that has left, and the time limit
 
 _ENGINE: Final = "bleepstore.core.select.engine"
-# The rest of the environment may contain credentials.
-_VARIABLES: Final = ("LD_LIBRARY_PATH", "PYTHONHOME", "PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX")
 # Keeps glibc from returning the memory of each batch to the kernel, only to fault it in again.
 _MALLOC: Final = {"MALLOC_MMAP_THRESHOLD_": str(16 << 20), "MALLOC_TRIM_THRESHOLD_": str(64 << 20)}
 _DIED: Final = "The query's process ended unexpectedly. It may have run out of memory (select.memory_bytes)."
@@ -112,7 +109,7 @@ def _slot(store: Store) -> Iterator[None]:
 @contextmanager
 def _process() -> Iterator[socket.socket]:
     """Run a query process for the duration of the block, and yield the connection to it."""
-    environ = _MALLOC | {name: os.environ[name] for name in _VARIABLES if name in os.environ}
+    environ = _MALLOC | bare_environ()
     ours, theirs = socket.socketpair()
     with ours:
         with theirs:

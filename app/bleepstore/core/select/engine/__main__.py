@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import os
 import pickle
-import resource
 import select
 import signal
 import socket
 import threading
 from contextlib import suppress
-from pathlib import Path
 
 from bleepstore.core.select.engine.execution import execute
 from bleepstore.core.select.formats.base import MEMORY_FILES_SHARE, Source
 from bleepstore.core.select.protocol import HEADER, MESSAGE_MAX_CHARS, PAYLOAD_MAX_BYTES, RANGE, Frame
 from bleepstore.domain.errors import S3Error
+from bleepstore.util.child_python import confine
 
 
 def main() -> None:
@@ -23,7 +22,9 @@ def main() -> None:
     threading.Thread(target=_exit_with_worker, args=(connection,), daemon=True).start()
     incoming = connection.makefile("rb")
     query, size_bytes, memory_bytes, timeout_s = pickle.load(incoming)  # noqa: S301 - written by the worker
-    _limit(memory_bytes, timeout_s)
+    confine(int(memory_bytes * (1 - MEMORY_FILES_SHARE)))
+    # The worker enforces the time limit too, but not while it waits for a slow client.
+    signal.alarm(timeout_s + 1)
 
     def send(kind: Frame, payload: bytes = b"") -> None:
         connection.sendall(HEADER.pack(kind, len(payload), source.scanned_bytes, source.processed_bytes) + payload)
@@ -48,22 +49,6 @@ def _exit_with_worker(connection: socket.socket) -> None:
     poll.register(connection, select.POLLHUP)
     poll.poll()
     os._exit(1)
-
-
-def _limit(memory_bytes: int, timeout_s: int) -> None:
-    # What the libraries have reserved so far does not count, because it may include a stack for every CPU.
-    reserved_bytes = int(Path("/proc/self/statm").read_text().split()[5]) * resource.getpagesize()
-    heap_bytes = reserved_bytes + int(memory_bytes * (1 - MEMORY_FILES_SHARE))
-    with suppress(ValueError):  # the server itself has a lower limit
-        resource.setrlimit(resource.RLIMIT_DATA, (heap_bytes, heap_bytes))
-    # The worker enforces the time limit too, but not while it waits for a slow client.
-    signal.alarm(timeout_s + 1)
-    # A core dump would put plaintext on a disk. The filter also covers dumps to a program, which ignore the limit.
-    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    with suppress(OSError):
-        Path("/proc/self/coredump_filter").write_text("0")
-    with suppress(OSError):  # if the machine runs out of memory, the kernel kills a query and not a worker
-        Path("/proc/self/oom_score_adj").write_text("1000")
 
 
 if __name__ == "__main__":
