@@ -37,7 +37,7 @@ from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.iam import openid
 from bleepstore.iam.call import read_parameters
 from bleepstore.metadata.engines.memory import MemoryStore
-from tests.fuzz import erasure, peer_routes
+from tests.fuzz import console, erasure, jobs, peer_routes, queries, states
 from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.s3.tars import tar
 
@@ -208,6 +208,11 @@ def _short_tar(form: int) -> bytes:
 
 
 TARGETS: Final = {
+    "sql": Target(queries.read_sql, queries.SQL_SEEDS, queries.SQL_WORDS),
+    "records": Target(queries.read_records, queries.RECORD_SEEDS, (*_JSON_WORDS, *queries.RECORD_WORDS)),
+    "console": Target(console.read_input, console.SEEDS, (*_JSON_WORDS, *console.WORDS)),
+    "job": Target(jobs.read_job, jobs.SEEDS, (*_JSON_WORDS, *jobs.WORDS)),
+    "state": Target(states.read_state, states.SEEDS, (*_JSON_WORDS, *states.WORDS)),
     "fragment": Target(erasure.read_fragment, erasure.FRAGMENT_SEEDS, erasure.FRAGMENT_WORDS),
     "layout": Target(erasure.read_layout, erasure.LAYOUT_SEEDS, (*_JSON_WORDS, *erasure.LAYOUT_WORDS)),
     "tar": Target(

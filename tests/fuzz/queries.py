@@ -1,0 +1,81 @@
+"""Fuzz targets for S3 Select. They import its optional packages on first use, and run no query in DuckDB."""
+
+from __future__ import annotations
+
+import bz2
+import gzip
+from contextlib import suppress
+from typing import Final
+
+from bleepstore.core.select.query import CsvInput, CsvOutput, Dialect, JsonInput, JsonOutput, Query, ScanRange
+from bleepstore.domain.errors import S3Error
+from tests.support.select import require_select
+from tests.unit.core.select.engine import ALL, source_of
+
+_QUERIES: Final = (
+    Query(ALL, CsvInput(header="USE"), JsonOutput()),
+    Query(ALL, CsvInput(Dialect("é", "||", "'", "\\")), JsonOutput(), scan_range=ScanRange(3, 40)),
+    Query(ALL, CsvInput(Dialect(" ", "\r\n", "", ""), "IGNORE"), JsonOutput(), "GZIP"),
+    Query(ALL, JsonInput(), JsonOutput(), scan_range=ScanRange(None, 40)),
+    Query(f"{ALL}[*].a[*].*[1]", JsonInput(), JsonOutput()),
+    Query(ALL, JsonInput(), JsonOutput(), "BZIP2"),
+)
+RECORD_SEEDS: Final = (
+    b'\0\xef\xbb\xbfa,b\r\n# c\n"x""\ny", "z" \n1',
+    "\1a||'b\\'||'éc||déf".encode(),
+    b"\2" + gzip.compress(b"a b\n1 2\n", mtime=0),
+    b'\3{"a": 1}\n[2.5e3, "\\u00e9"]\n',
+    b'\4{"b": {}, "a": [{"c": [1, {"d": null}]}, 3]}',
+    b"\5" + bz2.compress(b"{} 1"),
+)
+RECORD_WORDS: Final = (b'"', b"'", b"\r", b"\n#", b"||", b"\\", "é".encode(), b'"A":')
+SQL_SEEDS: Final = (
+    b"SELECT s.a AS x, -_2 % 3 || 'it''s' FROM S3Object s WHERE NOT a LIKE '%!_' ESCAPE '!' OR b IN (1, 2.5e1) LIMIT 5",
+    b"SELECT COUNT(*), AVG(CAST(a AS DECIMAL(9, 2))) / MAX(b) FROM S3Object WHERE a BETWEEN 1 AND 2 AND b IS NOT NULL",
+    b"SELECT CASE a WHEN 1 THEN NULLIF(a, b) ELSE COALESCE(s.\"b\"[0]['c'], true) END FROM S3Object[*].a[*] s;",
+    b"SELECT TRIM(LEADING 'x' FROM a), SUBSTRING(LOWER(b) FROM 1 FOR CHAR_LENGTH(a)) FROM S3Object WHERE a IS MISSING",
+    b"SELECT TO_STRING(DATE_ADD(day, 1, `2020-01-02T03:04Z`), 'yy MMM ''a'' XXX') FROM S3Object",
+    b"SELECT EXTRACT(YEAR FROM TO_TIMESTAMP(a)), DATE_DIFF(hour, UTCNOW(), CAST(b AS TIMESTAMP)) FROM S3Object",
+)
+SQL_WORDS: Final = (
+    *(b"(", b")", b"[*]", b".*", b"::", b"->", b"{", b"/*", b"--", b"<>", b"?", b"@", b"1e", b"0x", b"9" * 40),
+    *(b" %s " % each for each in (b"NULL", b"DISTINCT", b"AS", b"INTERVAL", b"ARRAY", b"SELECT", b"OVER", b"JOIN")),
+)
+
+
+def read_sql(data: bytes) -> int:
+    """Return for how many formats the statement is valid. Its translation must be exactly one statement."""
+    require_select()
+    import duckdb
+
+    from bleepstore.core.select.sql import plan, statement, tables
+
+    translations = []
+    with suppress(S3Error, RecursionError):  # `execute` reports the latter
+        parsed = statement.parse(data.decode(errors="replace").replace("\0", ""))  # XML cannot carry NUL
+        for table, output in (
+            (tables.JsonTable(), CsvOutput()),
+            (tables.ParquetTable(("a", "b"), ("BIGINT", "DATE")), JsonOutput()),
+            (tables.CsvTable(("a", "b"), 2), JsonOutput()),
+        ):
+            with suppress(S3Error):
+                made = plan.Plan(parsed, table, output)
+                translations.append(made.subtotals("batch") if parsed.aggregates else made.records("batch", None))
+    assert all(len(duckdb.extract_statements(each)) == 1 for each in translations[-1:])
+    return len(translations)
+
+
+def read_records(data: bytes) -> bool:
+    """Return whether the bytes are valid CSV or JSON. The first byte selects the format."""
+    query, source = _QUERIES[sum(data[:1]) % len(_QUERIES)], source_of(data[1:])
+    from bleepstore.core.select.formats import csv_grammar, csv_reader, json_reader, text
+    from bleepstore.core.select.sql.statement import parse
+
+    with suppress(S3Error), text.locating_errors(source, query):
+        if isinstance(query.input, CsvInput):
+            next(csv_reader.batches(source, query, query.input))
+            list(csv_grammar.Grammar(query.input).records(text.Text(source, query).lines(1 << 16), 0))
+        else:
+            next(json_reader.batches(source, query, parse(query.expression).path))
+        return True
+    return False
