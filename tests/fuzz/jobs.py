@@ -7,13 +7,12 @@ import hashlib
 import json
 from contextlib import suppress
 from functools import cache
-from itertools import islice
 from types import SimpleNamespace
 from typing import Any, Final
 
 from bleepstore.core.batch import manifests, progress, reports
 from bleepstore.core.batch.session import Block
-from bleepstore.domain.batch import JobFailed, Location, Manifest, TaskResult
+from bleepstore.domain.batch import JobFailed, Location, Manifest, Task, TaskResult
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.batch import definitions
 from bleepstore.s3.xml.tree import parse
@@ -32,7 +31,7 @@ SEEDS: Final = (
     _ROWS,
     gzip.compress(_ROWS, mtime=0),
     "sep=;\r\nBucket;Key\r\n\r\nphotos; é\r\n".encode("utf-16"),
-    json.dumps(_INVENTORY | {"files": [_FILE, _FILE]}).encode(),
+    json.dumps(_INVENTORY | {"files": [_FILE, _FILE | {"key": "rows2"}]}).encode(),
     f"<Operation>{TAG}</Operation>{MANIFEST}".encode(),
     f"<Operation>{_COPY}</Operation>{GENERATOR}".encode(),
 )
@@ -50,18 +49,22 @@ def read_job(data: bytes) -> bool:
 
     def read(location: Location, start: int, max_bytes: int) -> Block:
         f"{location.bucket}/{location.key}".encode()  # as for the request's URL
-        content = _ROWS if location.key == "rows" else data
+        content = _ROWS if location.key.startswith("rows") else data
         return Block(content[start : start + max_bytes], "etag", len(content))
 
-    session: Any = SimpleNamespace(read=read, overwritten_bucket=None)
+    session: Any = SimpleNamespace(read=read, target=None)
     manifest = Manifest(Location("lists", "list"), data.startswith(b"{"), ())
+
+    def tasks(after: progress.Cursor) -> list[tuple[Task, progress.Cursor]]:
+        return [(task, position) for task, position in manifests.entries(session, manifest, after) if task]
+
     try:
-        found = list(islice(manifests.entries(session, manifest, progress.Cursor()), 1_000))
+        found = tasks(progress.Cursor())
     except JobFailed:
         return False
-    for task in (task for task, _ in found if task):
+    for task, _ in found:
         assert progress.unpack(progress.pack([task])) == [task]
         assert reports.row(task, TaskResult(200)).encode().count(b"\n") == 1
     if rest := found[len(found) // 2 :]:
-        assert list(islice(manifests.entries(session, manifest, rest[0][1]), len(rest) - 1)) == rest[1:], "when resumed"
+        assert tasks(rest[0][1]) == rest[1:], "a resumed job has the same tasks"
     return True

@@ -118,12 +118,3 @@ def test_a_generated_manifest_has_the_current_objects_that_pass_its_filter(
     jobs.s3.delete_object(Bucket=bucket, Key="deleted")
     job = jobs.run(TAG, ManifestGenerator=generated(bucket, **filters))
     assert [row[1] for row in jobs.report(job)] == expected if expected else "names no objects" in failure(job)
-
-
-def test_a_generated_manifest_omits_objects_that_are_newer_than_the_job(jobs: Jobs, bucket: str) -> None:
-    jobs.s3.put_object(Bucket=bucket, Key="a")
-    job_id = jobs.create(TAG, ManifestGenerator=generated(bucket), ConfirmationRequired=True)
-    jobs.wait(job_id, "Suspended")
-    jobs.s3.put_object(Bucket=bucket, Key="b")
-    jobs.ask(job_id, "Ready")
-    assert [row[1] for row in jobs.report(jobs.wait(job_id))] == ["a"]

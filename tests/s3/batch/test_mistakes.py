@@ -12,7 +12,9 @@ import pytest
 from botocore.exceptions import ClientError
 
 from bleepstore.core.batch.execution import BATCH_TASKS
-from tests.support.jobs import Jobs, outcome, rows
+from tests.s3.naming import fresh_name
+from tests.support.comparer import HISTORY, IDS_AND_TIMES, assert_alike, assert_holds, snapshot
+from tests.support.jobs import Jobs, generated, outcome, rows
 
 pytestmark = pytest.mark.full
 
@@ -66,3 +68,57 @@ def test_an_inventory_of_all_versions_is_not_copied_onto_its_own_objects(jobs: J
 def test_a_copy_to_a_missing_bucket_is_refused(jobs: Jobs) -> None:
     with pytest.raises(ClientError, match=r"BadRequestException.*no-such-target does not exist"):
         jobs.create(copy_to("no-such-target"), rows(jobs.bucket, ["a"]))
+
+
+def test_a_key_with_more_versions_than_a_batch_holds_is_copied_in_order(jobs: Jobs, bucket: str) -> None:
+    versions = write_versions(jobs, bucket, "é" * 500, *(b"%d" % number for number in range(25)))
+    jobs.s3.create_bucket(Bucket=(target := fresh_name()))
+    write_versions(jobs, target, "")
+    assert outcome(jobs.run(copy_to(target), Manifest=inventory(jobs, bucket, versions))) == ("Complete", 25, 0)
+    assert_alike(jobs.s3, bucket, jobs.s3, target, IDS_AND_TIMES)
+
+
+def test_a_copy_is_complete_when_repeated_onto_itself_or_to_a_changed_target(jobs: Jobs, bucket: str) -> None:
+    s3, keys = jobs.s3, ("a", "/a", "a/", "é +%")
+    s3.create_bucket(Bucket=(target := fresh_name()))
+    for key in keys:
+        s3.put_object(Bucket=bucket, Key=key, Body=key * 30_000, Metadata={"m": "1"}, Tagging="t=1", ContentType="a/b")
+    original = snapshot(s3, bucket)
+
+    def copy(to: str, **options: str) -> None:
+        assert outcome(jobs.run(copy_to(to, **options), ManifestGenerator=generated(bucket))) == ("Complete", 4, 0)
+        assert_holds(s3, to, original, (HISTORY, *IDS_AND_TIMES))
+
+    copy(target)
+    copy(target)
+    copy(bucket, StorageClass="STANDARD_IA")
+    for status in ("Enabled", "Suspended"):
+        s3.put_bucket_versioning(Bucket=target, VersioningConfiguration={"Status": status})
+        s3.delete_objects(Bucket=target, Delete={"Objects": [{"Key": key} for key in keys]})
+        copy(target)
+
+
+def test_a_generated_manifest_reports_the_objects_that_are_newer_than_the_job(jobs: Jobs, bucket: str) -> None:
+    jobs.s3.create_bucket(Bucket=(target := fresh_name()))
+    for key in ("kept", "replaced"):
+        jobs.s3.put_object(Bucket=bucket, Key=key)
+    job_id = jobs.create(copy_to(target), ManifestGenerator=generated(bucket), ConfirmationRequired=True)
+    jobs.wait(job_id, "Suspended")
+    for key in ("added", "replaced"):
+        jobs.s3.put_object(Bucket=bucket, Key=key, Body=b"new")
+    jobs.ask(job_id, "Ready")
+    job = jobs.wait(job_id)
+    assert (outcome(job), list(snapshot(jobs.s3, target))) == (("Complete", 1, 2), ["kept"])
+    left_out = [row[1] for row in jobs.report(job) if row[5] == "ObjectNewerThanJob"]
+    assert outcome(jobs.run(copy_to(target), rows(bucket, left_out))) == ("Complete", 2, 0)
+    assert_alike(jobs.s3, bucket, jobs.s3, target, IDS_AND_TIMES)
+
+
+def test_nothing_is_copied_to_a_new_bucket_with_the_name_of_the_target(jobs: Jobs, bucket: str) -> None:
+    jobs.s3.put_object(Bucket=jobs.bucket, Key="a")
+    job_id = jobs.create(copy_to(bucket), rows(jobs.bucket, "a"), ConfirmationRequired=True)
+    jobs.wait(job_id, "Suspended")
+    jobs.s3.delete_bucket(Bucket=bucket)
+    jobs.s3.create_bucket(Bucket=bucket)
+    jobs.ask(job_id, "Ready")
+    assert (outcome(jobs.wait(job_id)), snapshot(jobs.s3, bucket)) == (("Failed", 0, 0), {})

@@ -10,6 +10,7 @@ import pytest
 from tests.conftest import StartServer
 from tests.s3 import notified
 from tests.support import replication
+from tests.support.comparer import assert_holds, snapshot
 from tests.support.jobs import TAG, Jobs, allow, generated, outcome, rows
 from tests.support.replication import Site
 from tests.support.waiting import wait_until
@@ -107,9 +108,18 @@ def test_a_job_replicates_existing_versions_if_its_role_may(
 
     job = jobs.run(replicate, ManifestGenerator=missing)
     assert outcome(job) == ("Complete", 4, 0)
-    expected = [each for each in replication.contents(jobs.s3, bucket) if each["Key"] != "out"]
-    assert replication.contents(other.s3, replica) == expected
+    assert_holds(other.s3, replica, snapshot(jobs.s3, bucket, prefix="in/"))
+    expected = jobs.s3.list_object_versions(Bucket=bucket)["Versions"]
     assert [row[2] for row in jobs.report(job)[:2]] == [each["VersionId"] for each in expected[1::-1]]
     assert "names no objects" in jobs.run(replicate, ManifestGenerator=missing)["FailureReasons"][0]["FailureReason"]
     failed = jobs.report(jobs.run(replicate, rows(bucket, ["out", "absent"])))
     assert [row[5] for row in failed] == ["InvalidRequest", "NoSuchKey"]
+
+    everything = generated(bucket, EligibleForReplication=True)
+    for status, result in (("Enabled", (4, 0)), ("Suspended", (0, 4))):
+        for key, versions in snapshot(other.s3, replica).items():
+            for each in versions:
+                other.s3.delete_object(Bucket=replica, Key=key, VersionId=each["VersionId"])
+        other.s3.put_bucket_versioning(Bucket=replica, VersioningConfiguration={"Status": status})
+        assert outcome(jobs.run(replicate, ManifestGenerator=everything))[1:] == result
+        assert_holds(other.s3, replica, snapshot(jobs.s3, bucket, prefix="in/") if result[0] else {})

@@ -16,8 +16,9 @@ from tests.conftest import StartServer
 from tests.reliability.aftermath import run
 from tests.s3 import raw
 from tests.support import engines
+from tests.support.comparer import IDS_AND_TIMES, assert_holds, snapshot
 from tests.support.identities import identities_of
-from tests.support.jobs import ACCOUNT, ENDED, TAG, Jobs, outcome, rows
+from tests.support.jobs import ACCOUNT, ENDED, TAG, Jobs, generated, outcome, rows
 from tests.support.waiting import attempts, wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.any_storage]
@@ -64,8 +65,8 @@ def test_a_job_resumes_after_kills_and_reports_each_task_once(
             if kills:
                 break
         assert kills
-        for key in keys:
-            assert jobs.s3.get_object(Bucket=jobs.bucket, Key=f"out/{key}")["Body"].read() == key.encode()
+        expected = {f"out/{key}": each for key, each in snapshot(jobs.s3, jobs.bucket, prefix="in/").items()}
+        assert_holds(jobs.s3, jobs.bucket, expected, IDS_AND_TIMES, prefix="out/")
 
 
 @pytest.mark.skipif(engines.VARIABLE in os.environ, reason="only SQLite has backups")
@@ -74,8 +75,10 @@ def test_a_restored_job_waits_for_confirmation_and_an_export_has_no_jobs(
 ) -> None:
     server = start_server()
     jobs = Jobs(server)
-    jobs.s3.put_object(Bucket=jobs.bucket, Key="a")
-    job_id = jobs.create(TAG, rows(jobs.bucket, "a"), ConfirmationRequired=True)
+    for name in ("source", "target"):
+        jobs.s3.create_bucket(Bucket=name)
+    jobs.s3.put_object(Bucket="source", Key="a", Body=b"a" * 100_000, Tagging="t=1")
+    job_id = jobs.create(copy_to("target", "copies"), ManifestGenerator=generated("source"), ConfirmationRequired=True)
     jobs.wait(job_id, "Suspended")
     server.kill9()
     with identities_of(server) as identities:  # confirm the job while no server can run it
@@ -92,6 +95,7 @@ def test_a_restored_job_waits_for_confirmation_and_an_export_has_no_jobs(
     jobs.ask(job_id, "Ready")
     job = jobs.wait(job_id)
     assert (outcome(job), len(jobs.report(job))) == (("Complete", 1, 0), 1)
+    assert_holds(jobs.s3, "target", {"copies/a": snapshot(jobs.s3, "source")["a"]}, IDS_AND_TIMES)
 
 
 def test_metrics_show_waiting_and_failed_work_once_there_is_a_job(start_server: StartServer) -> None:

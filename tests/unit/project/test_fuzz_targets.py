@@ -11,6 +11,8 @@ from tests.fuzz.targets import ISSUER, TARGETS
 
 pytestmark = pytest.mark.filterwarnings("ignore:EdDSA is deprecated")
 
+SLOW = ("sql", "records", "job", "state", "console")
+NAMES = [pytest.param(name, marks=[pytest.mark.full] * (name in SLOW)) for name in TARGETS]
 CLAIMS = b'{"iss": "%s", "sub": "ann", "aud": "bleepstore", "exp": 9999999999' % ISSUER.encode()
 POLICY = b'{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", %s}}'
 JSON = st.recursive(
@@ -20,13 +22,13 @@ JSON = st.recursive(
 )
 
 
-@pytest.mark.parametrize("name", TARGETS)
+@pytest.mark.parametrize("name", NAMES)
 def test_every_target_accepts_at_least_two_of_its_seeds(name: str) -> None:
     target = TARGETS[name]
     assert sum(bool(target.read(seed)) for seed in target.seeds) >= 2
 
 
-@pytest.mark.parametrize("name", TARGETS)
+@pytest.mark.parametrize("name", NAMES)
 @given(data=st.data())
 def test_mutated_bytes_cause_no_unexpected_exception(name: str, data: st.DataObject) -> None:
     target = TARGETS[name]

@@ -7,24 +7,28 @@ third notes that the results are in the report. After a crash, only claimed task
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from itertools import chain, islice
+from itertools import chain
 from typing import Final
 
 from bleepstore import runtime
 from bleepstore.core.batch import manifests, progress as checkpoints, reports, selections
 from bleepstore.core.batch.manifests import Entry
 from bleepstore.core.batch.progress import Cursor, Progress
+from bleepstore.core.batch.selections import LEFT_OUT, LeftOut
 from bleepstore.core.batch.session import Session
 from bleepstore.core.store import Store
 from bleepstore.domain.batch import TASKS_MAX, Counts, Job, JobFailed, Manifest, Task, TaskResult
+from bleepstore.domain.errors import NoSuchBucket
 
 BATCH_TASKS: Final = 1_000
 # The limit for the claimed tasks, and again for their report rows. With escapes, they must fit in DynamoDB's 400 KB.
 BATCH_MAX_CHARS: Final = 64 << 10
 BATCH_MAX_S: Final = 5.0  # slow tasks are checkpointed, and notice a cancellation, after this time
 SLICE_ENTRIES: Final = 50_000  # entries read between two looks at the job's record
+SLICE_MAX_S: Final = 1.0
 CONCURRENT_TASKS: Final = 16
 RETRY_PAUSES_S: Final = (0.2, 1.0, 4.0, 15.0)  # after a 503 or a conflict
 
@@ -41,6 +45,7 @@ class Execution:
         self._entries: Iterator[Entry] = iter(())
         self._held: list[tuple[Task, Cursor]] = []  # read from `_entries`, but left for the next batch
         self._cursor: Cursor | None = None  # the position before `_held` and `_entries`
+        self._is_read = False  # whether the latest slice has reached the end of the manifest
         self._lost_role: JobFailed | None = None
 
     def count(self) -> int | None:
@@ -49,11 +54,10 @@ class Execution:
             if self._session.report is not None:
                 reports.require_writable(self._session, self.job, self._session.report)
             self._counting = self._open(Cursor())
-        found = [task is not None for task, _ in islice(self._counting, SLICE_ENTRIES)]
-        self._counted += sum(found)
+        self._counted += sum(task is not None for task, _ in self._slice(self._counting))
         if self._counted > TASKS_MAX:
             raise JobFailed(manifests.INVALID, f"A job has at most {TASKS_MAX} tasks. Split the manifest.")
-        if len(found) == SLICE_ENTRIES:
+        if not self._is_read:
             return None
         if not self._counted:
             raise JobFailed(manifests.INVALID, "The manifest names no objects.")
@@ -62,11 +66,15 @@ class Execution:
     def run_batch(self, progress: Progress) -> Progress | None:
         """Run the next tasks and report them. Return the new checkpoint, or None if no task was left."""
         progress = self._write_results(progress)
+        self._require_target()
         if not progress.claimed:
             tasks, cursor = self._take(progress.cursor)
-            if cursor == progress.cursor:
+            if not tasks and self._is_read:
                 return None
-            progress = self._save(progress, replace(progress, cursor=cursor, claimed=checkpoints.pack(tasks)))
+            left_out = [reports.row(each, LEFT_OUT) for each in tasks if isinstance(each, LeftOut)]
+            claimed = checkpoints.pack([each for each in tasks if not isinstance(each, LeftOut)])
+            taken = replace(self._with_results(progress, [], left_out, 0), cursor=cursor, claimed=claimed)
+            progress = self._write_results(self._save(progress, taken))
         progress = self._save(progress, self._run_claimed(progress))
         if self._lost_role is not None:
             raise self._lost_role
@@ -77,6 +85,27 @@ class Execution:
         if self._session.report is not None and progress.counts.done:
             progress = self._write_results(progress)
             reports.write_manifest(self._store, self._session, self.job, self._session.report, progress.files)
+
+    def attempted(self, progress: Progress) -> Counts:
+        """Return the counts without the objects that were left out, which are no sign of a faulty job."""
+        left_out = 0 if isinstance(self._session.source, Manifest) else progress.cursor.line
+        return progress.counts._replace(failed=progress.counts.failed - left_out)
+
+    def _require_target(self) -> None:
+        """A new bucket with the target's name lacks the earlier copies, and may be somebody else's (I12)."""
+        if (target := self._session.target) is not None:
+            with suppress(NoSuchBucket):
+                if self._store.metadata.bucket(target.bucket).created_ms <= self.job.created_ms:
+                    return
+            raise JobFailed(NoSuchBucket.code, f"The bucket {target.bucket} was deleted after the job was created.")
+
+    def _slice(self, entries: Iterator[Entry]) -> Iterator[Entry]:
+        self._is_read, until_s = False, self._store.monotonic() + SLICE_MAX_S
+        for number, entry in enumerate(entries, 1):
+            yield entry
+            if number == SLICE_ENTRIES or self._store.monotonic() >= until_s:
+                return
+        self._is_read = True
 
     def _open(self, after: Cursor) -> Iterator[Entry]:
         source = self._session.source
@@ -89,19 +118,20 @@ class Execution:
         if cursor != self._cursor:
             self._entries, self._held = self._open(cursor), []
         taken: list[tuple[Task, Cursor]] = []
-        chars = 0
-        for task, position in chain(self._held, islice(self._entries, SLICE_ENTRIES)):
+        chars, start, is_full = 0, cursor, False
+        for task, position in chain(self._held, self._slice(self._entries)):
             cursor = position
             if task is not None:
                 taken.append((task, position))
-                chars += len(checkpoints.pack([task]))
-                if len(taken) == BATCH_TASKS or chars >= BATCH_MAX_CHARS:
+                chars += len(reports.row(task, LEFT_OUT) if isinstance(task, LeftOut) else checkpoints.pack([task]))
+                if is_full := len(taken) == BATCH_TASKS or chars >= BATCH_MAX_CHARS:
                     break
-        tasks, source = [task for task, _ in taken], self._session.source
-        self._held = []
-        if not isinstance(source, Manifest) or source.is_inventory:  # these list a key's newest version first
-            if end := _start_of_last_key(tasks):  # more versions may follow, and only whole keys can be reversed
-                tasks, cursor, self._held = tasks[:end], taken[end - 1][1], taken[end:]
+        tasks, self._held = [task for task, _ in taken], []
+        if tasks and tasks[-1].version_id and not isinstance(self._session.source, Manifest):
+            # A listing has a key's newest version first. More may follow, and only whole keys can be reversed.
+            end = [task.key for task in tasks].index(tasks[-1].key)
+            if not self._is_read and (end or not is_full):
+                tasks, cursor, self._held = tasks[:end], taken[end - 1][1] if end else start, taken[end:]
             tasks = selections.oldest_first(tasks)
         self._cursor = cursor
         return tasks, cursor
@@ -120,12 +150,15 @@ class Execution:
                 chars += len(row)
             if self._lost_role or chars >= BATCH_MAX_CHARS or self._store.monotonic() - began_s >= BATCH_MAX_S:
                 break
-        old, took_ms = progress.counts, int((self._store.monotonic() - began_s) * 1000)
+        progress = self._with_results(progress, succeeded, failed, int((self._store.monotonic() - began_s) * 1000))
+        return replace(progress, claimed=checkpoints.pack(tasks[len(succeeded) + len(failed) :]))
+
+    def _with_results(self, progress: Progress, succeeded: list[str], failed: list[str], took_ms: int) -> Progress:
+        old, report = progress.counts, self._session.report
         files = () if report is None else tuple(reports.files(self.job, report, old.done, succeeded, failed))
         return replace(
             progress,
             counts=Counts(old.succeeded + len(succeeded), old.failed + len(failed), old.active_ms + took_ms),
-            claimed=checkpoints.pack(tasks[len(succeeded) + len(failed) :]),
             unwritten=files,
             files=progress.files + len(files),
         )
@@ -153,13 +186,6 @@ class Execution:
 
     def _save(self, old: Progress, new: Progress) -> Progress:
         return checkpoints.save(self._store.metadata, self.job.id, old, new)
-
-
-def _start_of_last_key(tasks: Sequence[Task]) -> int:
-    """Return the index of the last key's first task, or 0 if the tasks do not name versions."""
-    if not tasks or tasks[-1].version_id is None:
-        return 0
-    return next(index for index, task in enumerate(tasks) if task.key == tasks[-1].key)
 
 
 def _groups(tasks: Sequence[Task]) -> Iterator[list[Task]]:

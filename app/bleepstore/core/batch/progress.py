@@ -19,7 +19,13 @@ NOTE: Final = "batch_progress"
 
 
 class Cursor(NamedTuple):
-    """A position in a job's tasks: after a line of a manifest's file, or after a version in a listing."""
+    """A position in a job's tasks: after a line of a manifest's file, or after a version in a listing.
+
+    Nodes of earlier releases reject unknown fields, so two fields have a second use:
+
+    * In a listing, `line` counts the objects that have been left out.
+    * In an inventory, `version_id` counts the versions of the next key that have been taken.
+    """
 
     file: int = 0
     line: int = 0

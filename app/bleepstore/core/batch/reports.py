@@ -85,6 +85,10 @@ def write_manifest(store: Store, session: Session, job: Job, report: Report, exp
         raise JobFailed("ReportIncomplete", reason)
 
 
+def folder(job: Job, report: Report) -> str:
+    return f"{report.prefix}job-{job.id}/"
+
+
 def _results(store: Store, job: Job, report: Report) -> Iterator[str]:
     """Yield each result file's entry for manifest.json, as JSON."""
     prefix = _results_prefix(job, report)
@@ -96,9 +100,9 @@ def _results(store: Store, job: Job, report: Report) -> Iterator[str]:
 
 
 def _manifest_key(job: Job, report: Report) -> str:
-    return f"{report.prefix}job-{job.id}/manifest.json"
+    return f"{folder(job, report)}manifest.json"
 
 
 def _results_prefix(job: Job, report: Report) -> str:
     # The time distinguishes this job from an expired one that had the same token, and therefore the same id.
-    return f"{report.prefix}job-{job.id}/results/{job.created_ms}-"
+    return f"{folder(job, report)}results/{job.created_ms}-"

@@ -6,7 +6,7 @@ changes hands within seconds of a crash. Holding it costs writes, so it is relea
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -54,7 +54,8 @@ class JobRunner(Background):
         self._work = Step("work", self._work_under_lease, LOOK_EVERY_S)
         self.steps = (self._work, Step("prune", self._prune, PRUNE_EVERY_S))
         self._generation = -1
-        self._execution: Execution | None = None
+        self._executions: dict[str, Execution] = {}  # of the jobs that take turns
+        self._previous_id = ""
         self._faults = "", 0, 0  # a job's id, its number of consecutive server errors, and the time of the first
         for action in ACTIONS:
             self._count(action, 0)  # Prometheus misses the first increase of a series that does not start at zero
@@ -73,13 +74,13 @@ class JobRunner(Background):
         due = [job for job in jobs if _is_due(job, now)]
         if not due:
             return False
-        job = min(due, key=lambda each: _urgency(each, known))
+        job = self._choose(sorted(due, key=lambda each: _urgency(each, known)))
         try:
             self._advance(job, jobs, known.get(job.id, Progress()))
         except JobFailed as error:
             self._fail(job, error.failure)
         except Exception as error:
-            self._execution = None
+            self._executions.pop(job.id, None)
             count, since_ms = self._faults[1:] if self._faults[0] == job.id else (0, now.steady_ms)
             self._faults = job.id, count + 1, since_ms
             # Without a limit, this job would hold up the others for ever.
@@ -87,8 +88,16 @@ class JobRunner(Background):
                 cause = error if isinstance(error, S3Error) else S3Error()
                 self._fail(job, JobFailed(cause.code, cause.message).failure)
             raise
-        self._faults = "", 0, 0
+        self._faults, self._previous_id = ("", 0, 0), job.id
         return True
+
+    def _choose(self, by_urgency: Sequence[Job]) -> Job:
+        """Let a job with a long manifest to check take turns with the other jobs, so that it does not stop them."""
+        first = [job for job in by_urgency if job.status is not JobStatus.PREPARING][:1]
+        first += [job for job in by_urgency if job.status is JobStatus.PREPARING][:1]
+        kept = {job.id for job in by_urgency if job in first or job.status is JobStatus.ACTIVE}
+        self._executions = {job_id: each for job_id, each in self._executions.items() if job_id in kept}
+        return min(first, key=lambda job: job.id == self._previous_id)
 
     def _work_under_lease(self, now: Moment) -> bool:
         metadata = self._store.metadata
@@ -97,7 +106,7 @@ class JobRunner(Background):
             return False
         self._lease.keep()
         if not self._lease.is_held:
-            self._execution = None
+            self._executions.clear()
             runtime.sleep(LEASE_POLL_S)
             return True
         self._is_working = True
@@ -146,17 +155,22 @@ class JobRunner(Background):
             self._move(job, UNPREPARED, total=total, **changes)
 
     def _run(self, job: Job, before: Progress) -> None:
-        _check_threshold(before.counts)
-        after = self._execution_of(job).run_batch(before)
+        execution = self._execution_of(job)
+        _check_threshold(execution.attempted(before))
+        after = execution.run_batch(before)
         if after is None:
-            # A generated manifest may have lost objects since it was counted.
-            self._move(job, RUNNABLE, status=JobStatus.COMPLETING, total=before.counts.done)
+            reason, done = job.status_reason, before.counts.done
+            if done < job.total:
+                reason = (
+                    f"Of the {job.total} objects that were counted, {job.total - done} are gone or no longer match."
+                )
+            self._move(job, RUNNABLE, status=JobStatus.COMPLETING, total=done, status_reason=reason)
         else:
             self._count("tasks_succeeded", after.counts.succeeded - before.counts.succeeded)
             self._count("tasks_failed", after.counts.failed - before.counts.failed)
 
     def _fail(self, job: Job, failure: Failure) -> None:
-        self._execution = None
+        self._executions.pop(job.id, None)
         failures = tuple(dict.fromkeys((*job.failures, failure)))
         if job.status in ENDING:  # the report cannot be written
             self._end(replace(job, failures=failures), JobStatus.FAILED)
@@ -165,7 +179,7 @@ class JobRunner(Background):
 
     def _end(self, job: Job, status: JobStatus) -> None:
         counts = checkpoints.read_all(self._store.metadata).get(job.id, Progress()).counts
-        self._execution = None
+        self._executions.pop(job.id, None)
         if self._move(job, ENDING, status=status, counts=counts, failures=job.failures, ended_ms=self._store.now_ms()):
             self._count(f"jobs_{status.lower()}", 1)
             fields = {"job": job.id, "status": status, "succeeded": counts.succeeded, "failed": counts.failed}
@@ -185,9 +199,9 @@ class JobRunner(Background):
         return {"status": JobStatus.SUSPENDED, "suspended_cause": cause, "suspended_ms": self._store.now_ms()}
 
     def _execution_of(self, job: Job) -> Execution:
-        if self._execution is None or self._execution.job.id != job.id:
-            self._execution = Execution(self._store, job, self._open_session(job))
-        return self._execution
+        if job.id not in self._executions:
+            self._executions[job.id] = Execution(self._store, job, self._open_session(job))
+        return self._executions[job.id]
 
     def _prune(self, now: Moment) -> bool:
         records.prune(self._store.metadata, now.date_ms)

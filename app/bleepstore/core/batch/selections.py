@@ -8,11 +8,12 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
+from bleepstore.core.batch import reports
 from bleepstore.core.batch.manifests import Entry
 from bleepstore.core.batch.progress import Cursor
 from bleepstore.core.batch.session import RequestFailed, Session, failing_job
 from bleepstore.core.store import Store
-from bleepstore.domain.batch import REPLICATE, Job, JobFailed, Selection, Task
+from bleepstore.domain.batch import REPLICATE, Job, JobFailed, Selection, Task, TaskResult
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.types import Bucket, Version, VersionQuery
 from bleepstore.util.lazy_import import LazyModule
@@ -23,13 +24,20 @@ else:
     sender = LazyModule("bleepstore.core.replication.sender")
 
 PAGE_ROWS: Final = 500
+LEFT_OUT: Final = TaskResult(412, "ObjectNewerThanJob", "The object was written after the job was created.")
+
+
+class LeftOut(Task):
+    """A task that is not run, but counted and reported with the result LEFT_OUT (I18)."""
+
+    __slots__ = ()
 
 
 def entries(store: Store, session: Session, job: Job, selection: Selection, after: Cursor) -> Iterator[Entry]:
     """Yield the entries that follow `after`: versions for a replication job, and current objects for any other.
 
-    Objects that were written after the job's creation are omitted. Otherwise a job would act on objects that nobody has
-    confirmed, and a copy within one bucket would never end. Raises: JobFailed, ServiceUnavailable.
+    Objects that were written after the job's creation are left out. Otherwise a job would act on objects that nobody
+    has confirmed, and a copy within one bucket would never end. Raises: JobFailed, ServiceUnavailable.
     """
     has_versions = job.operation == REPLICATE
     prefix = os.path.commonprefix(selection.prefixes)  # noqa: RUF071 - keys are not paths
@@ -43,17 +51,36 @@ def entries(store: Store, session: Session, job: Job, selection: Selection, afte
         for version in runtime.paced(page.entries):
             assert isinstance(version, Version), "a listing that is not brief has whole rows"
             version_id = version.version_id if has_versions else None
-            after = Cursor(key=version.key, version_id=version_id)
+            after = after._replace(key=version.key, version_id=version_id)
             is_listed = has_versions or (version.is_current and not version.is_delete_marker)
-            is_selected = is_listed and version.modified_ms <= job.created_ms and _matches(selection, bucket, version)
-            yield Task(selection.bucket, version.key, version_id) if is_selected else None, after
+            if not (is_listed and _matches(selection, bucket, version)):
+                yield None, after
+            elif version.modified_ms <= job.created_ms:
+                yield Task(selection.bucket, version.key, version_id), after
+            elif _needs_no_task(store, session, job, version):
+                yield None, after
+            else:
+                after = after._replace(line=after.line + 1)
+                yield LeftOut(selection.bucket, version.key, version_id), after
         if not page.is_truncated:
             return
 
 
 def oldest_first(tasks: Iterable[Task]) -> list[Task]:
-    """Reverse the listed versions of each key, because copies, and most replicas, are ordered by their arrival."""
+    """Reverse the listed versions of each key, because most replicas are ordered by their arrival."""
     return [task for _, versions in groupby(tasks, lambda task: task.key) for task in reversed(list(versions))]
+
+
+def _needs_no_task(store: Store, session: Session, job: Job, version: Version) -> bool:
+    """Return whether a version that is newer than the job is its own output, or is being replicated anyway."""
+    report, target, key = session.report, session.target, version.key
+    if report and report.bucket == version.bucket and key.startswith(reports.folder(job, report)):
+        return True
+    if target and target.bucket == version.bucket and target.prefix and key.startswith(target.prefix):
+        original = key.removeprefix(target.prefix)
+        found = store.metadata.look_up(version.bucket, original).version if original else None
+        return found is not None and not found.is_delete_marker and found.size_bytes == version.size_bytes
+    return job.operation == REPLICATE and _replication_status(version) in ("PENDING", "COMPLETED")
 
 
 def _require_listing(session: Session, selection: Selection, action: str) -> None:

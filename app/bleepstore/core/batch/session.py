@@ -18,6 +18,11 @@ class Block(NamedTuple):
     object_bytes: int
 
 
+class Target(NamedTuple):
+    bucket: str
+    prefix: str  # empty, or ends with "/"
+
+
 class RequestFailed(Exception):
     """A request of a `Session` got an error response."""
 
@@ -39,8 +44,8 @@ class Session(Protocol):
     def report(self) -> Report | None: ...
 
     @property
-    def overwritten_bucket(self) -> str | None:
-        """The target of a copy that keeps the keys unchanged, or None for any other job."""
+    def target(self) -> Target | None:
+        """Where the job copies to, or None if it does not copy."""
 
     def run(self, task: Task) -> TaskResult:
         """Apply the job's operation to one object."""

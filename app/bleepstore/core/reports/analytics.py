@@ -26,6 +26,8 @@ from bleepstore.domain.errors import InvalidRequest
 
 AGED_MIN_BYTES: Final = 128 << 10  # as at AWS, smaller objects are counted only in the group ALL
 EXPORT_MAX_BYTES: Final = 4 << 20  # beyond this size, the export loses its oldest days
+EXPORT_ROWS_MAX: Final = 70_000  # more real rows do not fit in that size
+ROW_MAX_CHARS: Final = 256 << 10
 
 _COLUMNS: Final = (
     "Date", "ConfigId", "Filter", "StorageClass", "ObjectAge", "ObjectCount", "DataUploaded_MB", "Storage_MB",
@@ -83,13 +85,17 @@ def _history(run: Run) -> list[Row]:
     data_key = None if version.encryption is None else store.keys.unwrap(version.encryption)
     with closing(chunks(open_content(store, version, 0, version.size_bytes, data_key, is_copy=True))) as body:
         text = b"".join(body).decode(errors="replace")
-    try:
-        rows = list(runtime.paced(csv.reader(io.StringIO(text))))
-    except csv.Error:
-        raise foreign from None
-    if not text.startswith(_HEADER) or any(len(row) != len(_COLUMNS) for row in rows):
+    if not text.startswith(_HEADER) or text.count("\n") > EXPORT_ROWS_MAX:
         raise foreign
-    return list(rows[1:])
+    rows: list[Row] = []
+    for each in runtime.paced(io.StringIO(text.removeprefix(_HEADER))):
+        try:
+            rows.append(next(csv.reader([each])) if len(each) <= ROW_MAX_CHARS else ())
+        except csv.Error:
+            raise foreign from None
+        if len(rows[-1]) != len(_COLUMNS):
+            raise foreign
+    return rows
 
 
 def _export(rows: Sequence[Row]) -> bytes:

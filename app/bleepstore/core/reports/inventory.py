@@ -93,6 +93,8 @@ def write_inventory(run: Run) -> Iterator[None]:
             yield
         if encoder.held_bytes:
             files.append(_write_file(run, encoder))
+        for file in runtime.paced(files):
+            run.require_present(file.key)
         manifest = _manifest(run, encoder.schema, files)
         run.location = run.layout.manifest(run.started_ms)
         run.write(run.location, manifest, "application/json")

@@ -11,7 +11,7 @@ from bleepstore.core.reports import configurations, destinations
 from bleepstore.core.reports.report_objects import write_report
 from bleepstore.core.store import Store
 from bleepstore.domain.config.reports import Configuration, Kind
-from bleepstore.domain.errors import S3Error
+from bleepstore.domain.errors import NoSuchKey, S3Error
 from bleepstore.domain.types import Bucket, ListQuery, Version, VersionQuery
 
 
@@ -69,6 +69,12 @@ class Run:
         bucket, encryption = self.destination_bucket(), destinations.encryption_for(self.destination)
         writer = self.configuration.writer
         return write_report(self.store, bucket, key, data, content_type, encryption=encryption, writer=writer)
+
+    def require_present(self, key: str) -> None:
+        """Check that an object that this run has written still exists (I14). Raises: NoSuchKey."""
+        version = self.store.metadata.look_up(self.destination_bucket().name, key).version
+        if version is None or version.is_delete_marker:
+            raise NoSuchKey(f"A data file was deleted before the report was complete: {key}")
 
     def discard(self, key: str, version_id: str) -> None:
         """Delete an object that this run has written, unless it is locked or the store is unavailable."""

@@ -16,7 +16,7 @@ from urllib.parse import quote
 from bleepstore.auth.disabled import DisabledAuthenticator
 from bleepstore.core import lookup
 from bleepstore.core.batch import roles
-from bleepstore.core.batch.session import Block, RequestFailed
+from bleepstore.core.batch.session import Block, RequestFailed, Target
 from bleepstore.core.store import Store
 from bleepstore.domain.batch import REPLICATE, Job, JobFailed, Location, Report, Task, TaskResult
 from bleepstore.domain.errors import NoSuchKey, NoSuchVersion, S3Error
@@ -55,7 +55,8 @@ class RoleSession:
             _, self._template, self.source, self.report = definitions.of_job(job, server.store)
         except S3Error as error:  # for example, the job names a storage class that has since been removed
             raise JobFailed(error.code, error.message) from None
-        self.overwritten_bucket = None if self._template.target_prefix else self._template.target_bucket
+        bucket = self._template.target_bucket
+        self.target = None if bucket is None else Target(bucket, self._template.target_prefix)
         self._server = server
         self._job = job
         self._cached: tuple[int, Pipeline] | None = None  # with the generation of identities that it reflects
@@ -68,10 +69,10 @@ class RoleSession:
             target = _target(template.target_bucket, template.target_prefix + task.key)
         rule = _REPLICATE if self._job.operation == REPLICATE else None
         try:
-            self._send(template.method, target, headers, template.body, rule)
+            self._send(template.method, target, (*headers, *self._precondition(task)), template.body, rule)
         except RequestFailed as error:
             return error.result
-        except S3Error as error:  # the role could not be read
+        except S3Error as error:  # the role or the object could not be looked up
             return TaskResult(error.status, error.code, error.message)
         return TaskResult(200)
 
@@ -96,6 +97,13 @@ class RoleSession:
         level = Level.BUCKET if key is None else Level.OBJECT
         rule = Rule("CheckJobPermission", "GET", level, action, lambda _: S3Response())
         self._send("GET", _target(bucket, key or ""), _owner_header(expected_owner), rule=rule)
+
+    def _precondition(self, task: Task) -> list[Header]:
+        """Keep a copy of an object onto itself from undoing a client's write in the meantime (I11)."""
+        if self.target != Target(task.bucket, "") or task.version_id is not None:
+            return []
+        current = self._server.store.metadata.look_up(task.bucket, task.key).version
+        return [] if current is None or current.is_delete_marker else [("if-match", f'"{current.etag}"')]
 
     def _send(
         self, method: str, target: str, headers: Iterable[Header], body: bytes = b"", rule: Rule | None = None

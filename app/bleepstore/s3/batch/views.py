@@ -95,9 +95,11 @@ def create_job(request: S3Request) -> S3Response:
     )
     if template.target_bucket is not None:
         try:
-            store.metadata.bucket(template.target_bucket)
+            target = store.metadata.bucket(template.target_bucket)
         except NoSuchBucket:
             raise BadJobRequest(f"The target bucket {template.target_bucket} does not exist.") from None
+        # The runner takes a target that is newer than the job for another bucket, and the nodes' clocks may differ.
+        job = replace(job, created_ms=max(job.created_ms, target.created_ms))
     tasks.announce(store, records.TASK)  # first, so that no crash leaves a job without a runner
     records.create(store.metadata, job)
     return responses.result(request, element("JobId", job_id))

@@ -250,3 +250,25 @@ def test_an_analysis_does_not_overwrite_an_object_that_is_not_an_export(world: W
     world.after(DAY_MS)
     assert "is not an analytics export" in world.status(Kind.ANALYTICS).error
     assert world.read("source/all.csv") == b"\0"
+
+
+@pytest.mark.parametrize("row", [b"," * 12 + b"\n", (b"x" * 30_000 + b",") * 12 + b"\n"], ids=["many", "long"])
+def test_an_analysis_does_not_parse_rows_that_no_export_has(world: World, row: bytes) -> None:
+    world.configure(kind=Kind.ANALYTICS)
+    world.after(DAY_MS)
+    body = world.read("source/all.csv") + row * (MIB // len(row))
+    put_object(world.store, NewObject("reports", "source/all.csv", "owner"), BytesPayload(body), None)
+    world.after(DAY_MS)
+    assert "is not an analytics export" in world.status(Kind.ANALYTICS).error
+
+
+def test_an_inventory_whose_destination_was_emptied_gets_no_manifest(world: World) -> None:
+    world.put(*"abcde")
+    world.configure()
+    world.now_ms += DAY_MS
+    while not world.listed():
+        assert world.step()
+    world.drop("reports")
+    world.create("reports")
+    world.after(0)
+    assert ("was deleted" in world.status().error, world.listed()) == (True, [])
