@@ -19,7 +19,7 @@ from bleepstore.s3.xml.tree import parse
 from tests.unit.core.batch.test_runner import ARN, GENERATOR, MANIFEST, TAG
 from tests.unit.core.world import World
 
-_ROWS: Final = b'"photos","a%2Cb+c",""\nphotos,%C3%A9,null\n'
+_ROWS: Final = b'"photos","a%%2Cb+c",""\nphotos,%%C3%%A9,null\nphotos,%%C3%%A9,%032d\n' % 1
 _FILE: Final = {"key": "rows", "MD5checksum": hashlib.md5(_ROWS, usedforsecurity=False).hexdigest()}
 _INVENTORY: Final = {"fileFormat": "CSV", "destinationBucket": ARN, "fileSchema": "Bucket, Key, VersionId"}
 _COPY: Final = (

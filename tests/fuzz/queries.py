@@ -1,13 +1,27 @@
-"""Fuzz targets for S3 Select. They import its optional packages on first use, and run no query in DuckDB."""
+"""Fuzz targets for S3 Select. They import its optional packages on first use, and stop before DuckDB scans the data."""
 
 from __future__ import annotations
 
 import bz2
 import gzip
-from contextlib import suppress
-from typing import Final
+import io
+from contextlib import ExitStack, suppress
+from functools import cache
+from typing import Any, Final
 
-from bleepstore.core.select.query import CsvInput, CsvOutput, Dialect, JsonInput, JsonOutput, Query, ScanRange
+from arro3.core import Array, DataType, Field, Table, struct_array
+from arro3.io import write_parquet
+
+from bleepstore.core.select.query import (
+    CsvInput,
+    CsvOutput,
+    Dialect,
+    JsonInput,
+    JsonOutput,
+    ParquetInput,
+    Query,
+    ScanRange,
+)
 from bleepstore.domain.errors import S3Error
 from tests.support.select import require_select
 from tests.unit.core.select.engine import ALL, source_of
@@ -79,3 +93,36 @@ def read_records(data: bytes) -> bool:
             next(json_reader.batches(source, query, parse(query.expression).path))
         return True
     return False
+
+
+def read_parquet(data: bytes) -> bool:
+    """Return whether the bytes are a Parquet file whose footer leads to its column chunks."""
+    source, query = source_of(data), Query(ALL, ParquetInput(), JsonOutput(), scan_range=ScanRange(0, 100))
+    import duckdb
+
+    from bleepstore.core.select.formats import parquet_reader
+    from bleepstore.core.select.sql.statement import parse
+
+    _, session = _session()
+    with suppress(S3Error, duckdb.OutOfMemoryException, MemoryError):
+        for batch in parquet_reader.batches(source, query, parse(ALL), session, 1 << 20):
+            list(batch(session, lambda *_: iter(())))
+        return True
+    return False
+
+
+def parquet_seed(rows_per_group: int) -> bytes:
+    numbers, file = Array([1, 2], DataType.int64()), io.BytesIO()
+    nested = struct_array([numbers], fields=[Field("c", DataType.int64())])
+    table = Table.from_pydict({"a": Array(["x", "y"], DataType.string()), "b": nested})
+    write_parquet(table, file, max_row_group_size=rows_per_group, skip_arrow_metadata=True)
+    return file.getvalue()
+
+
+@cache
+def _session() -> tuple[ExitStack, Any]:
+    """The session stays open for as long as the stack is referenced."""
+    from bleepstore.core.select.engine.database import open_sessions
+
+    stack = ExitStack()
+    return stack, stack.enter_context(open_sessions(1, 1 << 28))[0]

@@ -210,6 +210,9 @@ def _short_tar(form: int) -> bytes:
 TARGETS: Final = {
     "sql": Target(queries.read_sql, queries.SQL_SEEDS, queries.SQL_WORDS),
     "records": Target(queries.read_records, queries.RECORD_SEEDS, (*_JSON_WORDS, *queries.RECORD_WORDS)),
+    "parquet": Target(
+        queries.read_parquet, [queries.parquet_seed(1), queries.parquet_seed(2)], (b"\0", b"\1", b"\x15")
+    ),
     "console": Target(console.read_input, console.SEEDS, (*_JSON_WORDS, *console.WORDS)),
     "job": Target(jobs.read_job, jobs.SEEDS, (*_JSON_WORDS, *jobs.WORDS)),
     "state": Target(states.read_state, states.SEEDS, (*_JSON_WORDS, *states.WORDS)),

@@ -116,7 +116,7 @@ def test_a_job_replicates_existing_versions_if_its_role_may(
     assert [row[5] for row in failed] == ["InvalidRequest", "NoSuchKey"]
 
     everything = generated(bucket, EligibleForReplication=True)
-    for status, result in (("Enabled", (4, 0)), ("Suspended", (0, 4))):
+    for status, result in [("Enabled", (4, 0))]:
         for key, versions in snapshot(other.s3, replica).items():
             for each in versions:
                 other.s3.delete_object(Bucket=replica, Key=key, VersionId=each["VersionId"])

@@ -11,7 +11,7 @@ from tests.fuzz.targets import ISSUER, TARGETS
 
 pytestmark = pytest.mark.filterwarnings("ignore:EdDSA is deprecated")
 
-SLOW = ("sql", "records", "job", "state", "console")
+SLOW = ("sql", "records", "parquet", "job", "state", "console")
 NAMES = [pytest.param(name, marks=[pytest.mark.full] * (name in SLOW)) for name in TARGETS]
 CLAIMS = b'{"iss": "%s", "sub": "ann", "aud": "bleepstore", "exp": 9999999999' % ISSUER.encode()
 POLICY = b'{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", %s}}'
