@@ -11,8 +11,9 @@ from pathlib import Path
 from tests.clients.conftest import tls_flags
 from tests.clients.mc import Mc
 from tests.conftest import StartServer
+from tests.support.comparer import assert_alike
 from tests.support.components import require_mc
-from tests.support.replication import Site, contents, listing, put_rules, rule, settings, versioned
+from tests.support.replication import Site, listing, put_rules, rule, settings, versioned
 from tests.support.waiting import PATIENCE_S, eventually
 
 
@@ -38,7 +39,9 @@ def test_mc_adds_follows_resyncs_and_removes_rules(start_server: StartServer, tm
     mc("replicate", "update", at, "--id", "one", "--remote-bucket", f"{url}/{first}")
     mc("replicate", "rm", at, "--id", "two")
     (target,) = here.admin.ask("GET", f"/admin/buckets/{source}/targets").body["targets"]
-    there.s3.delete_object(Bucket=first, Key="existing", VersionId=existing)
+    marker = here.s3.delete_object(Bucket=source, Key="new")["VersionId"]  # only a resync notices its loss
+    here.settle(source)
+    there.s3.delete_object(Bucket=first, Key="new", VersionId=marker)
     mc("replicate", "resync", "start", at, "--remote-bucket", target["arn"])
     here.settle(source)
     (resync,) = json.loads(mc("--json", "replicate", "resync", "status", at))["resyncInfo"]["target"]
@@ -47,7 +50,7 @@ def test_mc_adds_follows_resyncs_and_removes_rules(start_server: StartServer, tm
 
     mc("rm", "--version-id", existing, f"{at}/existing")
     here.settle(source)
-    assert listing(there.s3, first) == listing(here.s3, source)
+    assert_alike(here.s3, source, there.s3, first)
     mc("replicate", "rm", at, "--all", "--force")
     assert here.status(source) == []
 
@@ -81,6 +84,7 @@ def test_the_admin_commands_manage_a_target(start_server: StartServer) -> None:
     admin("resync", source)
     here.settle(source)
     assert "1 versions checked, 0 sent, 0 failed; ended" in admin("status")
+    assert_alike(here.s3, source, here.s3, replica)
     here.s3.delete_bucket_replication(Bucket=source)
     admin("remove-target", source, arn)
     assert arn not in admin("targets", source)
@@ -97,4 +101,4 @@ def test_a_target_with_tls_must_have_a_trusted_certificate(start_server: StartSe
     for size_bytes in (1, 20 << 20):  # the second fills the socket's buffer
         here.s3.put_object(Bucket=source, Key="k", Body=bytes(size_bytes))
     here.settle(source)
-    assert contents(there.s3, replica) == contents(here.s3, source)
+    assert_alike(here.s3, source, there.s3, replica)

@@ -6,7 +6,8 @@ from pathlib import Path
 
 from tests.conftest import StartServer
 from tests.support.cluster import SAMPLE, Cluster, free_address
-from tests.support.replication import Site, contents, put_rules, rule, settings
+from tests.support.comparer import assert_alike
+from tests.support.replication import Site, listing, put_rules, rule, settings
 
 
 def test_both_sites_are_equal_after_each_has_missed_the_writes_of_the_other(
@@ -34,7 +35,6 @@ def test_both_sites_are_equal_after_each_has_missed_the_writes_of_the_other(
         first.settle(on_cluster)
         single.settle(on_single)
 
-        expected = contents(single.s3, on_single)
-        assert len(expected) == 8
-        assert contents(first.s3, on_cluster) == expected
+        assert len(listing(single.s3, on_single)) == 8
+        assert_alike(single.s3, on_single, first.s3, on_cluster)
         assert first.s3.get_object(Bucket=on_cluster, Key="shared")["Body"].read() == SAMPLE[::-1]

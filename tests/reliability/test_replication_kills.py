@@ -10,7 +10,8 @@ import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.conftest import StartServer
-from tests.support.replication import Site, contents, settings
+from tests.support.comparer import assert_alike
+from tests.support.replication import Site, listing, settings
 from tests.support.waiting import POLL_S, let_pass, wait_until
 
 WRITERS = 16
@@ -65,8 +66,7 @@ def test_the_replica_equals_the_source_after_kills_and_an_outage(
         writer.result()
 
     here.settle(source)
-    expected = contents(here.s3, source)
     assert len(acknowledged) >= changes
-    assert set(acknowledged) <= {each["VersionId"] for each in expected}
-    assert contents(there.s3, replica) == expected
+    assert set(acknowledged) <= {each["VersionId"] for each in listing(here.s3, source)}
+    assert_alike(here.s3, source, there.s3, replica)
     assert here.status(source)[0]["failed"] == 0

@@ -24,6 +24,7 @@ from tests.reliability.aftermath import NO_GRACE, run, sweep
 from tests.s3 import kinds, notified, report_files
 from tests.s3.kinds import BUCKETS, COLD, CURRENT, FOLDER, Held
 from tests.support import engines, replication, storages, tiers
+from tests.support.comparer import assert_alike
 from tests.support.data_files import blob_files
 from tests.support.databases import Database, Redis, Rqlite
 from tests.support.jobs import Jobs, generated
@@ -259,7 +260,7 @@ def replicate(site: Site) -> None:
     replication.put_rules(s3, "versioned", replication.rule(here.add_target("versioned", here, replica), **everything))
     here.settle("versioned")
     sweep(site.server)
-    assert replication.contents(s3, replica) == replication.contents(s3, "versioned"), here.status("versioned")
+    assert_alike(s3, "versioned", s3, replica)
 
 
 def batch_copy(site: Site) -> None:

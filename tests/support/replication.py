@@ -6,7 +6,7 @@ import hashlib
 import secrets
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
+from typing import Any, NamedTuple
 
 from tests.admin.api import Admin
 from tests.support.ports import free_port
@@ -31,6 +31,12 @@ def settings(**more: str) -> dict[str, str]:
         "BLEEPSTORE_ENCRYPTION_KEYS": f"main:{secrets.token_hex(21)}A=",
         **more,
     }
+
+
+class Service(NamedTuple):
+    endpoint: str
+    access_key: str
+    secret_key: str
 
 
 @dataclass

@@ -8,14 +8,16 @@ from typing import Any
 
 import pytest
 
+from bleepstore.core.replication.progress import Counts, Depth, Scan, Watch
+from bleepstore.core.replication.watcher import next_retry_ms
 from tests.conftest import StartServer
 from tests.reliability.aftermath import run
+from tests.support.comparer import assert_alike
 from tests.support.data_files import blob_files
-from tests.support.fault_proxy import Fault, FaultProxy, answer, swallow
+from tests.support.fault_proxy import ALWAYS, Exchange, Fault, FaultProxy, answer, passing, swallow
 from tests.support.replication import (
     ON,
     Site,
-    contents,
     listing,
     put_rules,
     rule,
@@ -61,7 +63,7 @@ def test_an_outage_shows_as_lag_and_delays_no_other_destination(here: Site, ther
     proxy.come_back()
     here.settle(source)
     assert status_of(here.s3, source, "a") == "COMPLETED"
-    assert contents(there.s3, replica) == contents(here.s3, source)
+    assert_alike(here.s3, source, there.s3, replica)
 
 
 def test_a_target_keeps_its_backlog_when_it_moves_to_another_address(
@@ -81,7 +83,7 @@ def test_a_target_keeps_its_backlog_when_it_moves_to_another_address(
     assert here.admin.ask("DELETE", f"/admin/buckets/{source}/targets/{twin}").status == 204
     assert here.add_target(source, there, replica, replaces=f"arn:aws:s3:::{replica}") == arn
     here.settle(source)
-    assert contents(there.s3, replica) == contents(here.s3, source)
+    assert_alike(here.s3, source, there.s3, replica)
 
 
 def test_lost_responses_and_passing_errors_are_retried(here: Site, there: Site, proxy: FaultProxy) -> None:
@@ -90,7 +92,7 @@ def test_lost_responses_and_passing_errors_are_retried(here: Site, there: Site, 
     here.s3.put_object(Bucket=source, Key="k", Body=b"data")
     wait_for_status(here.s3, source, "k", "COMPLETED")
     assert [fault.met for fault in faults] == [1, 1, 1]
-    assert contents(there.s3, replica) == contents(here.s3, source)
+    assert_alike(here.s3, source, there.s3, replica)
 
 
 @pytest.mark.parametrize("status", [403, 500])
@@ -105,7 +107,75 @@ def test_a_refused_object_fails_alone_until_a_resync(here: Site, there: Site, pr
     proxy.clear()
     here.resync(source)
     assert status_of(here.s3, source, "bad") == "COMPLETED"
-    assert contents(there.s3, replica) == contents(here.s3, source)
+    assert_alike(here.s3, source, there.s3, replica)
+
+
+@pytest.mark.parametrize("refuses", [False, True], ids=["silent", "417"])
+def test_a_body_arrives_without_100_continue(here: Site, there: Site, proxy: FaultProxy, refuses: bool) -> None:
+    def old_proxy(exchange: Exchange) -> None:
+        if refuses and exchange.header("expect"):
+            answer(417)(exchange)
+        else:
+            exchange.head = exchange.head.replace(b"expect: 100-continue\r\n", b"")
+            passing(exchange)
+
+    source, replica = pair_through(proxy, here, there)
+    proxy.add(Fault(old_proxy, times=ALWAYS))
+    here.s3.put_object(Bucket=source, Key="k", Body=bytes(300_000))
+    wait_for_status(here.s3, source, "k", "COMPLETED")
+    assert_alike(here.s3, source, there.s3, replica)
+
+
+def test_a_failed_version_is_retried_without_a_resync(here: Site, there: Site, proxy: FaultProxy) -> None:
+    source, replica = pair_through(proxy, here, there)
+    proxy.add(Fault(answer(403), "PUT", ("/bad?",), times=ALWAYS))
+    proxy.add(Fault(answer(200), "PUT", ("/unconfirmed?",)))
+    for key in ("bad", "unconfirmed"):
+        here.s3.put_object(Bucket=source, Key=key)
+        wait_for_status(here.s3, source, key, "FAILED")
+    proxy.clear()
+    here.add_target(source, there, replica, endpoint=proxy.url)  # brings the periodic check forward
+    for key in ("bad", "unconfirmed"):
+        wait_for_status(here.s3, source, key, "COMPLETED")
+    assert_alike(here.s3, source, there.s3, replica)
+
+
+def test_retries_pause_for_longer_while_they_fail_or_cost_much() -> None:
+    def pause_s(failed_retries: int, **cost: Any) -> float:
+        retry = Scan("", 0, Depth.WAITING, ended_ms=0, **cost)
+        return next_retry_ms(Watch(retry=retry, failed_retries=failed_retries)) / 1_000
+
+    assert [pause_s(each) for each in (0, 1, 2, 1_000)] == [30, 60, 120, 6 * 3_600]
+    assert pause_s(1, checked=10_000_000) == 100_000
+    assert pause_s(1, counts=Counts(failed_bytes=1 << 30)) == 1_024
+
+
+def test_an_address_that_comes_to_mean_the_source_is_an_outage(here: Site, start_server: StartServer) -> None:
+    name, twin = versioned(here.s3), Site(start_server())  # with the same keys
+    twin.s3.create_bucket(Bucket=name, ObjectLockEnabledForBucket=True)
+    with FaultProxy(twin.server.endpoint) as proxy:
+        put_rules(here.s3, name, rule(here.add_target(name, twin, name, endpoint=proxy.url)))
+        here.settle(name)
+        proxy.upstream = "127.0.0.1", here.server.port
+        here.s3.put_object(Bucket=name, Key="k")
+        assert eventually(lambda: "the source bucket itself" in (here.status(name)[0]["outage"] or ""))
+        assert status_of(here.s3, name, "k") == "PENDING"
+
+
+def test_a_lifecycle_rule_spares_what_a_new_address_has_yet_to_get(here: Site, there: Site, proxy: FaultProxy) -> None:
+    s3, (source, replica) = here.s3, here.pair(here, Filter={"Prefix": "a"})
+    for key in "aazz":
+        s3.put_object(Bucket=source, Key=key)
+    here.settle(source)
+    there.s3.create_bucket(Bucket=replica, ObjectLockEnabledForBucket=True)
+    proxy.add(Fault(answer(503), "HEAD", times=ALWAYS))
+    here.add_target(source, there, replica, endpoint=proxy.url, replaces=here.status(source)[0]["arn"])
+    rules = [{"Filter": {}, "NoncurrentVersionExpiration": {"NoncurrentDays": 1}, **ON}]
+    s3.put_bucket_lifecycle_configuration(Bucket=source, LifecycleConfiguration={"Rules": rules})
+    wait_until(lambda: len(listing(s3, source)) < 4, "the expiry of the version that no rule selects")
+    proxy.clear()
+    here.settle(source)
+    assert_alike(s3, replica, there.s3, replica)
 
 
 def test_a_missing_remote_bucket_is_an_outage_and_fails_nothing(here: Site, there: Site) -> None:
@@ -202,7 +272,7 @@ def test_a_scan_finds_what_the_backlog_limit_dropped(there: Site, proxy: FaultPr
     here.server.restart()
     proxy.come_back()
     here.settle(source)
-    assert contents(there.s3, replica) == contents(here.s3, source)
+    assert_alike(here.s3, source, there.s3, replica)
 
 
 @pytest.mark.any_storage
@@ -223,4 +293,4 @@ def test_a_target_survives_a_new_root_key_and_an_export(there: Site, start_serve
     s3 = server.start().client()
     s3.put_object(Bucket=source, Key="k")
     wait_for_status(s3, source, "k", "COMPLETED")
-    assert listing(there.s3, replica) == listing(s3, source)
+    assert_alike(s3, source, there.s3, replica)

@@ -9,12 +9,12 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.aftermath import completed, run
+from tests.support.comparer import assert_alike, differences
 from tests.support.replication import (
     CUSTOMER,
     OFF,
     ON,
     Site,
-    contents,
     listing,
     put_rules,
     rule,
@@ -104,7 +104,7 @@ def test_changes_during_a_pause_arrive_when_the_rule_is_enabled_again(here: Site
 
     wait_until(has_passed_the_changes, "the consumer of the disabled rule")
     put_rules(s3, source, rule(arn))
-    wait_until(lambda: contents(there.s3, replica) == contents(s3, source), "the tags and the legal hold")
+    wait_until(lambda: not differences(s3, source, there.s3, replica), "the tags and the legal hold")
 
 
 @pytest.mark.any_storage
@@ -124,7 +124,7 @@ def test_an_imported_store_sends_what_waits_without_a_write(
     with_null_versions(there.s3, replica)
     s3 = server.start().client()
     wait_for_status(s3, source, "k", "COMPLETED")
-    assert listing(there.s3, replica) == listing(s3, source)
+    assert_alike(s3, source, there.s3, replica)
 
 
 @pytest.mark.any_storage

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
+from tests.support.comparer import assert_holds, snapshot
 from tests.support.replication import (
     OFF,
     ON,
     Site,
-    contents,
     keys,
     listing,
     put_rules,
@@ -59,7 +59,7 @@ def test_new_destinations_get_what_waited_for_the_former_one_and_the_rest_by_a_r
 
     here.resync(source)
     for name in successors:
-        assert contents(s3, name) == [each for each in contents(s3, source) if each["Key"] != "unselected"]
+        assert_holds(s3, name, snapshot(s3, source) | {"unselected": []})
 
 
 @pytest.mark.parametrize("old_rule", [OFF, {"Filter": {"Prefix": "b"}}, None], ids=["disabled", "narrowed", "removed"])

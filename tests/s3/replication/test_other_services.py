@@ -4,37 +4,35 @@ from __future__ import annotations
 
 import random
 import re
-from collections.abc import Iterator
 from datetime import UTC, datetime
-from typing import Any, NamedTuple
+from typing import Any
 
 import pytest
 
-from loadtests import peers
 from tests.s3 import raw
-from tests.support.components import require
+from tests.support.comparer import IDS_AND_TIMES, assert_alike
 from tests.support.fault_proxy import Exchange, Fault, FaultProxy
-from tests.support.replication import CUSTOMER, ON, Site, contents, listing, put_rules, rule, status_of, versioned
+from tests.support.replication import (
+    CUSTOMER,
+    ON,
+    Service,
+    Site,
+    listing,
+    put_rules,
+    rule,
+    status_of,
+    versioned,
+)
 from tests.support.servers import boto_client
 
 pytestmark = pytest.mark.full
-
-
-class Service(NamedTuple):
-    endpoint: str
-    access_key: str
-    secret_key: str
+NOT_KEPT = (*IDS_AND_TIMES, "ETag")  # ETags differ for appended and encrypted objects
 
 
 @pytest.fixture(scope="module", params=["minio", "moto"])
-def service(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
-    if request.param == "moto":
-        yield Service(request.getfixturevalue("moto"), "any", "any-secret")
-        return
-    program = peers.find("minio") or require("minio")
-    environ = {"MINIO_KMS_SECRET_KEY": f"main:{'A' * 43}="}
-    with peers.minio(tmp_path_factory.mktemp("minio"), program, environ=environ) as server:
-        yield Service(server.signer.endpoint, server.signer.access_key, server.signer.secret_key)
+def service(request: pytest.FixtureRequest) -> Service:
+    found = request.getfixturevalue(request.param)
+    return Service(found, "any", "any-secret") if request.param == "moto" else Service(*found)
 
 
 def register(here: Site, service: Service) -> tuple[Any, str, str, str]:
@@ -42,15 +40,6 @@ def register(here: Site, service: Service) -> tuple[Any, str, str, str]:
     remote = boto_client(*service)
     source, replica = versioned(here.s3, locks=True), versioned(remote, locks=True)
     return remote, source, replica, here.add_target(source, here, replica, **service._asdict())
-
-
-def assert_equal(here: Site, source: str, remote: Any, replica: str) -> None:
-    """Compare all but the ETags, which differ for appended and encrypted objects."""
-    found = [
-        sorted(repr(each | {"ETag": None}) for each in contents(s3, bucket, with_ids=False))
-        for s3, bucket in ((here.s3, source), (remote, replica))
-    ]
-    assert found[1] == found[0], here.status(source)
 
 
 def test_objects_and_their_changes_arrive_in_order(here: Site, service: Service) -> None:
@@ -68,8 +57,9 @@ def test_objects_and_their_changes_arrive_in_order(here: Site, service: Service)
     at = {"Bucket": source, "Key": "k ü+", "VersionId": old}
     s3.put_object_tagging(**at, Tagging={"TagSet": [{"Key": "c", "Value": "d e"}]})
     here.settle(source)
-    assert_equal(here, source, remote, replica)
-    assert here.resync(source)["replicated"] == 0
+    assert_alike(s3, source, remote, replica, NOT_KEPT)
+    scan = here.resync(source)
+    assert (scan["replicated"], scan["failed"]) == (0, 0), here.status(source)
 
     oldest = [each for each in listing(remote, replica) if each["Key"] == "k ü+"][-1]
     remote.delete_object(Bucket=replica, Key="k ü+", VersionId=oldest["VersionId"])
@@ -87,7 +77,7 @@ def test_locks_arrive_and_an_sse_c_object_fails(here: Site, service: Service) ->
     s3.put_object_retention(Bucket=source, Key="k", Retention={"Mode": "GOVERNANCE", "RetainUntilDate": until[1]})
     s3.put_object_legal_hold(Bucket=source, Key="k", LegalHold={"Status": "ON"})
     here.settle(source)
-    assert_equal(here, source, remote, replica)
+    assert_alike(s3, source, remote, replica, NOT_KEPT)
     s3.put_object(Bucket=source, Key="customer", Body=b"secret", **CUSTOMER)
     here.settle(source)
     assert status_of(s3, source, "customer", **CUSTOMER) == "FAILED"

@@ -13,12 +13,12 @@ import pytest
 from tests import ROOT
 from tests.admin.conftest import user_with
 from tests.s3 import kinds
+from tests.support.comparer import assert_alike, assert_holds, snapshot
 from tests.support.replication import (
     CUSTOMER,
     OFF,
     ON,
     Site,
-    contents,
     keys,
     listing,
     put_rules,
@@ -49,7 +49,7 @@ def test_versions_arrive_with_their_ids_and_times(here: Site) -> None:
     assert status_of(s3, replica, key) == "REPLICA"
     s3.delete_object(Bucket=source, Key=key)
     assert eventually(lambda: len(listing(s3, replica)) == 4)
-    assert contents(s3, replica) == contents(s3, source)
+    assert_alike(s3, source, s3, replica)
 
 
 @full
@@ -73,7 +73,10 @@ def test_every_kind_of_object_arrives_unchanged(here: Site, there: Site, where: 
     if when == "existing":
         put_rules(here.s3, source, rule(arn, **ALL_KINDS))
     here.settle(source)
-    assert contents(other.s3, replica) == contents(here.s3, source), here.status(source)
+    assert_alike(here.s3, source, other.s3, replica)
+    assert listing(other.s3, replica) == listing(here.s3, source), "storage classes and exact times"
+    scan = here.resync(source)
+    assert (scan["replicated"], scan["failed"]) == (0, 0), here.status(source)
 
 
 @full
@@ -90,7 +93,7 @@ def test_a_null_version_goes_below_the_newer_ones(here: Site, there: Site) -> No
     assert status_of(here.s3, source, "k", VersionId="null") is None
     put_rules(here.s3, source, rule(arn, ExistingObjectReplication=ON))
     wait_for_status(here.s3, source, "k", "COMPLETED", VersionId="null")
-    assert contents(there.s3, replica) == contents(here.s3, source)
+    assert_alike(here.s3, source, there.s3, replica)
 
 
 @full
@@ -130,7 +133,7 @@ def test_later_changes_travel_both_ways_without_a_loop(here: Site, there: Site, 
     def settle() -> None:
         for site, bucket in ends * 2:
             site.settle(bucket)
-        assert contents(here.s3, ends[0][1]) == contents(other.s3, ends[1][1])
+        assert_alike(other.s3, ends[1][1], here.s3, ends[0][1])
 
     for number in range(6):
         site, bucket = ends[number % 2]
@@ -144,7 +147,7 @@ def test_later_changes_travel_both_ways_without_a_loop(here: Site, there: Site, 
         site.s3.put_object_retention(**at, Retention={"Mode": "GOVERNANCE", "RetainUntilDate": until})
         site.s3.delete_object(Bucket=bucket, Key=f"k{number + 1}")
         settle()
-    assert contents(here.s3, ends[0][1])[0]["tags"] == {"by": "1"}
+    assert snapshot(here.s3, ends[0][1])["k0"][0]["Tags"] == {"by": "1"}
     assert eventually(lambda: [site.status(bucket)[0]["replicated"] for site, bucket in ends] == [4, 4])
 
 
@@ -201,7 +204,8 @@ def test_a_local_replica_gets_the_default_encryption_of_its_bucket(here: Site) -
     put_rules(s3, source, rule(S3_ARN + replica))
     s3.put_object(Bucket=source, Key="k", Body=b"x" * 100_000)
     wait_for_status(s3, source, "k", "COMPLETED")
-    assert contents(s3, replica) == [each | {"ServerSideEncryption": "AES256"} for each in contents(s3, source)]
+    assert_alike(s3, source, s3, replica, ["ServerSideEncryption"])
+    assert s3.head_object(Bucket=replica, Key="k")["ServerSideEncryption"] == "AES256"
 
 
 @full
@@ -212,19 +216,19 @@ def test_a_resync_repairs_the_replica_and_refills_the_source(here: Site, there: 
         here.s3.put_object(Bucket=source, Key=f"k{number % 7}", Body=b"%d" % number, Tagging="a=b")
     here.s3.delete_object(Bucket=source, Key="k0")
     here.settle(source)
-    expected = contents(here.s3, source)
-    for lost in (expected[3], expected[-2], expected[-1]):
+    listed, expected = listing(here.s3, source), snapshot(here.s3, source)
+    for lost in (listed[3], listed[-2], listed[-1]):
         there.s3.delete_object(Bucket=replica, Key=lost["Key"], VersionId=lost["VersionId"])
     there.s3.put_object_tagging(Bucket=replica, Key="k1", Tagging=tags(a="changed"))
     assert here.resync(source)["replicated"] == 3
-    assert contents(there.s3, replica) == expected
+    assert_holds(there.s3, replica, expected)
 
     new = versioned(here.s3)
     put_rules(there.s3, replica, rule(there.add_target(replica, here, new), ExistingObjectReplication=ON))
     there.settle(replica)
     assert keys(here.s3, new) == [], "replicas are not passed on"
     there.resync(replica)
-    assert listing(here.s3, new) == listing(here.s3, source)
+    assert_holds(here.s3, new, expected)
 
 
 @full
@@ -242,7 +246,8 @@ def test_the_policy_in_the_manual_suffices(here: Site, there: Site) -> None:
     lost = listing(there.s3, replica)[0]
     there.s3.delete_object(Bucket=replica, Key=lost["Key"], VersionId=lost["VersionId"])
     assert here.resync(source)["replicated"] == 1
-    assert (contents(there.s3, replica), here.status(source)[0]["failed"]) == (contents(here.s3, source), 0)
+    assert_alike(here.s3, source, there.s3, replica)
+    assert here.status(source)[0]["last_failure"] is None
 
 
 @full

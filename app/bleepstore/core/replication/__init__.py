@@ -2,7 +2,9 @@
 
 * `config` stores the rules, and `targets` the remote buckets that an administrator has registered.
 * `consumer` follows the change feed for one destination, and `scan` finds what the feed does not announce.
-* `sender` decides what to send, and records the outcome with the version.
-* `destination` is what a sender writes to: a bucket of this store (`local`) or of a service (`remote`, `client`).
+* `watcher` starts a scan when the destination may have lost replicas, and retries FAILED versions.
+* `sender` decides what to send, with the help of `comparison`, and records the outcome with the version.
+* `destination` is what a sender writes to: a bucket of this store (`local`), of another BleepStore (`remote`), or of any
+  other service (`ordinary`). `client` sends the requests.
 * `progress` stores a destination's counters, and `status` reports them with the lag.
 """

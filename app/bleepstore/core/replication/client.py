@@ -188,7 +188,8 @@ class Client:
         }
         if self._token:
             values["x-amz-security-token"] = self._token
-        names, scope = sorted(values), f"{timestamp[:8]}/{self.region}/s3/aws4_request"
+        names = sorted(values.keys() - {"accept-encoding"})  # which proxies rewrite
+        scope = f"{timestamp[:8]}/{self.region}/s3/aws4_request"
         request = canonical.canonical_request(method, path, parameters, values, names, payload_mode.UNSIGNED_PAYLOAD)
         signing_key = _signing_key(self._secret_key, timestamp[:8], self.region)
         signature = canonical.sign(signing_key, canonical.string_to_sign(timestamp, scope, request))

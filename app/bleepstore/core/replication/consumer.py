@@ -11,9 +11,10 @@ from bleepstore import runtime
 from bleepstore.core.feed.consumer import Consumer
 from bleepstore.core.lifecycle.rules import versions_of
 from bleepstore.core.replication import progress, scan
-from bleepstore.core.replication.destination import SUBJECT_OF_EVENT
+from bleepstore.core.replication.destination import SUBJECTS
 from bleepstore.core.replication.progress import Counts, Depth, Progress, Scan
 from bleepstore.core.replication.sender import KEYS_AT_ONCE, Sender
+from bleepstore.core.replication.watcher import Watcher
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import LIFECYCLE
 from bleepstore.domain.config.replication import DOCUMENT, TARGETS_DOCUMENT, Rule
@@ -24,6 +25,7 @@ from bleepstore.domain.types import Bucket
 
 SAVE_EVERY_S: Final = 1.0  # also how often a scan advances while events keep coming
 FLUSH_EVERY_S: Final = 0.1  # rarer flushes would be long enough to delay the next events
+CAUGHT_UP_MAX: Final = 10_000
 UNRELATED_LINGER_S: Final = 0.01  # after events of other buckets, which every destination's consumer must read
 
 
@@ -37,6 +39,8 @@ class ReplicationConsumer(Consumer):
         self._bucket_name, _, self._id = argument.partition(":")
         self._sender: Sender | None = None
         self._scan: Scan | None = None  # the unfinished scan
+        self._caught_up: set[tuple[str, str]] = set()  # a scan's id, and a key that was done ahead of it
+        self._watcher: Watcher | None = None
         self._saved_s = self._flushed_s = 0.0
         self._done: set[int] = set()  # positions in a batch that is offered again after a failure
 
@@ -49,6 +53,8 @@ class ReplicationConsumer(Consumer):
         if self._store.monotonic() - self._saved_s >= SAVE_EVERY_S:
             self.idle()
         if by_key and (sender := self._current_sender()):
+            if any(sender.rules.rule_for(self._id, key, None) for key in by_key):
+                sender.destination.confirm()
             jobs = [partial(self._deliver_key, sender, each) for each in by_key.values()]
             if (now_s := self._store.monotonic()) - self._flushed_s >= FLUSH_EVERY_S:
                 jobs.append(partial(sender.flush, busy_keys=by_key))  # commits while the destination works
@@ -64,12 +70,14 @@ class ReplicationConsumer(Consumer):
         self._flushed_s = self._store.monotonic()
 
     def idle(self) -> bool:
-        """Advance the scan, if there is one, and store the counters."""
-        sender = self._current_sender()
-        if sender is not None:
+        """Advance the scan, if there is one, store the counters, and let the watcher work."""
+        sender, has_work = self._current_sender(), False
+        if sender is not None and self._watcher is not None:
             self._save(sender, None if self._scan is None else scan.advance(self._store, sender, self._scan))
+            self._scan = self._watcher.step(self._scan)
+            has_work = self._scan is not None or self._watcher.is_retrying
         self._saved_s = self._store.monotonic()
-        return self._scan is not None
+        return has_work
 
     def is_needed(self) -> bool:
         return self._current_sender() is not None
@@ -85,18 +93,23 @@ class ReplicationConsumer(Consumer):
     def _deliver_key(self, sender: Sender, events: Sequence[Event]) -> None:
         key = events[0].key
         if self._scan is not None and key > self._scan.after and not sender.destination.keeps_ids:
-            # This destination orders versions by arrival, so the existing ones must go first.
-            scan.catch_up(sender, versions_of(self._store.metadata, self._bucket_name, key), Depth.WAITING)
+            self._catch_up(sender, self._scan, key)
         for event in events:
             if event.kind == "remove" and event.subject == "version":
                 rule = sender.rules.rule_for(self._id, key)
                 if rule and rule.version_deletes and event.operation != LIFECYCLE and self._is_gone(sender, event):
                     sender.delete(key, event.version_id)
-            elif event.kind in ("publish", "remove") or (
-                event.kind == "update_version" and event.subject in SUBJECT_OF_EVENT
-            ):
+            elif event.kind in ("publish", "remove") or (event.kind == "update_version" and event.subject in SUBJECTS):
                 _deliver_version(sender, event)
             self._done.add(event.position)
+
+    def _catch_up(self, sender: Sender, running: Scan, key: str) -> None:
+        """Scan a key ahead of its turn. If a destination orders versions by arrival, the existing ones must go first."""
+        if (running.id, key) not in self._caught_up:
+            scan.catch_up(sender, versions_of(self._store.metadata, self._bucket_name, key), running.depth)
+            if len(self._caught_up) >= CAUGHT_UP_MAX:
+                self._caught_up.clear()
+            self._caught_up.add((running.id, key))
 
     def _is_gone(self, sender: Sender, event: Event) -> bool:
         """The event may be older than this bucket, or a resync from the other site may have restored the version."""
@@ -137,6 +150,9 @@ class ReplicationConsumer(Consumer):
         else:
             depth = Depth.COMPARE if stored.rules == _digest(None) else Depth.WAITING
             self._scan = progress.start_scan(self._store, bucket, self._id, depth, digest)
+        self._watcher = Watcher(self._store, sender)
+        if self._id in sender.rules.enabled:
+            self._scan = self._watcher.begin() or self._scan
         return sender
 
     def _save(self, sender: Sender, advanced: Scan | None) -> None:
@@ -153,6 +169,8 @@ class ReplicationConsumer(Consumer):
         sender.flush()
         self._scan = progress.edit(self._store.metadata, sender.bucket, self._id, change).unfinished_scan
         sender.counts = Counts()
+        if self._scan and self._scan.depth is Depth.RESYNC and self._scan.started_ms > sender.stale_before_ms:
+            sender.stale_before_ms = 0
 
 
 def _deliver_version(sender: Sender, event: Event) -> None:
@@ -161,7 +179,7 @@ def _deliver_version(sender: Sender, event: Event) -> None:
     if version is None or rule is None:
         return
     if event.kind == "update_version":
-        sender.update(version, rule, SUBJECT_OF_EVENT[event.subject])
+        sender.update(version, rule, event.subject, event.committed_ms)
     elif sender.copy_of(version) is not None:
         sender.send(version, rule)
     elif not State.of(version).is_replica and (not version.is_delete_marker or event.operation not in ("", LIFECYCLE)):

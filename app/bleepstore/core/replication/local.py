@@ -10,15 +10,17 @@ from bleepstore.core.buckets.public_access import refuse_public_acl
 from bleepstore.core.encryption.selection import choose_encryption, is_md5
 from bleepstore.core.maintenance.move_rows import Rows
 from bleepstore.core.objects import copies, read, replicas, write
+from bleepstore.core.replication.comparison import metadata_of
 from bleepstore.core.replication.config import local_id
-from bleepstore.core.replication.destination import Destination, Match, Rejected, Unavailable
+from bleepstore.core.replication.destination import Destination, Found, Rejected, Unavailable, lock_for
 from bleepstore.core.store import Store
 from bleepstore.domain import object_lock
 from bleepstore.domain.acl import Acl
+from bleepstore.domain.config.names import LIFECYCLE
 from bleepstore.domain.config.replication import Rule
 from bleepstore.domain.encryption import SSE_C, SSE_KMS, EncryptionSpec
 from bleepstore.domain.errors import NoSuchBucket, QuotaExceeded
-from bleepstore.domain.types import Bucket, NewVersion, Version, Versioning
+from bleepstore.domain.types import Bucket, NewVersion, Tags, Version, Versioning
 
 
 class LocalBucket(Destination):
@@ -29,7 +31,7 @@ class LocalBucket(Destination):
         self._name = name
         self._id = destination_id
 
-    def check(self) -> None:
+    def confirm(self) -> None:
         self._bucket()
 
     def put(self, version: Version, rule: Rule) -> str:
@@ -54,7 +56,7 @@ class LocalBucket(Destination):
             replica,
             tags=version.tags if "tags" in subjects else None,
             acl=_acl(bucket, version, rule) if "acl" in subjects else None,
-            lock=version.lock if "lock" in subjects else None,
+            lock=lock_for(version, subjects),
         )
 
     def delete(self, key: str, version_id: str) -> None:
@@ -62,13 +64,18 @@ class LocalBucket(Destination):
         replicas.check_removal(self._store, bucket, key, version_id)
         write.delete_object(self._store, bucket.name, key, version_id, bucket.owner_id, None)
 
-    def compare(self, version: Version, copy_id: str) -> Match:
-        self.check()
+    def describe(self, version: Version, copy_id: str) -> Found | None:
+        bucket, replica = self._bucket(), self._find(version)
+        # A replica that was rewritten has another ETag. Its id and time prove where it came from.
+        return replica and _described(bucket, replica)._replace(etag=version.etag)
+
+    def tags(self, version: Version, copy_id: str) -> Tags:
         replica = self._find(version)
-        if replica is None:
-            return Match.MISSING
-        is_same = (replica.tags, replica.acl, replica.lock) == (version.tags, version.acl, version.lock)
-        return Match.SAME if is_same else Match.STALE
+        return () if replica is None else replica.tags
+
+    def current(self, key: str) -> Found | None:
+        bucket, version = self._bucket(), self._store.metadata.look_up(self._name, key, None).version
+        return version and _described(bucket, version)
 
     def _bucket(self) -> Bucket:
         with suppress(NoSuchBucket):
@@ -80,9 +87,9 @@ class LocalBucket(Destination):
         raise Unavailable(f"the bucket {self._name} was deleted; store the replication rules again, and resync")
 
     def _find(self, version: Version) -> Version | None:
-        """Return the replica. An unrelated version can have the same id if that is "null", but not the same time."""
+        """Return the replica. An unrelated version can have the same id if that is "null"."""
         found = self._store.metadata.look_up(self._name, version.key, version.version_id).version
-        return found if found is not None and found.modified_ms == version.modified_ms else None
+        return found if found and (found.modified_ms == version.modified_ms or found.etag == version.etag) else None
 
     def _replica(self, bucket: Bucket, version: Version, rule: Rule) -> NewVersion:
         store, encryption = self._store, version.encryption
@@ -124,6 +131,21 @@ class LocalBucket(Destination):
         sealed = None if data_key is None else data_key.encryption._replace(seal=received.seal)
         etag = received.md5_hex if is_md5(sealed) else version.etag
         return new._replace(etag=etag, content=received.content, checksum=received.checksum, encryption=sealed)
+
+
+def _described(bucket: Bucket, version: Version) -> Found:
+    return Found(
+        version.version_id,
+        version.is_delete_marker,
+        size_bytes=version.size_bytes,
+        etag=version.etag,
+        modified_s=version.modified_ms // 1_000,
+        metadata=metadata_of(version),
+        lock=version.lock or object_lock.Lock(),
+        is_encrypted=version.encryption is not None,
+        status=version.attributes.replication_status,
+        may_expire=LIFECYCLE in bucket.documents,
+    )
 
 
 def _acl(bucket: Bucket, version: Version, rule: Rule) -> Acl | None:

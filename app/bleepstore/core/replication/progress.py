@@ -1,4 +1,4 @@
-"""A destination's counters and its latest scan, stored as JSON in a system property."""
+"""A destination's counters, its latest scan and what is known about its bucket, stored as JSON in system properties."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import enum
 import json
 import secrets
 from collections.abc import Callable
-from typing import Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from bleepstore.core.store import Store
 from bleepstore.domain.config.replication import rules_of
@@ -36,8 +36,8 @@ class Counts(NamedTuple):
 class Depth(enum.IntEnum):
     """How much a scan does. Each depth includes the ones before it."""
 
-    WAITING = 1  # send the PENDING versions, and the existing ones if the rule says so
-    COMPARE = 2  # compare the COMPLETED and FAILED versions with the destination
+    WAITING = 1  # send the PENDING and FAILED versions, and the existing ones if the rule says so
+    COMPARE = 2  # compare the COMPLETED versions with the destination
     RESYNC = 3  # count replicas as existing versions, so that a site can be refilled from its replica
 
 
@@ -64,6 +64,28 @@ class Progress(NamedTuple):
         return self.scan if self.scan is not None and self.scan.ended_ms is None else None
 
 
+class Witness(NamedTuple):
+    """A replicated version. If its replica disappears, others have probably been lost too."""
+
+    key: str
+    version_id: str
+    may_expire: bool = True
+
+
+class Watch(NamedTuple):
+    """The state of watcher.py. It is not a part of `Progress`, because earlier releases refuse unknown fields there."""
+
+    address: str = ""
+    created: str = ""  # see `Destination.created`
+    restored_ms: int = 0  # the last restore for which a comparison was started
+    resynced_ms: int = 0
+    witness: Witness | None = None
+    refilled_ms: int = 0  # when a lost witness last started a comparison
+    has_failures: bool = False  # since the last retry began
+    retry: Scan | None = None
+    failed_retries: int = 0  # in a row
+
+
 def read(metadata: MetadataStore, bucket: Bucket, destination_id: str) -> Progress:
     return _load(Progress, metadata.note(_name(bucket, destination_id)))
 
@@ -73,6 +95,20 @@ def edit(
 ) -> Progress:
     """Store and return the result of `change`, which is called again if another process has changed the record."""
     return _edit(metadata, _name(bucket, destination_id), Progress, change)
+
+
+def read_watch(metadata: MetadataStore, bucket: Bucket, destination_id: str) -> Watch:
+    return _load(Watch, metadata.note(f"{_name(bucket, destination_id)}:watch"))
+
+
+def set_watch(metadata: MetadataStore, bucket: Bucket, destination_id: str, **fields: Any) -> Watch:
+    return _edit(metadata, f"{_name(bucket, destination_id)}:watch", Watch, lambda old: old._replace(**fields))
+
+
+def restored_ms(metadata: MetadataStore, bucket: Bucket) -> int:
+    """Return when a bucket was last restored, or 0 if it never was."""
+    moment_ms = int(metadata.note(RESTORED_NOTE) or 0)
+    return moment_ms if moment_ms >= bucket.created_ms else 0
 
 
 def start_scan(store: Store, bucket: Bucket, destination_id: str, depth: Depth, rules: str | None = None) -> Scan:

@@ -1,14 +1,12 @@
-"""Remote destinations. A BleepStore gets the requests of specs/replicas.md, and any other service ordinary ones."""
+"""What all remote destinations share, and a BleepStore as a destination. It gets the requests of specs/replicas.md."""
 
 from __future__ import annotations
 
-import base64
 from abc import abstractmethod
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from hashlib import md5
 from html import escape
 from typing import Final
 
@@ -16,62 +14,51 @@ from bleepstore import runtime
 from bleepstore.auth.canonical import encode_path
 from bleepstore.core.replication import headers, pieces
 from bleepstore.core.replication.client import Client, Pairs, Response
-from bleepstore.core.replication.destination import Destination, Match, Rejected, Unavailable
+from bleepstore.core.replication.destination import Destination, Found, Rejected, Unavailable, lock_for
 from bleepstore.core.replication.headers import Headers
 from bleepstore.core.replication.pieces import Piece
 from bleepstore.core.store import Store
-from bleepstore.domain import digests
+from bleepstore.domain import digests, object_lock
 from bleepstore.domain.config.replication import Rule
-from bleepstore.domain.dates import iso_date, parse_date
+from bleepstore.domain.dates import parse_date
 from bleepstore.domain.encryption import SSE_C
-from bleepstore.domain.errors import S3Error
+from bleepstore.domain.errors import NoSuchUpload, S3Error
 from bleepstore.domain.object_lock import Lock
-from bleepstore.domain.types import Version
+from bleepstore.domain.types import NULL_VERSION, Bucket, Tags, Version
 
 PARTS_AT_ONCE: Final = 4
+VERSION_ID: Final = "x-amz-version-id"
 PROBE_KEY: Final = "bleepstore-replication-probe"
 REPLICATING: Final = [("x-minio-source-replication-request", "true")]
 REPLICA: Final = [*REPLICATING, ("x-amz-replication-status", "REPLICA")]
-_NO_ACLS: Final = ("AccessControlListNotSupported", "NotImplemented")
+NO_ACLS: Final = ("AccessControlListNotSupported", "NotImplemented")
 
 
-def probe(client: Client, *, needs_locks: bool = False, is_own: Callable[[str], bool] = lambda _: False) -> bool:
-    """Check that a bucket can receive replicas, and return whether it keeps version ids. Raises: Rejected, Unavailable.
-
-    To test the permission to write without storing anything, an upload is started and aborted. `is_own` returns whether
-    the source bucket has the upload with this id, which reveals a target that is the source under any address.
-    """
-    versioning = client.request("GET", query=[("versioning", "")])
-    if versioning.text("Status") != "Enabled":
-        raise Rejected("the remote bucket does not have versioning enabled")
-    if needs_locks:
+def probe(store: Store, source: Bucket, client: Client) -> bool:
+    """Check that a bucket can receive replicas, and return whether it keeps version ids. Raises: Rejected, Unavailable."""
+    keeps_ids = _keeps_ids(_versioning(client))
+    if object_lock.DOCUMENT in source.documents:
         client.request("GET", query=[("object-lock", "")])
-    keeps_ids = "x-bleepstore-replicas" in versioning.headers
-    query = [("uploads", ""), ("versionId", "null")] if keeps_ids else [("uploads", "")]
-    upload_id = client.request("POST", PROBE_KEY, query, REPLICA if keeps_ids else ()).text("UploadId")
-    is_source = keeps_ids and is_own(upload_id)
-    client.request("DELETE", PROBE_KEY, [("uploadId", upload_id)], REPLICATING if keeps_ids else ())
-    if is_source:
-        raise Rejected("it is the source bucket itself")
+    _try_upload(store, source, client, keeps_ids=keeps_ids)
     return keeps_ids
 
 
 class RemoteBucket(Destination):
-    """What the two kinds of remote destination share: uploads, and comparing."""
+    """What the two kinds of remote destination share: checks, uploads and reading."""
 
     _upload_headers: Pairs = ()  # for every request that continues a multipart upload
 
-    def __init__(self, store: Store, client: Client) -> None:
+    def __init__(self, store: Store, source: Bucket, client: Client) -> None:
         self._store = store
+        self._source = source
         self._client = client
+        self._versioning = Response(0, {}, b"")  # as of the last `confirm`
+
+    def confirm(self) -> None:
+        self._confirm(tries_upload=False)
 
     def check(self) -> None:
-        try:
-            keeps_ids = probe(self._client)
-        except Rejected as error:
-            raise Unavailable(error.message) from None
-        if self.keeps_ids and not keeps_ids:
-            raise Unavailable("the target no longer keeps version ids; register it again")
+        self._confirm(tries_upload=True)
 
     def put(self, version: Version, rule: Rule) -> str:
         try:
@@ -80,32 +67,17 @@ class RemoteBucket(Destination):
             wanted = rule.destination
             if error.remote_code == "InvalidStorageClass" and wanted.storage_class is None:
                 return self.put(version, replace(rule, destination=replace(wanted, storage_class="STANDARD")))
-            if error.remote_code in _NO_ACLS and headers.of_acl(version, rule):
+            if error.remote_code in NO_ACLS and headers.of_acl(version, rule):
                 return self.put(version, replace(rule, destination=replace(wanted, drops_acl=True)))
             raise
 
-    def compare(self, version: Version, copy_id: str) -> Match:
-        query = [("versionId", copy_id or version.version_id)]
-        if not (copy_id or self.keeps_ids):
-            return Match.MISSING
-        try:
-            found = self._client.request("HEAD", version.key, query).headers
-        except Rejected as error:
-            if error.answer == 405 or error.is_marker:
-                return Match.SAME if version.is_delete_marker else Match.MISSING
-            if error.answer == 404:
-                return Match.MISSING
-            if error.answer == 400 and version.encryption is not None and version.encryption.kind == SSE_C:
-                return Match.STALE  # it exists, but describes itself only to those who have the key
-            raise
-        has_other_etag = self.keeps_ids and found.get("etag") != f'"{version.etag}"'
-        if version.is_delete_marker or has_other_etag or found.get("content-length") != str(version.size_bytes):
-            return Match.MISSING
-        if version.acl is not None or not _has_lock(found, self._lock_of(version)):
-            return Match.STALE
-        tagging = self._client.request("GET", version.key, [("tagging", ""), *query])
-        tags = zip(tagging.texts("Key"), tagging.texts("Value"), strict=False)
-        return Match.SAME if set(tags) == set(version.tags) else Match.STALE
+    def tags(self, version: Version, copy_id: str) -> Tags:
+        query = [("tagging", ""), ("versionId", version.version_id if self.keeps_ids else copy_id)]
+        tagging = self._client.request("GET", version.key, query)
+        return tuple(zip(tagging.texts("Key"), tagging.texts("Value"), strict=False))
+
+    def current(self, key: str) -> Found | None:
+        return self._head(key, "")
 
     def close(self) -> None:
         self._client.close()
@@ -113,8 +85,32 @@ class RemoteBucket(Destination):
     @abstractmethod
     def _put(self, version: Version, rule: Rule) -> str: ...
 
-    def _lock_of(self, version: Version) -> Lock | None:
-        return version.lock
+    def _confirm(self, *, tries_upload: bool) -> None:
+        try:
+            self._versioning = _versioning(self._client)
+            created = self._versioning.headers.get("x-bleepstore-bucket-created", "")
+            if self.keeps_ids and not _keeps_ids(self._versioning):
+                raise Rejected("the target no longer keeps version ids; register it again")
+            # A restored copy of the source has the same name and time, so only an upload can tell the two apart.
+            if tries_upload or (self._client.bucket, created) == (self._source.name, str(self._source.created_ms)):
+                _try_upload(self._store, self._source, self._client, keeps_ids=self.keeps_ids)
+        except Rejected as error:
+            raise Unavailable(error.message) from None
+        self.created = created
+
+    def _head(self, key: str, version_id: str) -> Found | None:
+        try:
+            return _described(
+                self._client.request("HEAD", key, [("versionId", version_id)] if version_id else ()).headers
+            )
+        except Rejected as error:
+            if error.answer == 405 or error.is_marker:
+                return Found(version_id, is_marker=True)
+            if error.answer == 400:
+                return Found(version_id, is_opaque=True)
+            if error.answer == 404:
+                return None
+            raise
 
     def _piece_headers(self, piece: Piece) -> Headers:
         return []
@@ -148,6 +144,11 @@ class BleepStoreBucket(RemoteBucket):
     keeps_ids = True
     _upload_headers = REPLICATING
 
+    def describe(self, version: Version, copy_id: str) -> Found | None:
+        found = self._head(version.key, version.version_id)
+        is_opaque = version.encryption is not None and version.encryption.kind == SSE_C
+        return None if found is None or (found.is_opaque and not is_opaque) else found
+
     def update(self, version: Version, copy_id: str, rule: Rule, subjects: Collection[str]) -> None:
         source = f"{self._client.bucket}/{encode_path(version.key)}?versionId={version.version_id}"
         sent = [*REPLICA, ("x-amz-copy-source", source)]
@@ -155,8 +156,7 @@ class BleepStoreBucket(RemoteBucket):
             sent += [("x-amz-tagging-directive", "REPLACE"), *headers.of_tags(version)]
         if "acl" in subjects:
             sent += headers.of_acl(version, rule)
-        if "lock" in subjects:
-            sent += headers.of_lock(version.lock)
+        sent += headers.of_lock(lock_for(version, subjects))
         self._client.request("PUT", version.key, [("versionId", version.version_id)], sent)
 
     def delete(self, key: str, version_id: str) -> None:
@@ -173,7 +173,9 @@ class BleepStoreBucket(RemoteBucket):
             first.append(("x-amz-checksum-algorithm", version.checksum.algorithm))
             first.append(("x-amz-checksum-type", version.checksum.type))
         last = [*REPLICATING, time, ("x-minio-source-etag", version.etag)]
-        self._upload(version.key, pieces.exact(self._store, version), query, first, last)
+        stored = self._upload(version.key, pieces.exact(self._store, version), query, first, last)
+        if stored.headers.get(VERSION_ID) != version.version_id:
+            raise Rejected("the destination did not confirm the version id", stored.status)
         return ""
 
     def _piece_headers(self, piece: Piece) -> Headers:
@@ -186,57 +188,6 @@ class BleepStoreBucket(RemoteBucket):
         if checksum is None or checksum.algorithm != wanted:
             return []
         return [(digests.header_name(checksum.algorithm), checksum.value)]
-
-
-class OrdinaryBucket(RemoteBucket):
-    keeps_ids = False
-
-    def update(self, version: Version, copy_id: str, rule: Rule, subjects: Collection[str]) -> None:
-        put = partial(self._put_document, version.key, copy_id)
-        if "tags" in subjects:
-            tags = (_element("Tag", _element("Key", escape(k)), _element("Value", escape(v))) for k, v in version.tags)
-            put("tagging", _element("Tagging", _element("TagSet", *tags)))
-        lock = (self._lock_of(version) if "lock" in subjects else None) or Lock()
-        if lock.legal_hold is not None:
-            put("legal-hold", _element("LegalHold", _element("Status", "ON" if lock.legal_hold else "OFF")))
-        if lock.mode is not None and lock.until_ms is not None:
-            until = _element("RetainUntilDate", iso_date(lock.until_ms))
-            put("retention", _element("Retention", _element("Mode", lock.mode), until))
-        if "acl" in subjects and (granted := headers.of_acl(version, rule)):
-            try:
-                put("acl", "", granted)
-            except Rejected as error:
-                if error.remote_code not in _NO_ACLS:
-                    raise
-
-    def delete(self, key: str, version_id: str) -> None:
-        raise Rejected("the destination has its own version ids, so a version cannot be deleted there")
-
-    def _put(self, version: Version, rule: Rule) -> str:
-        if version.is_delete_marker:
-            return self._client.request("DELETE", version.key).headers.get("x-amz-version-id", "")
-        if version.encryption is not None and version.encryption.kind == SSE_C:
-            raise Rejected("an SSE-C object can be replicated only to a BleepStore, which accepts its ciphertext")
-        first = headers.of_object(version, rule, self._lock_of(version))
-        stored = self._upload(version.key, pieces.ordinary(self._store, version), (), first, []).headers
-        copy_id = stored.get("x-amz-version-id", "null")
-        query = [("versionId", copy_id)]
-        is_doubtful = version.encryption is not None and headers.ENCRYPTION not in stored
-        if is_doubtful and headers.ENCRYPTION not in self._client.request("HEAD", version.key, query).headers:
-            self._client.request("DELETE", version.key, query)
-            raise Rejected("the destination stored the object without encryption, so that copy was deleted")
-        return copy_id
-
-    def _lock_of(self, version: Version) -> Lock | None:
-        """Omit a retention that has ended, because S3 refuses a date in the past."""
-        lock = version.lock
-        return lock if lock is None or lock.retains(self._store.now_ms()) else Lock(legal_hold=lock.legal_hold)
-
-    def _put_document(self, key: str, copy_id: str, subresource: str, document: str, more: Pairs = ()) -> None:
-        body = document.encode()
-        digest = base64.b64encode(md5(body, usedforsecurity=False).digest()).decode()
-        query = [(subresource, ""), ("versionId", copy_id)]
-        self._client.request("PUT", key, query, [*more, ("content-md5", digest)], body)
 
 
 def send_marker(client: Client, key: str, version_id: str, modified_ms: int) -> None:
@@ -252,18 +203,48 @@ def completion(parts: dict[int, Response], algorithm: str | None) -> bytes:
         fields = {"PartNumber": str(number), "ETag": stored.headers.get("etag", "")}
         if algorithm and (checksum := stored.headers.get(digests.header_name(algorithm))):
             fields[digests.element_name(algorithm)] = checksum
-        listed.append(_element("Part", *(_element(name, escape(text)) for name, text in fields.items())))
-    return _element("CompleteMultipartUpload", *listed).encode()
+        listed.append(element("Part", *(element(name, escape(text)) for name, text in fields.items())))
+    return element("CompleteMultipartUpload", *listed).encode()
 
 
-def _has_lock(found: dict[str, str], lock: Lock | None) -> bool:
-    """Return whether the headers of HeadObject show the legal hold of `lock`, and at least its retention."""
-    mode, until_ms, legal_hold = lock or Lock()
-    until_s = parse_date(found.get("x-amz-object-lock-retain-until-date", "")) or 0
-    is_held = found.get("x-amz-object-lock-legal-hold") == "ON"
-    has_mode = mode in (None, found.get("x-amz-object-lock-mode"))
-    return has_mode and until_s >= (until_ms or 0) // 1000 and legal_hold in (None, is_held)
-
-
-def _element(name: str, *content: str) -> str:
+def element(name: str, *content: str) -> str:
     return f"<{name}>{''.join(content)}</{name}>"
+
+
+def _versioning(client: Client) -> Response:
+    versioning = client.request("GET", query=[("versioning", "")])
+    if versioning.text("Status") != "Enabled":
+        raise Rejected("the remote bucket does not have versioning enabled")
+    return versioning
+
+
+def _keeps_ids(versioning: Response) -> bool:
+    return "x-bleepstore-replicas" in versioning.headers
+
+
+def _try_upload(store: Store, source: Bucket, client: Client, *, keeps_ids: bool) -> None:
+    """Test the permission to write, without storing anything. This also reveals the source under any address (I12)."""
+    query = [("uploads", ""), ("versionId", NULL_VERSION)] if keeps_ids else [("uploads", "")]
+    upload_id = client.request("POST", PROBE_KEY, query, REPLICA if keeps_ids else ()).text("UploadId")
+    try:
+        with suppress(NoSuchUpload):
+            if client.bucket == source.name and store.metadata.upload(source.name, PROBE_KEY, upload_id):
+                raise Rejected("the target is the source bucket itself")
+    finally:
+        client.request("DELETE", PROBE_KEY, [("uploadId", upload_id)], REPLICATING if keeps_ids else ())
+
+
+def _described(head: dict[str, str]) -> Found:
+    until_s, size = parse_date(head.get("x-amz-object-lock-retain-until-date", "")), head.get("content-length", "")
+    is_held = head.get("x-amz-object-lock-legal-hold") == "ON"
+    return Found(
+        head.get(VERSION_ID, NULL_VERSION),
+        size_bytes=int(size) if size.isdecimal() else 0,
+        etag=head.get("etag", "").strip('"'),
+        modified_s=parse_date(head.get("last-modified", "")) or 0,
+        metadata=head,
+        lock=Lock(head.get("x-amz-object-lock-mode"), until_s and until_s * 1_000, is_held),
+        is_encrypted=headers.ENCRYPTION in head,
+        status=head.get("x-amz-replication-status", ""),
+        may_expire="x-amz-expiration" in head,
+    )

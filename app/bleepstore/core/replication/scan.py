@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import groupby
 from typing import Final
@@ -12,7 +12,8 @@ from bleepstore.core.lifecycle.rules import versions_of
 from bleepstore.core.replication.progress import Depth, Scan
 from bleepstore.core.replication.sender import KEYS_AT_ONCE, Sender
 from bleepstore.core.store import Store
-from bleepstore.domain.replication_state import PENDING, State
+from bleepstore.domain.config.replication import Rule
+from bleepstore.domain.replication_state import COMPLETED, State
 from bleepstore.domain.types import Version, VersionQuery
 
 PAGE_VERSIONS: Final = 200
@@ -26,6 +27,8 @@ def advance(store: Store, sender: Sender, scan: Scan) -> Scan:
     listings: dict[str, Iterable[Version]] = dict(keys)
     if page.is_truncated and keys:  # the last key may have more versions
         listings[page.last] = versions_of(store.metadata, sender.bucket.name, page.last)
+    if page.is_truncated or any(_is_due(sender, version, scan.depth) for version in page.entries):
+        sender.destination.confirm()
     runtime.gather([partial(catch_up, sender, versions, scan.depth) for versions in listings.values()], KEYS_AT_ONCE)
     return scan._replace(
         after=page.last or scan.after,
@@ -55,13 +58,31 @@ def catch_up(sender: Sender, versions: Iterable[Version], depth: Depth) -> None:
     for version_id in unmarked if has_new_objects else ():
         if marker := sender.find(key, version_id):
             sender.mark_pending(marker)
-    for version_id in (each for each in reversed(due) if has_new_objects or each not in unmarked):
-        found = sender.find(key, version_id)
-        if found is not None and (rule := sender.rule_of(found)):
-            if depth is Depth.WAITING or (sender.copy_of(found) is None and not State.of(found).is_replica):
-                sender.send(found, rule)
-            else:
-                sender.repair(found, rule)
+    _send(sender, key, [each for each in reversed(due) if has_new_objects or each not in unmarked], depth)
+
+
+def _send(sender: Sender, key: str, version_ids: list[str], depth: Depth) -> None:
+    """Compare all the versions before sending any, so that those which a destination has lost arrive once, in order."""
+    missing, has_compared, is_forced = [], False, depth is Depth.RESYNC
+    for version, rule in _selected(sender, key, version_ids):
+        copy = sender.copy_of(version)
+        if sender.is_doubtful(version) or (depth is not Depth.WAITING and (copy or State.of(version).is_replica)):
+            has_compared = True
+            if not sender.compare(version, rule, is_forced=is_forced):
+                continue
+        missing.append(version.version_id)
+    for version, rule in _selected(sender, key, missing):
+        if (copy := sender.copy_of(version)) is None or copy.status != COMPLETED:
+            sender.put(version, rule)
+    if has_compared:
+        sender.compare_current(key, is_forced=is_forced)
+
+
+def _selected(sender: Sender, key: str, version_ids: list[str]) -> Iterator[tuple[Version, Rule]]:
+    for version_id in runtime.paced(version_ids):
+        version = sender.find(key, version_id)
+        if version is not None and (rule := sender.rule_of(version)):
+            yield version, rule
 
 
 def _is_due(sender: Sender, version: Version, depth: Depth) -> bool:
@@ -69,7 +90,7 @@ def _is_due(sender: Sender, version: Version, depth: Depth) -> bool:
     if rule is None:
         return False
     if copy is not None:
-        return copy.status == PENDING or depth is not Depth.WAITING
+        return copy.status != COMPLETED or depth is not Depth.WAITING
     is_existing = bool(rule.existing_objects) and (depth is Depth.RESYNC or not State.of(version).is_replica)
     return is_existing or _is_inherited(sender, version, depth)
 

@@ -11,7 +11,7 @@ from bleepstore import runtime
 from bleepstore.core.feed import descriptions, lease, subscriptions
 from bleepstore.core.replication import progress
 from bleepstore.core.replication.config import configuration
-from bleepstore.core.replication.destination import SUBJECT_OF_EVENT
+from bleepstore.core.replication.destination import SUBJECTS
 from bleepstore.core.replication.progress import Depth, Progress, Scan
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import LIFECYCLE
@@ -78,6 +78,7 @@ def resync(store: Store, bucket: Bucket, name: str = "") -> dict[str, Scan]:
         if name in ("", destination_id, rule.destination.arn):
             subscriptions.require(store, consumer_name(bucket.name, destination_id))
             started[rule.destination.arn] = progress.start_scan(store, bucket, destination_id, Depth.RESYNC)
+            progress.set_watch(store.metadata, bucket, destination_id, resynced_ms=store.now_ms())
     if not started:
         raise InvalidRequest(f"No enabled rule has the destination {shown(name)}." if name else "No rule is enabled.")
     return started
@@ -104,7 +105,7 @@ def _metrics(store: Store) -> list[Metric]:
     for name, help_ in (
         ("replicated", "Versions and delete markers sent to a destination"),
         ("replicated_bytes", "Bytes of the versions sent to a destination"),
-        ("failed", "Changes that could not be replicated, and are not retried"),
+        ("failed", "Changes that could not be replicated, and differences that were left at a destination"),
     ):
         counter = CounterMetricFamily(f"bleepstore_replication_{name}", help_, labels=labels)
         for values, number in columns[name].items():
@@ -140,4 +141,4 @@ def _is_sent(event: Event, rules: Configuration, destination_id: str) -> bool:
         return False
     if event.kind == "remove":
         return rule.sends_markers if event.subject == "marker" else bool(rule.version_deletes)
-    return event.kind == "publish" or (event.kind == "update_version" and event.subject in SUBJECT_OF_EVENT)
+    return event.kind == "publish" or (event.kind == "update_version" and event.subject in SUBJECTS)

@@ -16,12 +16,11 @@ from typing import Final, NamedTuple
 from bleepstore.core.replication import progress
 from bleepstore.core.replication.client import Client
 from bleepstore.core.replication.destination import Rejected, Unavailable
-from bleepstore.core.replication.remote import PROBE_KEY, probe
+from bleepstore.core.replication.remote import probe
 from bleepstore.core.store import Store
-from bleepstore.domain import object_lock
 from bleepstore.domain.config import replication
 from bleepstore.domain.config.replication import DESTINATIONS_MAX, MINIO_ARN, S3_ARN, TARGETS_DOCUMENT, Rule
-from bleepstore.domain.errors import ConditionalRequestConflict, InvalidRequest, NoSuchUpload, S3Error
+from bleepstore.domain.errors import ConditionalRequestConflict, InvalidRequest, S3Error
 from bleepstore.domain.names import broken_bucket_rule, new_op_id, shown
 from bleepstore.domain.types import Bucket
 from bleepstore.keys.sealing import WrongKey
@@ -159,17 +158,10 @@ def _valid(target: Target, secret_key: str) -> Target:
 
 
 def _probed(store: Store, source: Bucket, target: Target, secret_key: str) -> Target:
-    def is_own(upload_id: str) -> bool:
-        with suppress(NoSuchUpload):
-            store.metadata.upload(source.name, PROBE_KEY, upload_id)
-            return True
-        return False
-
-    needs_locks = object_lock.DOCUMENT in source.documents
     tried = target._replace(region=target.region or DEFAULT_REGION)
     try:
         with closing(client_for(tried, secret_key)) as client:
-            return tried._replace(keeps_ids=probe(client, needs_locks=needs_locks, is_own=is_own))
+            return tried._replace(keeps_ids=probe(store, source, client))
     except (Rejected, Unavailable) as error:
         if isinstance(error, Rejected) and not target.region and _REGION.fullmatch(error.region):
             return _probed(store, source, target._replace(region=error.region), secret_key)

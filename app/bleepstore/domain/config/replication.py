@@ -122,7 +122,7 @@ class Configuration:
     def with_copy(self, version: Version, destination_id: str, copy: Copy) -> State:
         """Return a version's state after a change at one destination, without the states that are of no more use."""
         state = State.of(version)
-        state = State({**state.copies, destination_id: copy}, state.is_replica)
+        state = state._replace(copies={**state.copies, destination_id: copy})
         if len(state.copies) == 1 or not (former := self.former_copies(version, state)):
             return state
         # A disabled rule may be enabled again.
@@ -132,7 +132,7 @@ class Configuration:
         if len(state.copies) <= DESTINATIONS_MAX:
             # If the rules return to a service that chose its own version ids, only these prevent duplicates.
             kept.update(name for name, each in former.items() if each.status == COMPLETED and each.version_id)
-        return State({name: each for name, each in state.copies.items() if name in kept}, state.is_replica)
+        return state._replace(copies={name: each for name, each in state.copies.items() if name in kept})
 
 
 def rules_of(bucket: Bucket) -> Configuration:
