@@ -10,14 +10,16 @@ from pathlib import Path
 
 import pytest
 
+from bleepstore.cluster.record_format import RecordFormat
 from tests import ROOT
 from tests.cluster import ledger
 from tests.cluster.load import Load
 from tests.cluster.operating import healthy, succeeds
 from tests.cluster.storm import REAL_TIMEOUTS
 from tests.released.stores import SAFELY
-from tests.support.cluster import Cluster
+from tests.support.cluster import Cluster, RunningNode
 from tests.support.components import MISSING, require
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
@@ -35,6 +37,10 @@ def unpack_previous_release(folder: Path) -> Path:
     return folder / "app"
 
 
+def records_arrivals(node: RunningNode) -> bool:
+    return RecordFormat(str(node.directory)).is_shared()
+
+
 def test_a_rolling_upgrade_loses_no_write(tmp_path: Path) -> None:
     """tests/mutants/test_cluster_mutants.py shows that the ledger's checks can fail."""
     cluster, previous = Cluster(tmp_path, environ=REAL_TIMEOUTS), unpack_previous_release(tmp_path / "previous")
@@ -45,6 +51,7 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path) -> None:
         load.wait_for_writes(WRITES_EACH)
         for node in cluster.nodes:
             healthy(node)
+            assert not records_arrivals(cluster.nodes[0])
             assert node.terminate() == 0
             load.wait_for_writes(WRITES_EACH, without=[node])
             node.cwd = ROOT
@@ -53,6 +60,7 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path) -> None:
             recent = load.ledger.acknowledged[-100:]
             assert [ledger.complaints_of_reading([each], recent) for each in cluster.nodes] == [[], [], []]
         writing.close()
+        wait_until(lambda: all(map(records_arrivals, cluster.nodes)), "the nodes to notice the upgrade")
         assert any(previous.glob("bleepstore/cluster/__pycache__/*")), "the previous release did not run"
         assert load.complaints() + load.ledger.complaints_of_listing(node) == []
         assert ledger.complaints_of_reading(cluster.nodes, load.ledger.acknowledged) == []

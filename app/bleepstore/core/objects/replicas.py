@@ -32,6 +32,7 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.object_lock import Lock, LockChange, lock_for_new_object
 from bleepstore.domain.payload import Payload
 from bleepstore.domain.replicas import check_origin, is_replacement, stronger_retention
+from bleepstore.domain.replication_state import State
 from bleepstore.domain.types import (
     NULL_VERSION,
     REPLICA,
@@ -233,7 +234,8 @@ def publish(store: Store, bucket: Bucket, new: NewVersion, condition: Condition 
             lock = lock_for_new_object(new.lock, object_lock.configuration(bucket), now_ms)
             upload_id = "" if new.completes is None else new.completes.upload_id
             operation = op_id(store, bucket, new.key, size_bytes=new.size_bytes, etag=new.etag, upload_id=upload_id)
-    attributes = new.attributes._replace(restored=None, replication=REPLICA)
+    state = State({}, is_replica=True, arrived_ms=now_ms if store.are_nodes_upgraded() else 0)
+    attributes = new.attributes._replace(restored=None, replication=state.dump())
     new = new._replace(attributes=attributes, lock=lock, is_replica=True)
     try:
         return store.metadata.publish(new, condition, operation)

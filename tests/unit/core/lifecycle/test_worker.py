@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.lifecycle.worker import LifecycleRunner
+from bleepstore.core.objects import replicas
 from bleepstore.core.objects.versions import put_tags
 from bleepstore.domain.config.lifecycle import DAY_MS, Configuration, Filter, Rule, due_verdict
+from bleepstore.domain.config.replication import rules_of
+from bleepstore.domain.replication_state import COMPLETED, Copy
 from bleepstore.domain.types import Removal, Upload, Version, Versioning
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
@@ -103,6 +107,25 @@ def test_each_version_is_scanned_once_until_the_rules_change(world: World, monke
     rules(world, expire(1, "other/"))
     run(world)
     assert keys(world) == []
+
+
+@pytest.mark.parametrize("is_upgraded", [True, False])
+def test_noncurrent_days_count_from_a_replicas_arrival_if_that_is_recorded(world: World, is_upgraded: bool) -> None:
+    world.metadata.set_versioning(BUCKET, Versioning.ENABLED, world.op())
+    rules(world, Rule("old", True, Filter(""), noncurrent_days=3))
+    world.put_inline("k", b"good")
+    then_ms, bucket = world.clock_ms + 1, world.metadata.bucket(BUCKET)
+    world.later(5 * DAY_S)
+    store = replace(world.store, are_nodes_upgraded=lambda: is_upgraded)
+    replicas.add_marker(store, bucket, "k", "r" * 32, then_ms, OWNER)
+    sent_on = rules_of(bucket).with_copy(rows(world)[-1], "1f2e3d4c", Copy(COMPLETED))
+    assert sent_on.arrived_ms == (world.clock_ms if is_upgraded else 0)
+    counts = []
+    for _ in range(5):
+        run(world)
+        counts.append(len(rows(world)))
+        world.later(DAY_S)
+    assert counts == ([2, 2, 2, 2, 1] if is_upgraded else [1] * 5)
 
 
 def test_an_object_overwritten_during_its_expiry_is_kept(world: World) -> None:
