@@ -34,7 +34,9 @@ def test_minio_replicates_objects_and_their_changes_with_the_documented_policy(s
             return not differences(source, "photos", here, "photos-copy")
 
         source.put_object(**named, Body=b"small", Tagging="a=b", ContentType="text/plain")
-        source.upload_fileobj(io.BytesIO(bytes(9 << 20)), "photos", "parts", {"ContentType": "text/plain"})
+        for key, algorithm in (("parts", "CRC32"), ("full checksum", "CRC64NVME")):
+            described = {"ContentType": "text/plain", "ChecksumAlgorithm": algorithm}
+            source.upload_fileobj(io.BytesIO(bytes(9 << 20)), "photos", key, described)
         wait_until(are_alike, "the buckets to be alike")
         source.put_object_tagging(**named, Tagging={"TagSet": [{"Key": "c", "Value": "d"}]})
         wait_until(are_alike, "the buckets to be alike")

@@ -112,7 +112,7 @@ def create_multipart_upload(request: S3Request) -> S3Response:
         new,
         version_id,
         request.principal.caller_id,
-        checksum_algorithm(request.headers),
+        _upload_algorithm(request),
         ordinary_uploads.checksum_type(request),
     )
     headers = dict(new_object_encryption_headers(request, new))
@@ -188,6 +188,15 @@ def _upload(request: S3Request, ordinary_action: str = "s3:PutObject") -> Upload
     for each in (request, twin):
         ordinary_uploads.require_upload(each, upload)
     return upload
+
+
+def _upload_algorithm(request: S3Request) -> str | None:
+    """Return a new upload's checksum algorithm. MinIO sends the object's checksum and its type instead."""
+    algorithm = checksum_algorithm(request.headers)
+    if algorithm is not None or ordinary_uploads.checksum_type(request) is None:
+        return algorithm
+    checksum = ordinary_uploads.expected_object(request).checksum
+    return None if checksum is None else checksum.algorithm
 
 
 def _new_object(request: S3Request) -> NewObject:
