@@ -85,11 +85,11 @@ def test_the_steps_for_a_leaked_key_remove_what_it_left_behind(start_server: Sta
     key = jobs.iam.list_access_keys(UserName=name)["AccessKeyMetadata"][0]["AccessKeyId"]
     found = {"KEY": key, "NAME": name, "JOB": job["JobId"], "BUCKET": bucket, "ARN": arn, "INVENTORY": "leak"}
     variables = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY, **resolving()}
-    options = ["--region=us-east-1", f"--endpoint-url=http://{DOMAIN}:{server.port}"]
-    aws = shlex.join(["env", *map("=".join, variables.items()), require_aws_cli(), *options])
+    aws = shlex.join(["env", *map("=".join, variables.items()), require_aws_cli(), "--region=us-east-1"])
+    environ = server.environment() | found | {"URL": f"http://{DOMAIN}:{server.port}"}
     steps = "".join(re.findall(r"^   ```sh\n(.*?)^   ```", PAGE, re.DOTALL | re.MULTILINE))
     script = f'bleepstore() {{ "{sys.executable}" -m bleepstore "$@"; }}\naws() {{ {aws} "$@"; }}\n{steps}'
-    out = subprocess.check_output(["bash", "-euc", script], env=server.environment() | found, cwd=tmp_path, text=True)
+    out = subprocess.check_output(["bash", "-euc", script], env=environ, cwd=tmp_path, text=True)
     assert [each for each in found.values() if each not in out] == []
     jobs.wait(job["JobId"], "Cancelled")
     assert admin.ask("GET", f"/admin/buckets/{bucket}/targets").body["targets"] == []

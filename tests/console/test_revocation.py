@@ -6,15 +6,19 @@ import html
 import json
 import re
 import shlex
+from functools import partial
 
 import pytest
 import requests
 
+from bleepstore.core.identities.sealing_key import EPOCHS_NOTE
 from tests.admin.api import Keys
 from tests.console.site import ROOT, Site, at, settings, unique
 from tests.s3.notified import heard, listening
+from tests.support.identities import identities_of
 from tests.support.jobs import allow, policy
 from tests.support.servers import boto_client
+from tests.support.waiting import wait_until
 
 SECRET = "first-secret-0123456789"
 KEY, USER = "credentials/{key}", "users/{user}"
@@ -80,7 +84,11 @@ def test_what_a_configured_key_began_survives_a_restart_but_not_another_secret(s
     server.restart()
     assert (client.is_logged_in, requests.get(link).ok) == (True, True)
     for server.secret_key in ("another-secret-0123456789", ROOT.secret_key):
-        server.restart()
+        with identities_of(server) as identities:
+            epochs = partial(identities.metadata.note, EPOCHS_NOTE)
+            before = epochs()
+            server.restart()
+            wait_until(lambda: epochs() != before, "the worker to record the secret")  # noqa: B023 - called at once
         assert (client.is_logged_in, requests.get(link).ok) == (False, False)
     link = share(site, client := site.client(), bucket)[0]
     with listening(server, bucket) as watch:

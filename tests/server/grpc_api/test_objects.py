@@ -133,6 +133,7 @@ def test_an_empty_key_does_not_address_the_bucket(client: Client, bucket: str) -
 
 def test_metadata_reads_back_unchanged_or_is_rejected(client: Client, bucket: str) -> None:
     metadata = {"a": "café 日本語 " * 20 + "à", "b": "=?UTF-8?b?YQ==?=", "c": "=?UTF-8?b?/w==?=", "d": "", "e": "%0A"}
+    metadata |= {"surrogate": "=?UTF-8?q?a?= =?utf-7?q?+2AA-?=", "lines": "a\x85b\u2028c\u2029"}
     client.put(bucket, "k", attributes={"metadata": metadata})
     assert client.call("HeadObject", bucket=bucket, key="k").info.attributes.metadata == metadata
     for wrong in (

@@ -78,9 +78,7 @@ class Identities(Records):
         openid: OpenId | None = None,
         log: IdentityLog = log_identity,
     ) -> None:
-        super().__init__(metadata, root, fixed, openid)
-        self.configured = configured
-        self.key = key
+        super().__init__(metadata, key, root, fixed, configured, openid)
         self.log = log  # called for every change, including rejected ones
         self._generation = -1
         self._known: dict[tuple[str, str], tuple[Credential, float]] = {}
@@ -185,18 +183,6 @@ class Identities(Records):
         if token is not None:
             return self.session(access_key, token, now_s)
         return self.configured.get(access_key) or self.credential(access_key, now_s)
-
-    def origin_of(self, name: str) -> Origin | None:
-        """Return the `Origin` to attach to credentials that are created on behalf of the user `name`.
-
-        An `Origin` records which user the credentials came from, and which restrictions they inherit. The returned
-        `Origin` has no restrictions. Return None if the user does not exist or is disabled.
-        """
-        user = self.root_user() if name == ROOT else self.user(name)
-        if user is None or not user.is_enabled:
-            return None
-        sessions_of = self.find(UserSessions, user.id)
-        return Origin(name, user.id, "" if sessions_of is None else sessions_of.revocation)
 
     def secret_of(self, key: AccessKey) -> str:
         return self.key.unseal(key.sealed, key.name)

@@ -8,17 +8,19 @@ from operator import attrgetter
 from typing import Final, TypeVar
 
 from bleepstore.auth.credentials import Credential
+from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.identities import (
     ROOT,
     IdentityRecord,
     ManagedPolicy,
     PolicyVersion,
     User,
+    UserSessions,
 )
 from bleepstore.domain.identity_errors import NoSuchEntity
 from bleepstore.domain.openid import OpenId
 from bleepstore.domain.policy import identity as identity_policies
-from bleepstore.domain.principals import Principal
+from bleepstore.domain.principals import Origin, Principal
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.runtime import paced
 
@@ -31,9 +33,17 @@ class Records:
     """Most users are stored in the metadata. The root user and those in `fixed` come from the configuration."""
 
     def __init__(
-        self, metadata: MetadataStore, root: Principal, fixed: Mapping[str, Credential], openid: OpenId | None
+        self,
+        metadata: MetadataStore,
+        key: IdentityKey,
+        root: Principal,
+        fixed: Mapping[str, Credential],
+        configured: Mapping[str, Credential],
+        openid: OpenId | None,
     ) -> None:
         self.metadata = metadata
+        self.key = key
+        self.configured = configured
         self.root = root
         self.fixed = fixed
         self.openid = openid
@@ -91,6 +101,18 @@ class Records:
         if fixed is not None:
             return User(name=name, id=fixed.principal.id, keys=(fixed.access_key,), is_fixed=True)
         return self.find(User, name)
+
+    def origin_of(self, name: str) -> Origin | None:
+        """Return the `Origin` to attach to credentials that are created on behalf of the user `name`.
+
+        An `Origin` records which user the credentials came from, and which restrictions they inherit. The returned
+        `Origin` has no restrictions. Return None if the user does not exist or is disabled.
+        """
+        user = self.root_user() if name == ROOT else self.user(name)
+        if user is None or not user.is_enabled:
+            return None
+        sessions_of = self.find(UserSessions, user.id)
+        return Origin(name, user.id, "" if sessions_of is None else sessions_of.revocation)
 
     def is_known(self, name: str) -> bool:
         """Return whether a user with this name exists.

@@ -15,25 +15,22 @@ from __future__ import annotations
 import hmac
 import json
 import secrets
-from typing import TYPE_CHECKING
 
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities import sessions
+from bleepstore.core.identities.records import Records
 from bleepstore.core.identities.sealing_key import EPOCHS_NOTE
 from bleepstore.domain.identities import AccessKey
 from bleepstore.domain.identity_errors import SessionEnded
 from bleepstore.domain.principals import Origin
 from bleepstore.metadata.base import attempts_at
 
-if TYPE_CHECKING:
-    from bleepstore.core.identities.directory import Identities
-
 
 def new_epoch() -> str:
     return secrets.token_urlsafe(12)
 
 
-def stamp_of(identities: Identities, credential: Credential) -> str:
+def stamp_of(identities: Records, credential: Credential) -> str:
     """Return a credential's stamp. It is derived from the secret, so seal it before it leaves the server."""
     origin = _origin(identities, credential)
     # Without an epoch, this is the value in the cookies of release 0.12.
@@ -42,7 +39,7 @@ def stamp_of(identities: Identities, credential: Credential) -> str:
 
 
 def delegate(
-    identities: Identities, credential: Credential, stamp: str, now_s: int, until_s: int
+    identities: Records, credential: Credential, stamp: str, now_s: int, until_s: int
 ) -> sessions.SessionCredentials:
     """Return a secret and a token that act as an access key for as long as it has this stamp. Raises: SessionEnded."""
     origin, name = _origin(identities, credential), credential.access_key
@@ -62,7 +59,7 @@ def delegate(
     return sessions.issue(identities.key, session, name)
 
 
-def record_configured(identities: Identities, access_key: str | None = None) -> None:
+def record_configured(identities: Records, access_key: str | None = None) -> None:
     """Record the secret of a key from the configuration, and begin a new epoch if it differs from the recorded one.
 
     Without `access_key`, do so for all keys recorded so far, including those that have left the configuration.
@@ -83,7 +80,7 @@ def record_configured(identities: Identities, access_key: str | None = None) -> 
             return
 
 
-def _origin(identities: Identities, credential: Credential) -> Origin:
+def _origin(identities: Records, credential: Credential) -> Origin:
     if credential.access_key not in identities.configured:
         return credential.principal.origin
     _, epoch = json.loads(identities.metadata.note(EPOCHS_NOTE) or "{}").get(credential.access_key, ("", ""))
