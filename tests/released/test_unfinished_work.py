@@ -16,6 +16,7 @@ from tests.released.stores import StoreServer, unpack
 from tests.s3 import notified
 from tests.s3.report_files import inventory, put_inventory
 from tests.support import replication
+from tests.support.comparer import assert_alike
 from tests.support.jobs import ACCOUNT, TAG, Jobs, outcome, rows
 from tests.support.webhooks import Receiver
 
@@ -63,7 +64,7 @@ def test_events_replication_and_jobs_of_a_released_store_continue(tmp_path: Path
             replication.wait_for_status(s3, "source", "ü/new", "COMPLETED")
             assert replication.status_of(s3, "source", "ü/old") == "COMPLETED"
             assert replication.status_of(s3, "replica", "ü/old") == "REPLICA"
-            assert replication.contents(s3, "replica") == replication.contents(s3, "source")
+            assert_alike(s3, "source", s3, "replica")
             stored = s3.get_bucket_inventory_configuration(Bucket="source", Id="all")["InventoryConfiguration"]
             assert stored == inventory("reports")
             jobs = Jobs(server)

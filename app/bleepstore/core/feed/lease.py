@@ -46,6 +46,9 @@ class Lease:
 
     def keep(self) -> None:
         """Renew the lease if that is due, or take it if it is free. Call this about once a second."""
+        if self._store.why_read_only():  # such a store delivers nothing (I13)
+            self._renewed_s = None
+            return
         started_s = self._store.monotonic()
         if self._renewed_s is not None and started_s - self._renewed_s < RENEW_EVERY_S:
             return

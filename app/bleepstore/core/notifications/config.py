@@ -62,6 +62,7 @@ def put_configuration(store: Store, bucket: Bucket, rules: Sequence[Rule], reque
 
 def send_test(store: Store, bucket: Bucket, rule_id: str, request_id: str) -> None:
     """Send a test event to the target of one of the bucket's rules. Raises: InvalidArgument, SlowDown."""
+    store.require_writable()
     rule = next((each for each in configuration(bucket) if each.id == rule_id), None)
     if rule is None:
         raise InvalidArgument("The bucket no longer has this notification rule.")
