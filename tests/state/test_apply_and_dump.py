@@ -12,6 +12,9 @@ from botocore.exceptions import ClientError
 
 from bleepstore.config.state import schema
 from tests.support.commands import administered, command
+from tests.support.comparer import assert_alike, assert_holds, differences, snapshot
+from tests.support.ports import free_port
+from tests.support.replication import ON, rule, wait_for_status
 from tests.support.servers import boto_client
 from tests.support.waiting import wait_until
 from tests.support.webhooks import Receiver
@@ -156,12 +159,73 @@ def test_a_remote_target_is_registered_once_and_receives_replicas(server, start_
     )
     apply(server, text)
     server.client().put_object(Bucket="abc", Key="k")
-    wait_until(lambda: remote.client().list_objects_v2(Bucket="copy")["KeyCount"], "the replica")
+    wait_for_status(server.client(), "abc", "k", "COMPLETED")
+    assert_alike(server.client(), "abc", remote.client(), "copy")
     apply(server, text := text.replace("copy", "next"))
     assert "copy" not in dump(server)
     remote.kill9()
     assert remote.secret_key not in dump(server)
     assert apply(server, text) == apply(server, dump(server)) == []
+
+
+def test_replicas_go_where_the_file_says_or_it_is_refused(server, start_server):
+    old, new = (start_server("--server.default_buckets", "copy:versioned,other:versioned") for _ in range(2))
+    s3, rules = server.client(), {"Rules": [rule("arn:aws:s3:::copy", ExistingObjectReplication=ON)]}
+
+    def state(*changes, **more):
+        target = {
+            "endpoint": old.endpoint,
+            "bucket": "copy",
+            "access_key": old.access_key,
+            "secret_key": old.secret_key,
+        }
+        entry = {"name": "abc", "versioning": True, "remote_targets": [target | each for each in changes], **more}
+        return json.dumps({"buckets": [entry | {"replication": rules}, {"name": "copy", "versioning": True}]})
+
+    apply(server, state())
+    assert "another destination now" in str(apply(server, state({"id": "0123abcd"})))
+    s3.put_object(Bucket="abc", Key="first")
+    wait_for_status(s3, "abc", "first", "COMPLETED")
+    assert_alike(s3, "abc", old.client(), "copy")
+    before, left = dump(server, "--with-secrets"), snapshot(old.client(), "copy")
+    expiry = {"Rules": [{**ON, "Filter": {}, "Expiration": {"Days": 1}}]}
+    for status, reason, text in [
+        (1, "cannot receive", state({"endpoint": f"http://127.0.0.1:{free_port()}"}, lifecycle=expiry)),
+        (1, "cannot receive", state({"endpoint": server.endpoint, "bucket": "abc"}, {})),
+        (1, "cannot receive", state({"access_key": "another"})),
+        (1, "cannot receive", state({"secret_key": "another"})),
+        (2, "has moved, so give", state({"endpoint": new.endpoint, "secret_key": None})),
+        (1, "For another bucket", state({"id": "0123abcd", "bucket": "other"})),
+        (1, "already has this address", state({"id": "ffffffff"})),
+        (2, "given twice", state({}, {"region": "eu-west-1"})),
+        (1, "uses this target", state()),
+    ]:
+        assert reason in apply(server, text, status=status)
+    assert dump(server, "--with-secrets") == before
+    moved = state({"endpoint": new.endpoint})
+    assert [apply(server, moved, "--prune") for _ in range(2)] == [["bucket abc: remote_targets changed"], []]
+    s3.put_object(Bucket="abc", Key="second")
+    wait_until(lambda: not differences(s3, "abc", new.client(), "copy"), "all replicas at the new address")
+    assert_holds(old.client(), "copy", left)
+
+
+def test_any_stored_text_survives_dump_and_apply(server, start_server):
+    texts = ["[" * 101, "${HOME} $${A} ${B:-c}", "{${HOME}", "a\x85b", "a\u2028 b\x7f\ufeff😀\U000e0001", "a\r\n\tb", " *a ", "<<", "=", "1:30"]  # fmt: skip
+    s3 = server.client()
+    s3.create_bucket(Bucket="abc")
+    cors = [{"ID": each, "AllowedMethods": ["GET"], "AllowedOrigins": ["*"]} for each in texts]
+    s3.put_bucket_cors(Bucket="abc", CORSConfiguration={"CORSRules": cors})
+    statement = {"Effect": "Allow", "Principal": "*", "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::abc"}
+    policy = {"Statement": [statement | {"Condition": {"StringEquals": {"s3:prefix": [*texts, "\0\uffff"]}}}]}
+    s3.put_bucket_policy(Bucket="abc", Policy=json.dumps(policy))
+    other = start_server(environ=administered())
+    for text in (dump(server), dump(server, "--json")):
+        assert (apply(server, text), apply(other, text)) == ([], ["bucket abc: created"])
+        assert (
+            other.client().get_bucket_cors(Bucket="abc")["CORSRules"] == s3.get_bucket_cors(Bucket="abc")["CORSRules"]
+        )
+        assert json.loads(other.client().get_bucket_policy(Bucket="abc")["Policy"]) == policy
+        other.client().delete_bucket(Bucket="abc")
 
 
 def test_other_administrators_may_apply_only_what_they_could_do_one_by_one(server):

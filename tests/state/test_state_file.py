@@ -7,6 +7,7 @@ import os
 import signal
 
 import pytest
+from botocore.exceptions import ClientError
 
 from tests import ROOT
 from tests.cluster.operating import fails, succeeds
@@ -101,12 +102,17 @@ def test_the_server_starts_before_its_remote_target_and_tries_again(start_server
         "access_key": ACCESS_KEY,
         "secret_key": SECRET_KEY,
     }
-    (file := tmp_path / "state.json").write_text(json.dumps({"buckets": [{"name": "abc", "remote_targets": [target]}]}))
+    expiry = {"Rules": [{"Status": "Enabled", "Filter": {}, "Expiration": {"Days": 1}}]}
+    entry = {"name": "abc", "remote_targets": [target], "lifecycle": expiry}
+    (file := tmp_path / "state.json").write_text(json.dumps({"buckets": [entry]}))
     server = start_server("--server.state_file", str(file))
     logged(server, "state.not_applied")
     assert buckets(server) == ["abc"]
+    with pytest.raises(ClientError, match="NoSuchLifecycleConfiguration"):
+        server.client().get_bucket_lifecycle_configuration(Bucket="abc")
     start_server("--server.default_buckets", "copy:versioned", port=port)
     logged(server, "state.applied")
+    assert server.client().get_bucket_lifecycle_configuration(Bucket="abc")["Rules"]
 
 
 @pytest.mark.full

@@ -25,7 +25,7 @@ from bleepstore.admin.declared import plan, seeds
 from bleepstore.admin.declared.workspace import Workspace, unrecorded
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.state.file import StateFile
-from bleepstore.config.state.schema import State
+from bleepstore.config.state.schema import Entry, State
 from bleepstore.core.buckets import defaults
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
@@ -67,7 +67,7 @@ def stages(file: StateFile, store: Store, record: Recorder = unrecorded) -> list
     """
     space, local, remote = Workspace(store, _ACTOR, record), [], []
     for entry in file.state.get("buckets", ()):
-        later = entry.keys() & {"remote_targets", "replication"} if entry.get("remote_targets") else set()
+        later = _keys_that_wait(entry)
         local.append({key: value for key, value in entry.items() if key not in later})
         remote.append({key: entry[key] for key in ("name", *later)})
 
@@ -86,6 +86,14 @@ def stages(file: StateFile, store: Store, record: Recorder = unrecorded) -> list
             _raise_problems(file, _apply(space, {"buckets": remote}))
 
     return [apply_local, apply_remote, *(partial(_seed, space, *each) for each in file.seeds.items())]
+
+
+def _keys_that_wait(bucket: Entry) -> set[str]:
+    """Return the keys that need a remote target, and those that may destroy what it has not received (I17)."""
+    if not bucket.get("remote_targets"):
+        return set()
+    later = bucket.keys() & {"remote_targets", "replication", "lifecycle"}
+    return later | {"versioning"} if bucket.get("versioning") in (False, "Suspended") else later
 
 
 def _apply(space: Workspace, state: State) -> plan.Result:
@@ -116,7 +124,7 @@ def _digest(file: StateFile) -> str:
 
 def _raise_problems(file: StateFile, result: plan.Result) -> None:
     if result.problems:
-        raise ConfigError(file.explain(result.problems[0].at, result.problems[0].message))
+        raise ConfigError(runtime.offload(file.explain, result.problems[0].at, result.problems[0].message))
 
 
 class Provisioner:

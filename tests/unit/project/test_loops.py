@@ -32,7 +32,6 @@ ENDS = {
     ],
     "the work that holds the lease ends": ["core/background.renew"],
     "each round consumes input or rows": [
-        "admin/declared/plan._rehearse",
         "core/objects/read.__next__",
         "core/objects/ingest.run",
         "core/objects/rename_prefix.run",

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
+from bleepstore.admin.declared.catalogue import SECTIONS
 from bleepstore.admin.declared.identities import POLICIES, USERS
 from bleepstore.admin.declared.workspace import Workspace
 from bleepstore.admin.permissions import Permissions
@@ -11,6 +13,7 @@ from bleepstore.admin.serializers import ATTACHES
 from bleepstore.config.state.schema import Entry, State
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.identities import AccessKey, User
+from bleepstore.runtime import paced
 
 
 def require_root(permissions: Permissions, what: str) -> None:
@@ -18,13 +21,21 @@ def require_root(permissions: Permissions, what: str) -> None:
         raise AccessDenied(f"Only the root user and the admin token may {what}.")
 
 
+def authorise_sections(permissions: Permissions, document: Mapping[str, object]) -> None:
+    """Check the rights that do not depend on the entries, before any work is spent on those. Raises: AccessDenied."""
+    for section in filter(document.get, SECTIONS):
+        if section in _DELEGATED:
+            permissions.require(_DELEGATED[section][0])
+        else:
+            require_root(permissions, f"apply {section}")
+
+
 def authorise(permissions: Permissions, space: Workspace, state: State) -> None:
     """Raises: AccessDenied."""
+    authorise_sections(permissions, state)
     for section, entries in () if permissions.is_root else state.items():
-        for entry in entries:
-            if section not in _DELEGATED:
-                require_root(permissions, f"apply {section}")
-            check, known = _DELEGATED[section]
+        for entry in paced(entries):
+            _, check, known = _DELEGATED[section]
             for key in entry.keys() - known:
                 require_root(permissions, f"apply {key} of {section}")
             check(permissions, space, entry)
@@ -32,7 +43,6 @@ def authorise(permissions: Permissions, space: Workspace, state: State) -> None:
 
 def _policy(permissions: Permissions, space: Workspace, entry: Entry) -> None:
     name = entry["name"]
-    permissions.require("admin:GetPolicy")
     permissions.read_policy(name)
     if POLICIES.find(space, name) is None or POLICIES.fields["document"].read(space, name) != entry["document"]:
         permissions.require("admin:CreatePolicy")
@@ -41,7 +51,6 @@ def _policy(permissions: Permissions, space: Workspace, entry: Entry) -> None:
 
 def _user(permissions: Permissions, space: Workspace, entry: Entry) -> None:
     name = entry["name"]
-    permissions.require("admin:GetUser")
     permissions.as_iam("GetUser", User, name)
     user = USERS.find(space, name)
     if user is None:
@@ -50,12 +59,11 @@ def _user(permissions: Permissions, space: Workspace, entry: Entry) -> None:
     old, new = set(user.policies if isinstance(user, User) else ()), set(entry.get("policies") or ())
     if old != new:
         permissions.require(*ATTACHES)
-        permissions.change_policies(User, name, added=new - old, removed=old - new)
+        permissions.change_policies(User, name, added=paced(new - old), removed=old - new)
 
 
 def _key(permissions: Permissions, space: Workspace, entry: Entry) -> None:
     """Check an unchanged key too, because the result would reveal whether the caller has guessed its secret."""
-    permissions.require("admin:ListServiceAccounts")
     key = space.identities.find(AccessKey, entry["access_key"])
     permissions.protect_root(entry["user"] if key is None else key.user)
     if key is None:
@@ -68,7 +76,7 @@ def _key(permissions: Permissions, space: Workspace, entry: Entry) -> None:
 
 
 _DELEGATED: Final = {
-    "policies": (_policy, {"name", "document"}),
-    "users": (_user, {"name", "policies"}),
-    "keys": (_key, {"access_key", "user", "secret_key", "policy"}),
+    "policies": ("admin:GetPolicy", _policy, {"name", "document"}),
+    "users": ("admin:GetUser", _user, {"name", "policies"}),
+    "keys": ("admin:ListServiceAccounts", _key, {"access_key", "user", "secret_key", "policy"}),
 }

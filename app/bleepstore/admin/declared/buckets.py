@@ -9,20 +9,22 @@ from functools import partial
 from itertools import count
 from typing import Any, Final
 
-from bleepstore.admin.declared.sections import Field, InvalidState, Omitted, Section, quota_field
-from bleepstore.admin.declared.targets import REMOTE_TARGETS
+from bleepstore.admin.declared.sections import Field, InvalidState, Omitted, Section, fixed_field, quota_field
+from bleepstore.admin.declared.targets import REMOTE_TARGETS, has_stale_rules
 from bleepstore.admin.declared.workspace import Pairs, Refused, Workspace
+from bleepstore.auth.authz.resource import bucket_policy
 from bleepstore.config.state import bucket_settings
 from bleepstore.config.state.bucket_settings import SETTINGS, SMALL_OBJECTS, SMALL_OBJECTS_HEADER
-from bleepstore.config.state.schema import Entry, Location
+from bleepstore.config.state.schema import Entry, Invalid, Location
 from bleepstore.core import iterate
 from bleepstore.core.buckets import crud, policy, quotas
 from bleepstore.core.encryption.selection import configuration as own_encryption
 from bleepstore.domain.errors import InvalidBucketState, NoSuchBucket
 from bleepstore.domain.identities import ROOT
 from bleepstore.domain.types import Bucket
-from bleepstore.runtime import paced
+from bleepstore.runtime import offload_scan, paced
 
+_BLOCK: Final = "public_access_block"
 _RULE_IDS: Final = {"lifecycle": "ID", "replication": "ID", "notifications": "Id"}
 
 
@@ -66,6 +68,11 @@ def _location(space: Workspace, name: str) -> str | None:
     return None if space.store.region or region == crud.FIRST_REGION else region
 
 
+def _confirm_location(space: Workspace, name: str, location: str) -> None:
+    if not crud.is_at(space.store, space.store.metadata.bucket(name), location):
+        raise InvalidState("the bucket has another location, which is set only at creation; correct or remove this key")
+
+
 def _read(setting: str, space: Workspace, name: str) -> Any:
     def get(query: Pairs) -> tuple[dict[str, str], bytes] | None:
         try:
@@ -83,9 +90,13 @@ def _read(setting: str, space: Workspace, name: str) -> Any:
 def _write(setting: str, space: Workspace, name: str, value: Any) -> None:
     subresource, _, default, is_list = SETTINGS[setting]
     if is_list:
+        ids = set()
         for index, each in enumerate(value or ()):
+            if each.get("Id") in ids:
+                raise Invalid((index,), f"{each['Id']} is given twice")
+            ids.add(each.get("Id"))
             _put(setting, space, name, each, [("id", each.get("Id", ""))], (index,))
-        for gone in {each["Id"] for each in _read(setting, space, name) or ()} - {each["Id"] for each in value or ()}:
+        for gone in {each["Id"] for each in _read(setting, space, name) or ()} - ids:
             space.s3("DELETE", name, [(subresource, ""), ("id", gone)])
     elif value or default is not None:
         _put(setting, space, name, value or default)
@@ -100,12 +111,12 @@ def _put(setting: str, space: Workspace, name: str, value: Any, query: Pairs = (
         headers.append((SMALL_OBJECTS_HEADER, value[SMALL_OBJECTS]))
     if setting in _RULE_IDS:
         value = {key: _with_ids(each, _RULE_IDS[setting], key) for key, each in value.items()}
-    body = bucket_settings.document(setting, value, space.store.metadata.bucket(name).owner_id)
+    body = offload_scan(bucket_settings.document, setting, value, space.store.metadata.bucket(name).owner_id)
     try:
         space.s3("PUT", name, [(SETTINGS[setting].subresource, ""), *query], body, headers)
     except Refused as error:
         if error.code.startswith("Malformed") and "XML" in error.message:
-            raise bucket_settings.likely_mistake(setting, value, at) from None
+            raise offload_scan(bucket_settings.likely_mistake, setting, value, at) from None
         raise
 
 
@@ -124,15 +135,31 @@ def _write_versioning(space: Workspace, name: str, value: bool | str) -> None:
 
 
 def _write_object_lock(space: Workspace, name: str, value: bool | Entry | None) -> None:
-    """None removes only the default retention, because a bucket keeps Object Lock for ever."""
+    """None removes only the default retention, because a bucket keeps Object Lock for ever. True leaves it alone."""
     is_enabled = _read("object_lock", space, name) is not None
     if value is False and is_enabled:
         raise InvalidBucketState("Object Lock cannot be switched off.")
+    if value == {} or (value is True and is_enabled):
+        return
     if value or is_enabled:
         _put("object_lock", space, name, {"ObjectLockEnabled": "Enabled", **(value if isinstance(value, dict) else {})})
 
 
+def _prepare_block(space: Workspace, name: str, value: Entry | None) -> None:
+    """While the policy and the ACL change, override public access if either block does. Refuse it only if both do."""
+    old, new = (
+        {flag for flag, is_set in (each or {}).items() if is_set} for each in (_read(_BLOCK, space, name), value)
+    )
+    if (flags := (old & new) | ((old | new) & {"IgnorePublicAcls", "RestrictPublicBuckets"})) != old:
+        _write(_BLOCK, space, name, dict.fromkeys(flags, True))
+
+
 def _write_policy(space: Workspace, name: str, value: str | Entry | None) -> None:
+    old = bucket_policy(space.store.metadata.bucket(name))
+    if isinstance(value, str) and not space.prunes and old and any(each.denies for each in old.statements):
+        raise InvalidState(
+            f"{value} would remove the policy's Deny statements; give the whole document, or use --prune"
+        )
     document = json.loads(policy.canned(value, name)) if isinstance(value, str) else value
     if document != _read("policy", space, name):  # a public access block would refuse even the same policy
         (_write if document is None else _put)("policy", space, name, document)
@@ -145,13 +172,15 @@ BUCKETS: Final = Section(
     _create,
     lambda space, name: space.s3("DELETE", name),
     {
-        "owner": Field(_owner),
-        "location": Field(_location),
+        "owner": fixed_field(_owner, ROOT),
+        "location": Field(_location, _confirm_location, Omitted.KEPT),
         **{setting: Field(partial(_read, setting), partial(_write, setting)) for setting in SETTINGS},
         "versioning": Field(partial(_read, "versioning"), _write_versioning, Omitted.KEPT),
         "object_lock": Field(partial(_read, "object_lock"), _write_object_lock),
         "acl": Field(partial(_read, "acl"), lambda space, name, grants: _put("acl", space, name, grants or [])),
         "policy": Field(partial(_read, "policy"), _write_policy),
+        _BLOCK: Field(partial(_read, _BLOCK), partial(_write, _BLOCK), prepare=_prepare_block),
+        "replication": Field(partial(_read, "replication"), partial(_write, "replication"), is_stale=has_stale_rules),
         "quota": quota_field(quotas.bucket_quota, quotas.set_bucket_quota),
         "remote_targets": REMOTE_TARGETS,
     },

@@ -1,18 +1,23 @@
-"""The sections `policies`, `groups`, `users` and `roles`."""
+"""The sections `policies`, `groups`, `users` and `roles`.
+
+A field changes in one commit, so that a new Allow never applies without the Deny that comes with it.
+"""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from bleepstore.admin.declared.sections import Field, Omitted, Section, quota_field
+from bleepstore.admin.declared.sections import Field, Omitted, Section, fixed_field, quota_field
 from bleepstore.admin.declared.workspace import Workspace
 from bleepstore.admin.permissions import find_identity
 from bleepstore.config.state.schema import Entry
 from bleepstore.core.buckets import quotas
 from bleepstore.core.identities import attachments, groups, minio_users, policies, roles, users
+from bleepstore.core.identities.transaction import IdentityTransaction, change, check_name
 from bleepstore.domain.identities import ROOT, Group, IdentityRecord, ManagedPolicy, PolicyTarget, Role, User
 from bleepstore.domain.policy.identity import ADMIN_POLICY_MAX_CHARS
 
@@ -56,7 +61,7 @@ def _policy_fields(of: type[PolicyTarget]) -> dict[str, Field]:
         return {name: json.loads(text) for name, text in sorted(inline.items())}
 
     return {
-        "path": Field(_reader(of, "path", default="/")),
+        "path": fixed_field(_reader(of, "path", default="/"), "/"),
         "inline_policies": Field(_reader(of, "inline", documents), partial(_set_inline_policies, of)),
         "policies": Field(_reader(of, "policies", sorted), partial(_set_policies, of), Omitted.REMOVED),
     }
@@ -67,10 +72,24 @@ def _set_policies(of: type[PolicyTarget], space: Workspace, name: str, wanted: l
 
 
 def _set_inline_policies(of: type[PolicyTarget], space: Workspace, name: str, wanted: Entry | None) -> None:
-    for policy, document in (wanted or {}).items():
-        attachments.put_inline_policy(space.identities, space.by, of, name, policy, text_of(document))
-    for policy in find(of, space, name).inline.keys() - (wanted or {}).keys():
-        attachments.delete_inline_policy(space.identities, space.by, of, name, policy)
+    texts = {policy: text_of(document) for policy, document in (wanted or {}).items()}
+    attachments.check_inline_size(of, texts.values())
+    for policy, text in texts.items():
+        check_name("policy", policy)
+        attachments.checked(text, attachments.INLINE_MAX_CHARS)
+    actions = [
+        (f"{'Put' if policy in texts else 'Delete'}{of.kind.title()}Policy", f"{of.kind}/{name} {policy}")
+        for policy in {**find(of, space, name).inline, **texts}
+    ]
+    _commit(space, actions, lambda txn: txn.put(replace(txn.need(of, name), inline=texts)))
+
+
+def _commit(space: Workspace, actions: list[tuple[str, str]], edit: Callable[[IdentityTransaction], None]) -> None:
+    """Do the work of several IAM actions in one commit, and log each with its target."""
+    if actions:
+        change(space.identities, space.by, *actions[0], edit)
+    for action in actions[1:]:
+        space.identities.log(space.by, *action)
 
 
 def _principal_fields(of: type[User | Role]) -> dict[str, Field]:
@@ -78,9 +97,10 @@ def _principal_fields(of: type[User | Role]) -> dict[str, Field]:
         attachments.set_boundary(space.identities, space.by, of, name, policy or "")
 
     def set_tags(space: Workspace, name: str, wanted: dict[str, str] | None) -> None:
-        if gone := dict(find(of, space, name).tags).keys() - (wanted or {}).keys():
-            attachments.untag(space.identities, space.by, of, name, gone)
-        attachments.tag(space.identities, space.by, of, name, (wanted or {}).items())
+        tags = wanted or {}
+        verbs = ["Untag", "Tag"] if dict(find(of, space, name).tags).keys() - tags.keys() else ["Tag"]
+        actions = [(f"{verb}{of.kind.title()}", f"{of.kind}/{name}") for verb in verbs]
+        _commit(space, actions, lambda txn: txn.put(replace(txn.need(of, name), tags=tuple(tags.items()))))
 
     return {
         "boundary": Field(_reader(of, "boundary"), set_boundary),
@@ -100,6 +120,11 @@ def _set_document(space: Workspace, name: str, document: Entry) -> None:
     policies.put_policy(space.identities, space.by, name, text_of(document), space.store.now_ms())
 
 
+def _set_description(space: Workspace, name: str, text: str) -> None:
+    actions = [("UpdatePolicy", f"policy/{name}")]
+    _commit(space, actions, lambda txn: txn.put(replace(txn.need(ManagedPolicy, name), description=text)))
+
+
 def _create(create: Callable[..., object], space: Workspace, name: str, entry: Entry) -> None:
     trust = [text_of(entry["trust"])] if "trust" in entry else []
     create(space.identities, space.by, name, *trust, space.store.now_ms(), path=entry.get("path", "/"))
@@ -107,10 +132,19 @@ def _create(create: Callable[..., object], space: Workspace, name: str, entry: E
 
 def _set_groups(space: Workspace, name: str, wanted: list[str] | None) -> None:
     old, new = set(find(User, space, name).groups), set(wanted or ())
-    for group in sorted(new - old):
-        groups.add_member(space.identities, space.by, group, name)
-    for group in sorted(old - new):
-        groups.remove_member(space.identities, space.by, group, name)
+    changed = sorted(new - old) + sorted(old - new)
+
+    def edit(batch: list[str], txn: IdentityTransaction) -> None:
+        for group in batch:
+            txn.need(Group, group)
+            (groups.join if group in new else groups.leave)(txn, group, name)
+
+    for start in range(0, len(changed), minio_users.MEMBERS_PER_COMMIT):
+        batch = changed[start : start + minio_users.MEMBERS_PER_COMMIT]
+        actions = [
+            ("AddUserToGroup" if each in new else "RemoveUserFromGroup", f"group/{each} {name}") for each in batch
+        ]
+        _commit(space, actions, partial(edit, batch))
 
 
 def _set_trust(space: Workspace, name: str, trust: Entry) -> None:
@@ -125,9 +159,11 @@ def _role_field(attribute: str, default: Any) -> Field:
 
 
 def _delete_role(space: Workspace, name: str) -> None:
-    _set_policies(Role, space, name, None)
-    _set_inline_policies(Role, space, name, None)
-    roles.delete_role(space.identities, space.by, name)
+    def edit(txn: IdentityTransaction) -> None:
+        attachments.release(txn, role := txn.need(Role, name))
+        txn.drop(role)
+
+    _commit(space, [("DeleteRole", f"role/{name}")], edit)
 
 
 POLICIES: Final = Section(
@@ -137,8 +173,8 @@ POLICIES: Final = Section(
     _create_policy,
     lambda space, name: policies.delete_policy(space.identities, space.by, name),
     {
-        "path": Field(_reader(ManagedPolicy, "path", default="/")),
-        "description": Field(_reader(ManagedPolicy, "description")),
+        "path": fixed_field(_reader(ManagedPolicy, "path", default="/"), "/"),
+        "description": Field(_reader(ManagedPolicy, "description"), _set_description, Omitted.KEPT),
         "document": Field(_reader(ManagedPolicy, "document", json.loads), _set_document),
     },
 )

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
-from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from dataclasses import dataclass, field, replace
+from typing import Any, Final, NamedTuple
 
 from bleepstore.admin.declared import keys
 from bleepstore.admin.declared.buckets import BUCKETS, destinations, has_objects
 from bleepstore.admin.declared.catalogue import describe
+from bleepstore.admin.declared.order import Order, Phase
 from bleepstore.admin.declared.sections import WHOLE, InvalidState
-from bleepstore.admin.declared.steps import CREATE, REMOVE, Step, removals, steps_of
+from bleepstore.admin.declared.steps import CREATE, REMOVE, Step, overridden, removals, steps_of
 from bleepstore.admin.declared.workspace import Workspace
-from bleepstore.config.state.schema import Invalid, Location, State
+from bleepstore.config.state.schema import Entry, Invalid, Location, State
 from bleepstore.domain.errors import S3Error
 from bleepstore.runtime import paced
+
+ROUNDS_MAX: Final = 20  # attempts at a step in one phase
 
 
 class Change(NamedTuple):
@@ -60,15 +64,19 @@ def apply(space: Workspace, state: State, *, prunes: bool = False, is_dry: bool 
         steps = steps_of(state, prunes=prunes)
     except Invalid as error:
         return Result([], [Problem(error.location, InvalidState.code, str(error))])
-    result = Result()
+    space = replace(space, prunes=prunes)
+    result = Result([Change(*each, "given twice; only the last entry counts") for each in overridden(state)])
     if prunes:
         steps += _removals(space, state, result)
+    if not steps:
+        return result
+    positions = {step.at: index for index, step in enumerate(paced(steps))}  # the report follows the file
     with space.rehearsal(each.name for each in steps if each.at[0] == "users" and each.action == "quota") as copy:
-        effects, problems = _rehearse(copy, steps)
+        effects, problems = _rehearse(copy, steps, Order(copy, state))
         if problems:
-            return Result([], problems)
-        created = {each.step.at for each in effects if each.step.action == CREATE}
-        for effect in paced(effects):
+            return Result([], sorted(problems, key=lambda each: positions.get(each.at[:3], 0)))
+        done: dict[tuple[Location, str], _Effect] = {}  # a field that takes two steps is reported once
+        for effect in paced([*_paused_expiry(effects), *effects]):
             step = effect.step
             try:
                 if not is_dry:
@@ -76,9 +84,25 @@ def apply(space: Workspace, state: State, *, prunes: bool = False, is_dry: bool 
             except (S3Error, ValueError, Invalid) as error:
                 result.problems.append(Problem.of(step, error))
                 break
-            if step.action == CREATE or step.at[:2] not in created:
+            done[step.at, step.name] = done.get((step.at, step.name), effect)._replace(after=effect.after)
+        created = {each.step.at for each in effects if each.step.action == CREATE}
+        for effect in paced(sorted(done.values(), key=lambda each: positions[each.step.at])):
+            if effect.step.action == CREATE or effect.step.at[:2] not in created:
                 result.changes += _changes(copy, effect)
     return result
+
+
+def _paused_expiry(effects: list[_Effect]) -> Iterator[_Effect]:
+    """Yield steps that leave only the lifecycle rules that stay as they are, to run before all others.
+
+    New rules come last. Until then, an outgoing rule could delete what an outgoing replication rule has held back.
+    """
+    for step, before, after in paced(effects if len(effects) > 1 else ()):
+        if step.action == "lifecycle" and before and after:
+            wanted = {rule["ID"]: rule for rule in after["Rules"]}
+            if (kept := [rule for rule in before["Rules"] if wanted.get(rule["ID"]) == rule]) != before["Rules"]:
+                value = before | {"Rules": kept} if kept else None
+                yield _Effect(step._replace(entry={"lifecycle": value}), before, value)
 
 
 def _removals(space: Workspace, state: State, result: Result) -> Iterator[Step]:
@@ -92,14 +116,25 @@ def _removals(space: Workspace, state: State, result: Result) -> Iterator[Step]:
             yield step
 
 
-def _rehearse(copy: Workspace, steps: list[Step]) -> tuple[list[_Effect], list[Problem]]:
-    """Return the steps that have an effect, in an order that works, and the problems of those that never work.
+def _rehearse(copy: Workspace, steps: list[Step], order: Order) -> tuple[list[_Effect], list[Problem]]:
+    """Return the steps that have an effect, in an order that works, and the problems of those that never work."""
+    phases: dict[Phase, list[Step]] = defaultdict(list)
+    for step in paced(steps):
+        phases[order.phase_of(step)].append(step)
+    effects: list[_Effect] = []
+    waiting: list[Step] = []
+    for phase in sorted(phases):
+        waiting, problems = _rehearse_phase(copy, waiting + phases[phase], effects)
+    return effects, list(dict.fromkeys(problems))
 
-    A failed step is tried again after the others. A bucket may log to a later one, for example, and a policy can become
-    public only after the public access block has gone.
+
+def _rehearse_phase(copy: Workspace, steps: list[Step], effects: list[_Effect]) -> tuple[list[Step], list[Problem]]:
+    """Add to `effects`, and return the steps that have to wait for a later phase, with their problems.
+
+    A failed step is tried again after the others. A role may trust a later one, for example, and versioning can be
+    suspended only after the replication rules have gone.
     """
-    effects = []
-    while True:
+    for _ in range(ROUNDS_MAX):
         waiting, problems, absent = [], [], set()
         for step in paced(steps):
             if step.at[:2] in absent:
@@ -114,8 +149,9 @@ def _rehearse(copy: Workspace, steps: list[Step]) -> tuple[list[_Effect], list[P
                 if step.action == CREATE:
                     absent.add(step.at)
         if len(waiting) in (0, len(steps)):
-            return effects, problems
+            break
         steps = waiting
+    return waiting, problems
 
 
 def _effect(copy: Workspace, step: Step) -> _Effect | None:
@@ -125,13 +161,13 @@ def _effect(copy: Workspace, step: Step) -> _Effect | None:
         removed = describe(copy, step.section, step.name) if step.action == REMOVE else None
         step.run(copy)
         return _Effect(step, removed)
-    read = step.section.fields[step.action].read
-    before = read(copy, step.name)
-    if before == step.value:
+    setting = step.section.fields[step.action]
+    before, is_stale = setting.read(copy, step.name), setting.is_stale(copy, step.name)
+    if before == step.value and not is_stale:
         return None
     step.run(copy)
-    after = read(copy, step.name)
-    return None if after == before else _Effect(step, before, after)
+    after = setting.read(copy, step.name)
+    return None if after == before and not is_stale else _Effect(step, before, after)
 
 
 def _changes(copy: Workspace, effect: _Effect) -> Iterator[Change]:
@@ -152,5 +188,15 @@ def _changes(copy: Workspace, effect: _Effect) -> Iterator[Change]:
         public = section.fields[step.action].public
         verb = "removed" if after is None and step.action != "enabled" else "changed"
         text = {"key": f"set{remarks}", "policy": "changed"}.get(section.noun, f"{step.action} {verb}")
+        if before == after:
+            text += "; the same rules have another destination now"
+        elif after and step.action in (WHOLE, "object_lock", "quota") and (lost := _lost(before, after)):
+            text += f"; does not have {lost} any more"
         shown = [each and public(each) for each in (before, after)]
         yield Change(*about, text, *(each if step.action == WHOLE else {step.action: each} for each in shown))
+
+
+def _lost(before: Entry | None, after: Entry) -> str:
+    """Name the parts of a value that have gone. An entry without `enabled` is enabled."""
+    gone = (key for key in before or () if key not in after and key != "enabled")
+    return ", ".join("a default retention" if key == "Rule" else key for key in gone)

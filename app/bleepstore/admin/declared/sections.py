@@ -31,13 +31,16 @@ class Omitted(enum.Enum):
 class Field(NamedTuple):
     """One key of an entry. The functions get the entry's name, and None stands for the default value.
 
-    A field without `write` is set only at creation. `public` returns a value without its secrets.
+    `public` returns a value without its secrets. `prepare` makes the part of a change that has to come early.
+    `is_stale` says whether a value has to be written again although it reads the same.
     """
 
     read: Callable[[Workspace, str], Any]
-    write: Callable[[Workspace, str, Any], object] | None = None
+    write: Callable[[Workspace, str, Any], object]
     omitted: Omitted = Omitted.PRUNED
     public: Callable[[Any], Any] = lambda value: value
+    prepare: Callable[[Workspace, str, Any], object] | None = None
+    is_stale: Callable[[Workspace, str], bool] = lambda _space, _name: False
 
 
 class Section(NamedTuple):
@@ -51,12 +54,24 @@ class Section(NamedTuple):
     fields: Mapping[str, Field]
 
 
+def fixed_field(read: Callable[[Workspace, str], Any], default: str) -> Field:
+    """Return a field that is set at creation, and refuses another value later."""
+
+    def confirm(space: Workspace, name: str, value: str) -> None:
+        if value != (stored := read(space, name) or default):
+            raise InvalidState(f"it is {stored}, and is set only at creation; correct or remove this key")
+
+    return Field(read, confirm, Omitted.KEPT)
+
+
 def quota_field(get: Callable[[Store, str], Quota], put: Callable[[Store, str, int | None, int | None], None]) -> Field:
     def read(space: Workspace, name: str) -> Entry | None:
         found = get(space.store, name)._asdict() if space.store.metadata.has_quotas else {}
         return {key: found[key] for key in ("max_bytes", "max_objects") if found.get(key) is not None} or None
 
     def write(space: Workspace, name: str, value: Entry | None) -> None:
+        if value and not space.prunes:
+            value = (read(space, name) or {}) | value
         size, count = (value or {}).get("max_bytes"), (value or {}).get("max_objects")
         put(space.store, name, None if size is None else Size(0, LIMIT_MAX).parse(size), count)
 

@@ -9,20 +9,22 @@ from bleepstore.admin.declared.catalogue import SECTIONS
 from bleepstore.admin.declared.sections import WHOLE, Omitted, Section
 from bleepstore.admin.declared.workspace import Workspace
 from bleepstore.config.state.schema import Entry, Invalid, Location, State, name_of
+from bleepstore.runtime import paced
 
 CREATE, REMOVE = "create", "remove"
 
 _LAST_ENTRY_WINS: Final = ("policies", "users", "keys")
-_PHASES: Final = {"remote_targets": 1, "replication": 2}  # these come last, because they depend on other servers
+_FILES: Final = ("seed", "secret_key_file")  # the reader of a state file resolves these
 
 
 class Step(NamedTuple):
-    """`action` is CREATE, REMOVE, or the name of a field."""
+    """`action` is CREATE, REMOVE, or the name of a field. A preparation runs the field's `prepare`."""
 
     at: Location
     name: str
     action: str
     entry: Entry
+    is_preparation: bool = False
 
     @property
     def section(self) -> Section:
@@ -31,7 +33,9 @@ class Step(NamedTuple):
     @property
     def value(self) -> object:
         value = self.entry if self.action == WHOLE else self.entry.get(self.action)
-        return None if value in ([], {}) and self.action not in ("policy", "document", "trust") else value
+        return (
+            None if value in ([], {}) and self.action not in ("policy", "document", "trust", "object_lock") else value
+        )
 
     def run(self, space: Workspace) -> None:
         """Raises: S3Error, ValueError; Invalid, with a location within the step's value."""
@@ -39,7 +43,9 @@ class Step(NamedTuple):
             self.section.create(space, self.name, self.entry)
         elif self.action == REMOVE:
             self.section.delete(space, self.name)
-        elif write := self.section.fields[self.action].write:
+        else:
+            field = self.section.fields[self.action]
+            write = field.prepare if self.is_preparation and field.prepare else field.write
             write(space, self.name, self.value)
 
 
@@ -47,14 +53,26 @@ def steps_of(state: State, *, prunes: bool) -> list[Step]:
     """Return the steps for all entries, whether or not they change anything. Raises: Invalid."""
     steps = []
     for key, section in SECTIONS.items():
-        for name, (at, entry) in _entries(state, key).items():
+        for name, (at, entry) in paced(_entries(state, key).items()):
+            parts = [entry, *(entry.get("remote_targets") or ())] if key == "buckets" else [entry]
+            if any(part.get(each) for part in parts for each in _FILES):
+                raise Invalid(at, f"the server reads no files; {' and '.join(_FILES)} need `bleepstore admin apply`")
             steps.append(Step(at, name, CREATE, entry))
             for action, field in section.fields.items():
                 is_removed = field.omitted is Omitted.REMOVED or (prunes and field.omitted is Omitted.PRUNED)
                 if action in entry or action == WHOLE or is_removed:
-                    steps.append(Step(at if action == WHOLE else (*at, action), name, action, entry))
-    again = [step for step in steps if step.action == "remote_targets"]  # a target goes only once no rule names it
-    return sorted(steps, key=lambda step: _PHASES.get(step.action, 0)) + again
+                    step = Step(at if action == WHOLE else (*at, action), name, action, entry)
+                    steps += [step._replace(is_preparation=True), step] if field.prepare else [step]
+    return steps
+
+
+def overridden(state: State) -> Iterator[tuple[str, str]]:
+    """Yield the kind and name of each entry that has no effect, because a different one with its name follows."""
+    for key in _LAST_ENTRY_WINS:
+        last = _entries(state, key)
+        for entry in paced(state.get(key, ())):
+            if entry != last[name := name_of(key, entry)][1]:
+                yield SECTIONS[key].noun, name
 
 
 def removals(space: Workspace, state: State) -> Iterator[Step]:

@@ -2,20 +2,36 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Final
 
 from bleepstore.admin.declared.sections import WHOLE, Field, InvalidState, Section
 from bleepstore.admin.declared.workspace import Workspace
 from bleepstore.config.state.file import CERTIFICATES
-from bleepstore.config.state.schema import Entry
+from bleepstore.config.state.schema import Entry, Invalid
 from bleepstore.config.targets import SECRET_MASK, TargetSettings, parse_target
 from bleepstore.core.iterate import bucket_names
 from bleepstore.core.notifications import config as notifications, targets
 from bleepstore.core.replication import targets as remote
+from bleepstore.core.replication.config import local_id
 from bleepstore.core.replication.destination import Unavailable
-from bleepstore.domain.config.replication import rules_of
+from bleepstore.domain.config.replication import S3_ARN, rules_of
+from bleepstore.domain.errors import InvalidRequest, NoSuchBucket
 from bleepstore.domain.identity_errors import DeleteConflict
 from bleepstore.runtime import paced
+
+
+def has_stale_rules(space: Workspace, name: str) -> bool:
+    """Return whether a replication rule's ARN names another destination than when the rule was stored."""
+    metadata = space.store.metadata
+    bucket = metadata.bucket(name)
+    for destination in paced(rule.destination for rule in rules_of(bucket).rules):
+        with suppress(InvalidRequest, NoSuchBucket):  # it names several, or none
+            target = remote.named(bucket, destination.arn)
+            named = target.id if target else local_id(metadata.bucket(destination.arn.removeprefix(S3_ARN)))
+            if named != destination.id:
+                return True
+    return False
 
 
 def _read(space: Workspace, name: str) -> Entry | None:
@@ -62,23 +78,40 @@ def _read_remote(space: Workspace, bucket: str) -> list[Entry] | None:
     return found or None
 
 
+def _register_remote(space: Workspace, bucket: str, wanted: list[Entry] | None) -> None:
+    """Add and update targets. One that moves keeps its id, and with it its rules and its backlog."""
+    existing, addresses = _read_remote(space, bucket) or [], [_address(each) for each in wanted or ()]
+    ids = [each.get("id") for each in wanted or ()]
+    unlisted = [each for each in existing if _address(each) not in addresses and each["id"] not in ids]
+    for index, given in enumerate(wanted or ()):
+        if addresses.index(_address(given)) < index or ("id" in given and ids.index(given["id"]) < index):
+            raise Invalid((index,), "the remote target is given twice")
+        entry = {key: value for key, value in given.items() if value} | {"endpoint": _address(given)[0]}
+        old = next((each for each in existing if _address(each) == _address(entry)), {})
+        if (new := {"region": "", **old, **entry}) == old:
+            continue
+        if not (secret := new.pop("secret_key", None)):  # a stored secret is never used at another address
+            raise InvalidState("the remote target is new or has moved, so give either secret_key or secret_key_file")
+        target = remote.Target(**new)
+        former = [each for each in unlisted if each["bucket"] == target.bucket]
+        if not target.id and len(former) == 1:
+            target = target._replace(id=former[0]["id"])
+            unlisted.remove(former[0])
+        if any(each["id"] == target.id for each in existing):
+            target = remote.succeeding(space.store.metadata.bucket(bucket), target.id, target)
+        remote.register(space.store, bucket, target, secret, probes=not space.is_rehearsal)
+
+
 def _write_remote(space: Workspace, bucket: str, wanted: list[Entry] | None) -> None:
-    existing, kept = _read_remote(space, bucket) or [], set()
-    for given in wanted or ():
-        entry = {key: value for key, value in given.items() if value}
-        entry["endpoint"] = entry["endpoint"].lower().removesuffix("/")
-        address = entry["endpoint"], entry["bucket"]
-        old = next((each for each in existing if (each["endpoint"], each["bucket"]) == address), {})
-        new = {"region": "", **old, **entry}
-        if new != old:
-            if not (secret := new.pop("secret_key", None)):
-                raise InvalidState("the remote target is new, so give either secret_key or secret_key_file")
-            target = remote.Target(**new)
-            new["id"] = remote.register(space.store, bucket, target, secret, probes=not space.is_rehearsal).id
-        kept.add(new["id"])
-    kept |= {rule.destination.id for rule in rules_of(space.store.metadata.bucket(bucket)).rules}
-    for gone in {each["id"] for each in existing} - kept:
-        remote.remove(space.store, bucket, gone)
+    """Remove the targets that are not listed, once the listed ones exist. A rule that names one prevents that."""
+    _register_remote(space, bucket, wanted)
+    for each in _read_remote(space, bucket) or ():
+        if _address(each) not in map(_address, wanted or ()):
+            remote.remove(space.store, bucket, each["id"])
+
+
+def _address(target: Entry) -> tuple[str, str]:
+    return target["endpoint"].lower().removesuffix("/"), target["bucket"]
 
 
 TARGETS: Final = Section(
@@ -92,5 +125,6 @@ TARGETS: Final = Section(
 REMOTE_TARGETS: Final = Field(
     _read_remote,
     _write_remote,
+    prepare=_register_remote,
     public=lambda found: [{key: value for key, value in each.items() if key != "secret_key"} for each in found],
 )

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING, Any
 
 import flask
 
 from bleepstore.admin.call import allowed, call
-from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.metadata.base import STORE_NOTE
 
 if TYPE_CHECKING:
@@ -33,17 +31,15 @@ def get_state() -> flask.Response:
 @bp.post("")
 @allowed("admin:GetPolicy", "admin:GetUser", "admin:ListServiceAccounts")
 def apply_state() -> flask.Response:
-    from bleepstore.admin.declared import access, plan
-    from bleepstore.config.state.schema import Invalid, conformed
+    from bleepstore.admin.declared import access, bodies, plan
 
-    fields, space = call().fields("state", "prune", "dry_run"), _workspace()
-    try:
-        state = conformed(fields.mapping("state"))
-    except Invalid as error:
-        raise ValidationError(f"state.{'.'.join(map(str, error.location))}: {error}") from None
-    access.authorise(call().permissions, space, state)
+    fields, space = bodies.offload(bodies.fields_of, call().body), _workspace()
     if fields.flag("prune"):
         access.require_root(call().permissions, "prune")
+    document = fields.mapping("state") or {}
+    access.authorise_sections(call().permissions, document)
+    state = bodies.offload(bodies.state_of, document)
+    access.authorise(call().permissions, space, state)
     result = plan.apply(space, state, prunes=bool(fields.flag("prune")), is_dry=bool(fields.flag("dry_run")))
     return _unsorted({key: [each._asdict() for each in found] for key, found in vars(result).items()})
 
@@ -74,4 +70,6 @@ def _workspace() -> Workspace:
 
 def _unsorted(document: object) -> flask.Response:
     """Flask would sort the keys, but an entry is easier to read if it begins with its name."""
-    return flask.Response(json.dumps(document), mimetype="application/json")
+    from bleepstore.admin.declared import bodies
+
+    return flask.Response(bodies.offload(bodies.encoded, document), mimetype="application/json")

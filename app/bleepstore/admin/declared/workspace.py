@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from urllib.parse import quote, urlencode
 
@@ -24,7 +24,7 @@ from bleepstore.domain.types import NewBucket
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
-from bleepstore.runtime import paced, yield_now
+from bleepstore.runtime import Yielder, paced, yield_now
 from bleepstore.s3.outcome import Recorder
 from bleepstore.s3.parsing.unhashed_body import ReceivedBody
 from bleepstore.s3.pipeline import Pipeline
@@ -59,6 +59,8 @@ class Workspace:
     by: Actor
     record: Recorder
     is_rehearsal: bool = False
+    prunes: bool = False
+    _yielder: Yielder = field(default_factory=Yielder)
 
     @property
     def identities(self) -> Identities:
@@ -68,6 +70,7 @@ class Workspace:
         self, method: str, bucket: str, query: Pairs = (), body: bytes = b"", headers: Pairs = (), key: str = ""
     ) -> tuple[dict[str, str], bytes]:
         """Pass a request to S3's views, and return the response's headers and body. Raises: Refused."""
+        self._yielder.pause()
         target = f"/{quote(bucket, safe='')}/{quote(key)}?{urlencode(query, quote_via=quote)}".rstrip("?")
         incoming = Incoming(
             method, target, Headers(list(headers)), ReceivedBody(None, body), self.by.remote_address, True
@@ -101,7 +104,7 @@ class Workspace:
                 unstarted_tasks={},
                 tiered=None,
             )
-            yield Workspace(copied, self.by, unrecorded, is_rehearsal=True)
+            yield Workspace(copied, self.by, unrecorded, is_rehearsal=True, prunes=self.prunes)
 
     @cached_property
     def _pipeline(self) -> Pipeline:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import difflib
-import json
-import re
 import sys
 import time
 from collections.abc import Iterator
@@ -13,7 +11,8 @@ from typing import Any, Final
 import yaml
 
 from bleepstore.cli.admin.client import AdminClient, AdminError
-from bleepstore.cli.admin.common import Add, Options, print_rows
+from bleepstore.cli.admin.common import Add, Options, print_rows, prints_json
+from bleepstore.cli.terminal import printable_lines
 from bleepstore.config import ConfigError
 from bleepstore.config.state.file import StateFile
 from bleepstore.config.state.schema import root, with_escapes
@@ -23,8 +22,6 @@ WAIT_MAX_S: Final = 3_600
 PROBLEMS_MAX: Final = 10  # that are printed
 
 _COLUMNS: Final = ("kind", "name", "change")
-# JSON allows these characters in a string. YAML, as which `apply` reads JSON too, refuses them or sees line breaks.
-_SPECIAL_IN_YAML: Final = re.compile(r"[\x7f-\x9f\u2028\u2029\ud800-\udfff\ufeff\ufffe\uffff]")
 
 Row = dict[str, Any]
 
@@ -47,7 +44,8 @@ def _dump(client: AdminClient, options: Options) -> None:
     client.wait_up_to(WAIT_MAX_S)
     found = client.request("GET", "state", query={"secrets": "true" if options.with_secrets else None})
     state = with_escapes(found["state"], root())
-    sys.stdout.write(_as_json(state) if options.as_json else _as_yaml(state))
+    if not prints_json(state, options):
+        sys.stdout.write(_as_yaml(state))
 
 
 def _apply(client: AdminClient, options: Options) -> None:
@@ -67,7 +65,7 @@ def _apply(client: AdminClient, options: Options) -> None:
         rows.extend(_seed(client, file, is_dry=options.diff))
     finally:  # if a request fails, still print the changes that were already applied
         if options.diff and not options.as_json:
-            sys.stdout.writelines(line for row in rows for line in _diff(row))
+            sys.stdout.writelines(printable_lines(line) for row in rows for line in _diff(row))
         elif rows or options.as_json or not problems:
             print_rows(
                 rows if options.diff else [{key: row[key] for key in _COLUMNS} for row in rows], _COLUMNS, options
@@ -105,11 +103,6 @@ def _diff(row: Row) -> Iterator[str]:
         yield "    (a secret differs)\n"
     for line in list(difflib.unified_diff(old, new))[3:]:
         yield "    …\n" if line.startswith("@@") else f"  {line[0]} {line[1:]}"
-
-
-def _as_json(value: object) -> str:
-    text = json.dumps(value, indent=2, ensure_ascii=False)
-    return _SPECIAL_IN_YAML.sub(lambda found: f"\\u{ord(found[0]):04x}", text) + "\n"
 
 
 def _as_yaml(value: object) -> str:

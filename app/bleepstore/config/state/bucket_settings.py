@@ -100,7 +100,7 @@ def read(name: str, get: Get) -> Any:
 def document(name: str, value: Any, owner_id: str) -> bytes:
     """Return the body that sets a setting, or one item of a setting that is a list. Raises: ValueError."""
     if name == "policy":
-        return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="backslashreplace")
+        return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode()
     top, add = etree.Element(SETTINGS[name].element), etree.SubElement
     if name == "versioning":
         add(top, "Status").text = value

@@ -24,6 +24,7 @@ Location = tuple[str | int, ...]  # such as ("buckets", 2, "cors")
 
 SEED_MAX_BYTES: Final = 64 << 20
 ITEMS_MAX: Final = 10_000  # in a list or mapping outside policies
+ENTRY_VALUES_MAX: Final = 200_000
 ENTRY_MAX_CHARS: Final = 1 << 20  # for an identity or a target
 BUCKET_MAX_CHARS: Final = 16 << 20
 KEY_MAX_CHARS: Final = 1_024
@@ -81,17 +82,18 @@ def _has_variables(key: str | int, value: object) -> bool:
 
 def _check_size(entry: object, max_chars: int) -> None:
     """Bound an entry, because the server applies its values without a pause. Raises: ValueError."""
-    chars, level = 0, [entry]
+    chars, count, level = 0, 0, [entry]
     for _ in range(DEPTH_MAX):
         below: list[object] = []
         for value in level:
             if isinstance(value, dict | list | tuple):
                 below += [*value, *value.values()] if isinstance(value, dict) else value
-                chars += 3 * len(value)  # roughly JSON's punctuation
             else:
                 chars += len(str(value))
             if chars > max_chars:
                 raise ValueError(f"the entry has more than {max_chars} characters")
+        if (count := count + len(below)) > ENTRY_VALUES_MAX:
+            raise ValueError(f"the entry has more than {ENTRY_VALUES_MAX} keys and values")
         if not (level := below):
             return
     raise ValueError(f"the entry is nested too deeply: over {DEPTH_MAX} levels")
@@ -135,7 +137,7 @@ def _mapping(value: Any, schema: Schema, at: Location, edit_text: Callable[[str]
         raise ValueError(f"expected a mapping with {', '.join(known)}" if known else "expected a mapping")
     if others is None:  # a policy, which the server checks
         try:
-            return json.loads(json.dumps(value, default=str))
+            return json.loads(_joined(json.dumps(value, default=str, ensure_ascii=False)))
         except (TypeError, RecursionError):
             raise ValueError("expected a policy") from None
     result = {}
@@ -171,7 +173,12 @@ def _scalar(value: object, schema: Schema, at: Location) -> Any:
         raise ValueError("must not be empty")
     if "pattern" in schema and not re.fullmatch(schema["pattern"], text):
         raise ValueError(f"expected the form {schema['pattern']}")
-    try:  # JSON may spell a character as two surrogates, which PyYAML does not join
+    return _joined(text)
+
+
+def _joined(text: str) -> str:
+    """JSON may spell a character as two surrogates, which PyYAML does not join. Raises: ValueError."""
+    try:
         return text if text.isascii() else text.encode("utf-16", "surrogatepass").decode("utf-16")
     except UnicodeError:
         raise ValueError("expected text without lone surrogates") from None

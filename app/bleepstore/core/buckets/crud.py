@@ -140,6 +140,13 @@ def _existing_bucket(store: Store, name: str) -> Bucket:
         raise OperationAborted from None  # deleted in the meantime; the client decides whether to retry
 
 
+def is_at(store: Store, bucket: Bucket, location: str) -> bool:
+    """Return whether a bucket is where `create_bucket` would put it. Raises: that function's errors for a location."""
+    if store.placement is not None and (backend := store.placement.at_location(location)):
+        return store.placement.name_for(bucket) == backend
+    return _region_for(store.region, location) == (store.region or bucket.region)
+
+
 def _region_for(server_region: str, location: str | None) -> str:
     """Return the region for a new bucket. A server with no configured region accepts any well-formed region name."""
     if not location:
