@@ -12,7 +12,7 @@ import yaml
 from tests import ROOT
 from tests.image.conftest import ACCESS_KEY, BODY, SECRET_KEY, docker
 from tests.image.test_compose import Compose
-from tests.migration.sides import described
+from tests.support.comparer import assert_holds, snapshot
 from tests.support.components import require
 from tests.support.ports import free_port
 from tests.support.servers import boto_client
@@ -73,13 +73,13 @@ def test_applications_find_all_versions_at_the_old_address_after_the_switch(imag
         compose(*migrate, "--skip", "lifecycle,notifications")
         s3.delete_object(Bucket="uploads", Key="k", VersionId=first)
         s3.delete_object(Bucket="uploads", Key="k")
-        expected = described(s3, "uploads")
+        expected = snapshot(s3, "uploads")
         compose(*migrate, "--delete")
 
         compose("down")
         document["services"] = {"minio": old | {"image": image, "volumes": new["volumes"]}}
         file.write_text(yaml.safe_dump(document))
         compose("up", "-d")
-        assert described(client_when_ready(old_port), "uploads") == expected
+        assert_holds(client_when_ready(old_port), "uploads", expected)
     finally:
         compose("down", "-v")

@@ -10,6 +10,7 @@ from loadtests import peers
 from tests.clients.conftest import certificate  # noqa: F401 - a fixture
 from tests.support.commands import MASTER_KEY, administered
 from tests.support.components import require
+from tests.support.fault_proxy import FaultProxy
 from tests.support.servers import boto_client
 
 
@@ -33,6 +34,12 @@ def old(minio):
     client.create_bucket(Bucket="plain")
     client.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
     return client
+
+
+@pytest.fixture
+def proxy(minio):
+    with FaultProxy(minio.endpoint) as started:
+        yield started
 
 
 @pytest.fixture

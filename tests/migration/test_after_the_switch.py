@@ -6,8 +6,9 @@ import json
 
 import pytest
 
-from tests.migration.sides import described, listed, migrate
+from tests.migration.sides import migrate, noted
 from tests.support.commands import command
+from tests.support.comparer import differences
 from tests.support.waiting import wait_until
 from tests.support.webhooks import Receiver
 
@@ -56,5 +57,6 @@ def test_a_resync_sends_the_copies_on(minio, old, here, tmp_path):
     command(here, "admin", "apply", "state.json")
     command(here, "admin", "replication", "resync", "locked")
     s3 = here.client()
-    wait_until(lambda: len(listed(s3, "spare")) == 3, "the resync")
-    assert described(s3, "spare") == described(old, "locked")
+    wait_until(lambda: not differences(old, "locked", s3, "spare"), "the resync")
+    old.put_object(Bucket="locked", Key="late")
+    assert [noted(migrate(here, minio), "resync") for _ in range(2)] == [["bucket locked"], []]

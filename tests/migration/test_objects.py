@@ -10,9 +10,10 @@ from types import SimpleNamespace
 import pytest
 
 from tests.clients.conftest import tls_flags
-from tests.migration.sides import described, keys_of, listed, migrate, put_parts
+from tests.migration.sides import keys_of, migrate, put_parts
+from tests.support import comparer
 from tests.support.commands import administered, command, start_command
-from tests.support.fault_proxy import Fault, FaultProxy, answer, cut_download, hang, spoil_download
+from tests.support.fault_proxy import Fault, answer, cut_download, hang, spoil_download
 from tests.support.servers import boto_client
 from tests.support.waiting import wait_until
 
@@ -23,15 +24,9 @@ UNTIL = datetime(2099, 1, 1, tzinfo=UTC)
 TAGS = {"TagSet": [{"Key": "new", "Value": "tag"}]}
 
 
-@pytest.fixture
-def proxy(minio):
-    with FaultProxy(minio.endpoint) as started:
-        yield started
-
-
 def assert_alike(old, here, buckets=("plain", "locked")):
     for bucket in buckets:
-        assert described(here.client(), bucket) == described(old, bucket)
+        comparer.assert_alike(old, bucket, here.client(), bucket)
 
 
 def test_every_kind_of_version_arrives_and_the_source_is_only_read(minio, old, here, proxy, tmp_path):
@@ -111,11 +106,12 @@ def test_a_seed_that_hides_an_object_of_the_source_is_a_problem(minio, old, star
     here = start_server(environ=administered(BLEEPSTORE_SERVER_STATE_FILE=str(file)))
     wait_until(lambda: "state.applied" in here.log(), "the seeds")
     advice = re.findall(r"(\w+)/(\w+) .* delete the version (\S+) here", migrate(here, minio, status=1)["errors"])
-    assert sorted(each[:2] for each in advice) == [("locked", "hidden"), ("plain", "hidden")]
+    assert sorted(each[:2] for each in advice) == [("plain", "hidden")]
     for bucket, key, version in advice:
         here.client().delete_object(Bucket=bucket, Key=key, VersionId=version)
-    migrate(here, minio)
-    assert {here.client().get_object(Bucket=bucket, Key=key)["Body"].read() for bucket, key, _ in advice} == {b"real"}
+    migrate(here, minio, compares=False)
+    for bucket in ("plain", "locked"):
+        comparer.assert_alike(old, bucket, here.client(), bucket, [comparer.HISTORY], prefix="hidden")
 
 
 def test_all_differences_can_be_listed(minio, old, here):
@@ -157,7 +153,6 @@ def test_three_kills_with_writes_between_them_lose_nothing(minio, old, here, pro
             finally:
                 process.kill()
     assert migrate(here, minio, url=proxy.url)["counts"]["copied"] < 100
-    assert listed(here.client(), "locked") == listed(old, "locked")
     assert_alike(old, here, ["plain"])
     assert "Uploads" not in here.client().list_multipart_uploads(Bucket="plain")
 
@@ -176,7 +171,7 @@ def test_damaged_bytes_are_never_published_and_passing_faults_are_retried(minio,
     report = migrate(here, minio, url=proxy.url, status=1)
     assert report["counts"] == {"copied": 2, "missing": 3}
     assert "lifecycle: waits until all objects are copied" in report["errors"]
-    assert [row[0] for row in listed(here.client(), "plain")] == ["busy", "cut"]
+    assert list(comparer.snapshot(here.client(), "plain")) == ["busy", "cut"]
     proxy.clear()
     migrate(here, minio, url=proxy.url)
     assert_alike(old, here)
@@ -214,9 +209,9 @@ def test_another_bleepstore_in_another_region_with_appends_and_a_clients_key(sta
     for body in (b"1", b"2", b"3"):
         old.delete_object(Bucket="plain", Key="k")
         old.put_object(Bucket="plain", Key="k", Body=body, Tagging="a=b")
-    migrate(here, source)
+    migrate(here, source, compares=False)
     old.put_object_tagging(Bucket="plain", Key="k", Tagging=TAGS)
-    assert migrate(here, source, "--recheck")["counts"] == {"updated": 1}
+    assert migrate(here, source, compares=False)["counts"] == {"updated": 1}
     assert_alike(old, here, ["plain"])
     old.put_object(
         Bucket="plain", Key="private", SSECustomerAlgorithm="AES256", SSECustomerKey=base64.b16encode(bytes(16))
@@ -230,7 +225,7 @@ def test_a_source_with_tls_must_have_a_trusted_certificate(start_server, here, c
     old.create_bucket(Bucket="plain")
     put_parts(old, "plain", "k", 5 * MIB, 1)
     assert "certificate" in migrate(here, source, status=1)["errors"]
-    migrate(here, source, f"--source-cert-file={certificate}")
+    migrate(here, source, f"--source-cert-file={certificate}", compares=False)
     assert_alike(old, here, ["plain"])
 
 

@@ -10,18 +10,35 @@ from typing import Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.auth.canonical import encode_path
-from bleepstore.cli.migrate.comparison import Action, Task, side_by_side, tasks_for
-from bleepstore.cli.migrate.journal import Copied, Journal
+from bleepstore.cli.migrate import update
+from bleepstore.cli.migrate.comparison import Action, Losses, Task, is_copy, own_write, side_by_side, tasks_for
+from bleepstore.cli.migrate.inventory import Inventory
+from bleepstore.cli.migrate.journal import SOURCE, Copied, Journal
+from bleepstore.cli.migrate.listing import histories, history, versions_of
 from bleepstore.cli.migrate.report import ONLY_HERE, Report
 from bleepstore.cli.migrate.service import Service, patiently
 from bleepstore.cli.migrate.transfer import KMS_KEY, Transfer, abort_interrupted
-from bleepstore.cli.migrate.versions import CUSTOMER_KEY, Listed, Properties, histories, history, read_properties
-from bleepstore.core.replication.client import Pairs
+from bleepstore.cli.migrate.versions import (
+    CUSTOMER_KEY,
+    Listed,
+    Properties,
+    differing_metadata,
+    read_properties,
+    read_stored,
+)
 from bleepstore.core.replication.destination import Rejected, Unavailable
-from bleepstore.core.replication.headers import ENCRYPTION
-from bleepstore.core.replication.remote import REPLICA, send_marker
+from bleepstore.core.replication.headers import ENCRYPTION, exact_date
+from bleepstore.core.replication.remote import REPLICA
+from bleepstore.domain.dates import parse_date
+from bleepstore.domain.names import is_seed_id
+from bleepstore.domain.types import NULL_VERSION
 
 RELISTS_MAX: Final = 5  # of a key that changes while it is copied
+
+_STILL_HERE: Final = "Deleted at the source, but still here; --delete removes it"
+_CANNOT_REPLACE: Final = (
+    "it has changed, and this server cannot replace its copy in one step; upgrade the server, or delete the copy here"
+)
 
 
 class Options(NamedTuple):
@@ -32,6 +49,9 @@ class Options(NamedTuple):
     can_encrypt: bool
     retaining: Collection[str]  # the buckets that have a default retention here
     seeds: Mapping[str, Mapping[str, Path]]  # of `server.state_file`, by bucket and key
+    trusts_journal: bool  # for the tags and locks that the source does not list
+    further_keys: Mapping[str, Collection[str]]  # by bucket
+    directory: str | None  # for temporary files
 
 
 class Mirror:
@@ -39,38 +59,86 @@ class Mirror:
 
     def __init__(self, source: Service, here: Service, journal: Journal, report: Report, options: Options) -> None:
         self._source, self._here, self._journal, self._report, self._options = source, here, journal, report, options
-        self._counts = report.buckets[source.name]
+        self.name, self._counts, self._inventory = source.name, report.buckets[source.name], Inventory(source, report)
+        self.has_own_writes = self.is_emptied = False
+        self._losses = Losses()
+        self._postponed: set[Action] = set()
+        self._may_remove = False
 
     def plan(self) -> Iterator[list[Task]]:
         """Compare the listings, and yield the tasks of each key that needs requests."""
         try:
             if not self._report.is_dry:
                 abort_interrupted(self._here, self._journal)
-            for source, here in runtime.paced(side_by_side(histories(self._source), self._histories_here())):
-                if tasks := [each for each in self._tasks(source, here) if self._needs_requests(each)]:
+            at_source = self._inventory.histories(
+                self._options.further_keys.get(self.name, ()), self._options.directory
+            )
+            for source, here in runtime.paced(side_by_side(at_source, self._histories_here())):
+                tasks = self._tasks(source, here)
+                if here:
+                    self._losses.count(source, tasks)
+                if tasks := [each for each in tasks if self._needs_requests(each)]:
                     yield tasks
+            self._judge_losses()
         except Rejected as error:
             self._counts.missing += 1
             self._report.fail(f"bucket {self._source.name}", f"cannot be listed: {error}")
 
-    def run(self, tasks: list[Task], relists_left: int = RELISTS_MAX) -> None:
-        """Carry out the tasks of one key."""
+    def run(self, tasks: list[Task], relists_left: int = RELISTS_MAX) -> list[Task]:
+        """Carry out the tasks of one key, and return those that must wait for `confirm_removals`."""
+        postponed = []
         for task in tasks:
-            key = task.version.key
+            if task.removes and not self._may_remove and (self._options.deletes or task.action is Action.COPY):
+                self._postponed.add(task.action)
+                postponed.append(task)
+                continue
             try:
-                patiently(partial(self._perform, task))
+                if (again := self._attempt(task, may_relist=relists_left > 0)) is not None:
+                    return self.run(again, relists_left - 1)
             except Rejected as error:
-                if error.answer in (404, 405, 412) and relists_left:  # the key has changed since it was listed
-                    again = self._tasks(history(self._source, key), history(self._here, key))
-                    remaining = [
-                        each for each in again if each.action is not Action.NONE and self._needs_requests(each)
-                    ]
-                    self.run(remaining, relists_left - 1)
-                    return
                 self._fail(task.version, error.message)
             except Unavailable as error:
                 self._fail(task.version, error.message)
                 self._require_both_sides()
+        return postponed
+
+    def confirm_removals(self) -> None:
+        """Decide whether the deletions at the source are followed. All other tasks must have run."""
+        confirms = partial(self._report.confirms, f"bucket {self.name}", step="follow the source's deletions")
+        if self._postponed and self.is_emptied:
+            lost = self._losses.gone + self._losses.hidden
+            self._may_remove = confirms(
+                f"the source looks emptied, as it lacks {lost} of {lost + self._losses.kept} keys"
+            )
+        elif self._postponed - {Action.COPY} and self._counts.missing:
+            self._may_remove = confirms("some versions were not copied, and may be the successors of deleted ones")
+        else:
+            self._may_remove = True
+        if self._may_remove and self._postponed and self._options.deletes:
+            self._journal.forget(SOURCE, "emptied", self.name)
+
+    def _judge_losses(self) -> None:
+        """The verdict is journalled, because the keys that this run copies would make the loss look smaller."""
+        losses, was_emptied = self._losses, self.name in self._journal.parts(SOURCE, "emptied")
+        self.is_emptied = losses.is_emptied or (was_emptied and losses.gone + losses.hidden > 0)
+        if self.is_emptied:
+            self._journal.put(SOURCE, "emptied", self.name, True)
+        else:
+            self._journal.forget(SOURCE, "emptied", self.name)
+
+    def _attempt(self, task: Task, *, may_relist: bool) -> list[Task] | None:
+        """Carry out a task. If the key has changed since it was listed, return its new tasks instead."""
+        try:
+            patiently(partial(self._perform, task))
+        except Rejected as error:
+            if error.answer not in (404, 405, 412) or not may_relist:
+                raise
+            source = self._inventory.history(task.version.key)
+            if not source and not task.removes:
+                self._note("Listed by the source, but gone when it was read", task.version)
+            again = self._tasks(source, history(self._here, task.version.key))
+            return [each for each in again if each.action is not Action.NONE and self._needs_requests(each)]
+        return None
 
     def _require_both_sides(self) -> None:
         """Tell an outage from one unreadable object. Raises: Unavailable."""
@@ -87,9 +155,16 @@ class Mirror:
             if not (self._report.is_dry and error.remote_code == "NoSuchBucket"):
                 raise
 
-    def _tasks(self, source: list[Listed], here: list[Listed]) -> Iterator[Task]:
+    def _tasks(self, source: list[Listed], here: list[Listed]) -> list[Task]:
         copies = self._journal.copies(self._here.name, here[0].key) if here else {}
-        return tasks_for(source, here, copies, rechecks=self._options.rechecks)
+        # The server keeps a marked seed below every copy, so it is no write to protect.
+        known = {*copies, *(each.id for each in source)}
+        here = [each for each in here if each.id in known or not is_seed_id(each.id)]
+        self.has_own_writes |= own_write(source, here, copies) is not None
+        return list(tasks_for(source, here, copies, self._rechecks))
+
+    def _rechecks(self, version: Listed) -> bool:
+        return self._options.rechecks or (version.properties is None and not self._options.trusts_journal)
 
     def _needs_requests(self, task: Task) -> bool:
         """Settle a task if the listings suffice for that."""
@@ -99,8 +174,8 @@ class Mirror:
             self._counts.present += 1
         elif action is Action.KEEP:
             self._keep(task)
-        elif action is Action.DELETE and not options.deletes:
-            self._note("Deleted at the source, but still here; --delete removes it", version)
+        elif task.hides and not options.deletes:
+            self._fail(version, "it would hide what was written or deleted here earlier; --delete puts it on top")
         elif action is Action.FOREIGN:
             self._note(ONLY_HERE, version)
         elif action is Action.MISPLACED:
@@ -115,7 +190,7 @@ class Mirror:
 
     def _keep(self, task: Task) -> None:
         """Report a version that is newer here. A seed is so only because the server has started later."""
-        _, version, here, _ = task
+        version, here = task.version, task.here
         assert here is not None
         seed = self._options.seeds.get(self._here.name, {}).get(version.key)
         if seed and md5(seed.read_bytes(), usedforsecurity=False).hexdigest() == here.etag != version.etag.lower():
@@ -134,53 +209,83 @@ class Mirror:
             if not self._report.is_dry:
                 self._copy(task)
             elif self._here.name in self._options.retaining and not task.version.is_marker:
-                _require_retention(task.version.properties or read_properties(self._source, task.version))
+                _require_retention(task.version.properties or _properties(self._source, task.version))
+            if task.hides:
+                self._note("Written or deleted here, and now below a newer version of the source", task.version)
             if task.version.source_id not in ("", task.version.id):
                 self._note("Has a new version id, because BleepStore does not accept the source's", task.version)
             self._counts.copied += 1
             self._counts.copied_bytes += task.version.size_bytes
 
     def _may_replace(self, task: Task) -> bool:
-        if task.here is None or self._is_replica(task.version):
-            return True
-        if task.version.modified_ms < task.here.modified_ms + 1_000:  # BleepStore lists whole seconds
-            self._keep(task)
+        """Without --delete, only a copy from this source is replaced, and only by an object that is not older."""
+        version, here, copied, doubt = task.version, task.here, task.copied, ""
+        assert here is not None
+        is_replica = is_copy(here, copied) if here.is_marker else _is_replica(read_stored(self._here, here).headers)
+        if not is_replica:
+            if version.second <= here.second or (copied is not None and copied.content == version.content):
+                self._keep(task)
+                return False
+            doubt = "a client has written an older object with this key here"
+        elif copied is None:
+            doubt = "the object here differs, and the journal does not say that it has come from this source"
+        elif version.second < here.second:
+            doubt = "the source now has an older object than the one that was copied"
+        if doubt and not self._options.deletes:
+            raise Rejected(f"{doubt}; --delete replaces it")
+        if task.removes and not self._options.deletes:
+            self._note(_STILL_HERE, version)
             return False
-        if not self._options.deletes:
-            raise Rejected("a client has written an older object with this key here; --delete replaces it")
+        if not self._here.replaces_replicas:
+            raise Rejected(_CANNOT_REPLACE)
+        if doubt:
+            self._note(f"--delete replaces it, although {doubt}", version)
         return True
 
-    def _is_replica(self, version: Listed) -> bool:
-        try:
-            found = self._here.client.request("HEAD", version.key, [("versionId", version.id)]).headers
-        except Rejected as error:
-            if error.answer not in (404, 405):
-                raise
-            return True  # nothing or a delete marker, so no data is at stake
-        return found.get("x-amz-replication-status") == "REPLICA"
-
     def _copy(self, task: Task) -> None:
-        version, properties = task.version, Properties()
-        in_the_way = [task.here] if task.action is Action.REPLACE and task.here else []
+        """Store a version. If it replaces another, one conditional commit does both (I11)."""
+        version, replaced = task.version, task.here if task.action is Action.REPLACE else None
+        conditions, properties, etag, announced = replaced.unchanged if replaced else [], Properties(), "", None
 
-        def before_commit(etag: str) -> None:
-            if in_the_way:  # a replica never replaces a version
-                self._remove(in_the_way.pop())
-            self._record(version, Copied(version.content, etag, properties))
+        def before_commit(expected: str) -> None:
+            nonlocal announced
+            if task.here is None:
+                self._record(version, announced := Copied(version.content, expected, properties))
 
         if version.is_marker:
             before_commit("")
-            send_marker(self._here.client, version.key, version.id, version.modified_ms)
-            return
-        with self._report.transferring() as advance:
-            transfer = Transfer(self._source, self._here, self._journal, version, advance)
-            properties = transfer.properties
-            if self._here.name in self._options.retaining:
-                _require_retention(properties)
-            store = partial(transfer.store, before_commit, verifies_first=bool(in_the_way))
-            if (etag := self._store(transfer, version, store)) != version.etag.lower():
-                self._record(version, Copied(version.content, etag, properties))
+            marker = [
+                ("x-minio-source-mtime", exact_date(version.modified_ms)),
+                ("x-minio-source-deletemarker", "true"),
+            ]
+            self._here.client.request(
+                "DELETE", version.key, [("versionId", version.id)], [*REPLICA, *marker, *conditions]
+            )
+        else:
+            with self._report.transferring() as advance:
+                transfer = Transfer(self._source, self._here, self._journal, version, advance)
+                properties = transfer.properties
+                if self._here.name in self._options.retaining:
+                    _require_retention(properties)
+                etag = self._store(transfer, version, partial(transfer.store, before_commit, conditions))
+            if replaced is not None and replaced.etag == etag:
+                self._require_replaced(version._replace(etag=etag), transfer.headers)
+            if etag != version.etag.lower():
                 self._note("Has a new ETag, because the source's is not the MD5 of the object", version)
+            for text in transfer.differences:
+                self._note(text, version)
+        if task.here is not None and replaced is None and not version.is_marker:  # the server had these bytes already
+            self._update(task._replace(copied=Copied(version.content, etag, Properties())))
+        elif (copied := Copied(version.content, etag, properties)) != announced:
+            self._record(version, copied)
+
+    def _require_replaced(self, version: Listed, sent: Mapping[str, str]) -> None:
+        """A node of an earlier release confirms a replica with the same bytes, and changes nothing (I14)."""
+        found = read_stored(self._here, version._replace(source_id=version.id)).headers
+        if _is_replica(found) and (
+            parse_date(found["last-modified"]) != version.second or differing_metadata(sent, found)
+        ):
+            raise Rejected(_CANNOT_REPLACE)
 
     def _store(self, transfer: Transfer, version: Listed, store: Callable[[], str]) -> str:
         if not self._options.keeps_encryption:
@@ -201,42 +306,61 @@ class Mirror:
         return self._store(transfer, version, store)
 
     def _update(self, task: Task) -> None:
-        """Adopt each property that has changed at the source, unless it has also changed here."""
-        _, version, twin, copied = task
+        """Compare the metadata, the tags and the lock of a version that both sides have (I15)."""
+        version, twin = task.version, task.here
         assert twin is not None
-        wanted = version.properties or read_properties(self._source, version)
-        old = new = wanted if copied and copied.properties == wanted else read_properties(self._here, twin)
-        base = copied.properties if copied else Properties()
-        for name in (each for each in Properties._fields if getattr(wanted, each) != getattr(base, each)):
-            if getattr(old, name) in (getattr(base, name), getattr(wanted, name)) or name in ("mode", "until_s"):
-                new = new._replace(**{name: getattr(wanted, name)})  # the server never weakens a retention
-            else:
-                self._note("Its tags have changed on both sides, and are left as they are here", version)
-        if new.until_s < old.until_s:
-            self._note("Keeps a longer retention than it has at the source", version)
+        theirs, ours = read_stored(self._source, version).headers, read_stored(self._here, twin).headers
+        if version.id == NULL_VERSION and not _is_replica(ours):
+            self._keep(task)
+        elif not (names := differing_metadata(theirs, ours)):
+            wanted, old = read_properties(self._source, version, theirs), read_properties(self._here, twin, ours)
+            self._merge_properties(task, twin, wanted, old)
+        elif version.id == NULL_VERSION:
+            self._perform(task._replace(action=Action.REPLACE))
+        else:
+            raise Rejected(f"its copy differs in {', '.join(names)}; delete this version here, and run again")
+
+    def _merge_properties(self, task: Task, twin: Listed, wanted: Properties, old: Properties) -> None:
+        copied = task.copied or Copied(task.version.content, twin.etag, Properties())
+        is_rolled_back = update.is_rolled_back(wanted, old, copied)
+        if is_rolled_back and not self._options.deletes:
+            raise Rejected("its tags or lock here have gone back to earlier values; --delete copies the source's again")
+        new = update.merged(wanted, old, old if is_rolled_back else copied.properties)
         if new != old and not self._report.is_dry:
             own = f"{self._here.name}/{encode_path(twin.key)}?versionId={twin.id}"
-            change = [("x-amz-copy-source", own), ("x-amz-tagging-directive", "REPLACE")]
-            sent = [*REPLICA, *change, *new.as_headers(was_held=old.is_held)]
+            change = [("x-amz-copy-source", own), ("x-amz-copy-source-if-match", f'"{twin.etag}"')]
+            sent = [*REPLICA, *change, ("x-amz-tagging-directive", "REPLACE"), *new.as_headers(was_held=old.is_held)]
             self._here.client.request("PUT", twin.key, twin.query, sent)
-        self._record(version, Copied(version.content, twin.etag, wanted))
+            new = _properties(self._here, twin)
+        if new.until_s > wanted.until_s:
+            self._note("Keeps a longer retention than it has at the source", twin)
+        elif (new.mode, new.until_s) != (wanted.mode, wanted.until_s):
+            self._note("Keeps another retention than it has at the source", twin)
+        if (new.tags, new.is_held) != (wanted.tags, wanted.is_held):
+            self._note("Its tags or legal hold differ from the source's, and are left as they are here", twin)
+        if (record := update.recorded(copied, wanted, old, new)) != task.copied:
+            self._record(task.version, record)
         self._counts.updated += new != old
         self._counts.present += new == old
 
     def _delete(self, version: Listed) -> None:
-        """Ask the source once more, because a listing can miss versions while the bucket changes."""
-        if any(each.id == version.id for each in history(self._source, version.key)):
+        """Ask the source once more, because a listing can miss versions (I16)."""
+        if any(each.id == version.id for each in versions_of(self._source, version.key)):
             return
-        if not self._report.is_dry:
-            self._remove(version, REPLICA)
-            self._journal.forget(self._here.name, version.key, version.id)
-        self._counts.deleted += 1
-
-    def _remove(self, here: Listed, headers: Pairs = ()) -> None:
-        """Delete a version here, unless a client has replaced it since the listing."""
-        if here.is_marker and not any(each.is_marker and each.id == here.id for each in history(self._here, here.key)):
-            raise Rejected("it has changed here", 412)
-        self._here.client.request("DELETE", here.key, here.query, [*headers, *here.unchanged])
+        if self._inventory.still_has(version):
+            current = self._inventory.served(version.key)
+            known = self._journal.copies(self.name, version.key).get(current.id) if current else None
+            if current is not None and (known is None or known.etag != current.etag):
+                raise Rejected("the source has a newer object with this key, but does not list it; name it in --keys")
+            self._note("The source still has it, but does not list it; --keys follows its changes", version)
+        elif not self._options.deletes:
+            self._note(_STILL_HERE, version)
+        else:
+            if not self._report.is_dry:
+                conditions = [] if version.is_marker else version.unchanged
+                self._here.client.request("DELETE", version.key, version.query, [*REPLICA, *conditions])
+                self._journal.forget(self._here.name, version.key, version.id)
+            self._counts.deleted += 1
 
     def _record(self, version: Listed, copied: Copied) -> None:
         self._journal.put(self._here.name, version.key, version.id, copied)
@@ -247,6 +371,14 @@ class Mirror:
     def _fail(self, version: Listed, reason: str) -> None:
         self._counts.missing += 1
         self._report.fail(f"{self._source.name}/{version.key} (version {version.id})", reason)
+
+
+def _is_replica(found: Mapping[str, str]) -> bool:
+    return found.get("x-amz-replication-status") == "REPLICA"
+
+
+def _properties(bucket: Service, version: Listed) -> Properties:
+    return read_properties(bucket, version, read_stored(bucket, version).headers)
 
 
 def _require_retention(properties: Properties) -> None:

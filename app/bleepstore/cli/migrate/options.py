@@ -25,10 +25,16 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="WHAT",
-        help="leave out identities, objects, encryption, the check of etags, or bucket settings such as lifecycle",
+        help="leave out identities, objects, encryption, the check of etags, the recheck, or settings such as lifecycle",
     )
-    add("--delete", action="store_true", help="delete what earlier runs have copied if the source no longer has it")
-    add("--recheck", action="store_true", help="ask for each version's tags and lock again; not needed with MinIO")
+    add(
+        "--delete",
+        action="store_true",
+        help="delete the copies of what the source no longer has, and let its newer versions supersede writes made here",
+    )
+    add("--yes", action="store_true", help="agree to every question, such as whether to follow an emptied source")
+    add("--keys", metavar="FILE", help="further objects that the source does not list, as one BUCKET/KEY a line")
+    add("--recheck", action="store_true", help="compare each version's metadata, tags and lock, also with MinIO")
     add("--iam-export", metavar="FILE", help="take the identities from the ZIP file of `mc admin cluster iam export`")
     add(
         "--journal",
@@ -39,7 +45,12 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add("--jobs", type=int, default=JOBS, metavar="N", help="objects to copy at a time; default: %(default)s")
     add("--to", default="", metavar="URL", help="S3 address of BleepStore; default: server.host and server.port")
     add("--to-admin", default="", metavar="URL", help="its administration API; default: server.admin_bind")
-    add("--cert-file", default="", metavar="FILE", help="BleepStore's certificate, if no trusted CA has signed it")
+    add(
+        "--cert-file",
+        default="",
+        metavar="FILE",
+        help="the certificate of BleepStore or of its CA, if the system does not trust that CA",
+    )
     add("--source-cert-file", default="", metavar="FILE", help="the same for the source")
     add("--all-differences", action="store_true", help="print each difference on standard error as it is found")
     add("--json", action="store_true", dest="as_json", help="print the report as JSON")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
@@ -13,6 +14,7 @@ from typing import Final
 from bleepstore.cli import tables
 from bleepstore.cli.admin.common import print_json
 from bleepstore.cli.progress import Display, size
+from bleepstore.cli.terminal import printable
 
 EXAMPLES_MAX: Final = 10  # for each note
 VERSION_BYTES: Final = 200_000  # for the time left: a version's requests take about as long as this many bytes
@@ -46,11 +48,13 @@ class Amount:
 
 
 class Report:
-    def __init__(self, *, is_dry: bool, prints_notes: bool = False) -> None:
-        self.is_dry, self._prints_notes = is_dry, prints_notes
+    def __init__(self, *, is_dry: bool, prints_notes: bool = False, agrees: bool = False) -> None:
+        self.is_dry, self._prints_notes, self._agrees = is_dry, prints_notes, agrees
         self.buckets: defaultdict[str, Counts] = defaultdict(Counts)
         self.changes: list[dict[str, str]] = []  # of identities and settings
-        self.problems = 0
+        self.warnings: list[str] = []  # what the run cannot know
+        self.failed_settings: set[tuple[str, str]] = set()  # with the subject first
+        self.problems = self.listed = 0
         self.planned, self.done, self.is_planned = Amount(), Amount(), False
         self._notes: Counter[str] = Counter()
         self._examples: defaultdict[str, list[str]] = defaultdict(list)
@@ -59,6 +63,22 @@ class Report:
     def fail(self, subject: str, reason: str) -> None:
         self.problems += 1
         self._print_now(f"bleepstore: {subject}: {reason}")
+
+    def fail_setting(self, subject: str, setting: str, reason: str) -> None:
+        self.failed_settings.add((subject, setting))
+        self.fail(f"{subject}: {setting}" if setting else subject, reason)
+
+    def confirms(self, subject: str, doubt: str, step: str) -> bool:
+        """Ask the operator before a step that may destroy data. Without consent, the run has a problem."""
+        if self._agrees:
+            self.note(f"--yes has agreed to {step}", f"{subject}: {doubt}")
+            return True
+        if not self.is_dry and os.isatty(0) and sys.stderr.isatty():
+            self._print_now(f"{subject}: {doubt}. {step.capitalize()}? [y/N]")
+            if sys.stdin.readline().strip().lower() in ("y", "yes"):
+                return True
+        self.fail(subject, f"{doubt}; to {step}, add --yes")
+        return False
 
     def note(self, text: str, subject: str) -> None:
         """Record a difference that does not make the migration fail."""
@@ -94,7 +114,7 @@ class Report:
         buckets = [{"bucket": name, **asdict(counts)} for name, counts in self.buckets.items()]
         if as_json:
             notes = [{"note": text, "count": n, "examples": self._examples[text]} for text, n in self._notes.items()]
-            found = {"buckets": buckets, "changes": self.changes, "notes": notes}
+            found = {"buckets": buckets, "changes": self.changes, "notes": notes, "warnings": self.warnings}
             print_json({"dry_run": self.is_dry, "problems": self.problems, **found})
             return
         if self.changes:
@@ -104,7 +124,9 @@ class Report:
             print(tables.table(rows, ["bucket", *(each.name.replace("copied_", "size_") for each in fields(Counts))]))
         for text, count in self._notes.items():
             more = [f"and {count - EXAMPLES_MAX} more, which --all-differences prints"] if count > EXAMPLES_MAX else []
-            print(f"{text} ({count}):", *map(_printable, self._examples[text]), *more, sep="\n  ", end="\n\n")
+            print(f"{text} ({count}):", *map(printable, self._examples[text]), *more, sep="\n  ", end="\n\n")
+        for text in self.warnings:
+            print(f"Warning: {text}", end="\n\n")
         if self.is_dry:
             print(f"This was a dry run, so nothing was changed. Problems: {self.problems}.")
         elif self.problems:
@@ -116,17 +138,14 @@ class Report:
 
     def _print_now(self, line: str) -> None:
         self._display.end()
-        print(_printable(line), file=sys.stderr)
+        print(printable(line), file=sys.stderr)
 
     def _progress(self, seconds: float) -> str:
         done, planned = self.done, self.planned
         if self.is_dry or not done.work or seconds < 1:
-            return f"compared {sum(each.present for each in self.buckets.values()) + planned.versions} versions"
+            compared = sum(each.present for each in self.buckets.values()) + planned.versions
+            return f"listed {self.listed} entries, compared {compared} versions"
         left = timedelta(seconds=round(seconds * max(planned.work / done.work - 1, 0)))
         more = "" if self.is_planned else "+"
         rate = f"{done.versions / seconds:.0f}/s, {size(int(done.size_bytes / seconds))}/s"
         return f"{done.versions} of {planned.versions}{more}, {rate}, {left}{more} left"
-
-
-def _printable(text: str) -> str:
-    return text if text.isprintable() else repr(text)[1:-1]

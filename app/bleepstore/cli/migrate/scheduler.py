@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import pickle
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -21,11 +20,14 @@ BATCH_KEYS: Final = 100
 Item = tuple[int, list[Task]]  # the index of a mirror, and the tasks of one key
 
 
-def copy_all(mirrors: Sequence[Mirror], report: Report, jobs: int, beside: str | None) -> None:
-    """Plan and run all tasks. The file is in the directory of `beside`. Raises: S3Error, OSError."""
-    with TemporaryFile(dir=beside and os.path.dirname(beside)) as spool:
-        run = _Run(mirrors, report, _Backlog(spool))
+def copy_all(mirrors: Sequence[Mirror], report: Report, jobs: int, directory: str | None) -> None:
+    """Plan and run all tasks, and last those that follow deletions (I17). Raises: S3Error, OSError."""
+    with TemporaryFile(dir=directory) as first, TemporaryFile(dir=directory) as last:
+        run = _Run(mirrors, report, _Backlog(first), _Backlog(last))
         runtime.gather([partial(run.guarded, job) for job in (run.plan, *[run.work] * jobs)], jobs + 1)
+        for mirror in mirrors:
+            mirror.confirm_removals()
+        runtime.gather([partial(run.guarded, run.remove)] * jobs, jobs)
 
 
 class _Backlog:
@@ -53,8 +55,8 @@ class _Backlog:
 
 
 class _Run:
-    def __init__(self, mirrors: Sequence[Mirror], report: Report, backlog: _Backlog) -> None:
-        self._mirrors, self._report, self._backlog = mirrors, report, backlog
+    def __init__(self, mirrors: Sequence[Mirror], report: Report, backlog: _Backlog, removals: _Backlog) -> None:
+        self._mirrors, self._report, self._backlog, self._removals = mirrors, report, backlog, removals
         self._has_failed = False
 
     def guarded(self, job: Callable[[], None]) -> None:
@@ -77,12 +79,20 @@ class _Run:
         while not self._has_failed:
             if item := self._backlog.take():
                 index, tasks = item
-                self._mirrors[index].run(tasks)
-                self._report.done.add(len(tasks), _size_of(tasks))
+                if removals := self._mirrors[index].run(tasks):
+                    self._removals.put((index, removals))
+                self._report.done.add(len(tasks) - len(removals), _size_of(tasks))
             elif self._report.is_planned:
                 return
             else:
                 runtime.sleep(POLL_S)
+            self._report.show_progress()
+
+    def remove(self) -> None:
+        while not self._has_failed and (item := self._removals.take()):
+            index, tasks = item
+            self._mirrors[index].run(tasks)
+            self._report.done.add(len(tasks), 0)
             self._report.show_progress()
 
 

@@ -11,7 +11,7 @@ from typing import Final, TypeVar
 from urllib.parse import unquote
 
 from bleepstore import runtime
-from bleepstore.cli.admin.client import trusting
+from bleepstore.cli.trust import trusting
 from bleepstore.config import ConfigError
 from bleepstore.core.replication.client import Client, Pairs, Response
 from bleepstore.core.replication.destination import Rejected, Unavailable
@@ -25,6 +25,10 @@ _WITH_KEYS: Final = re.compile(r"(\w+://)([^:]*):(.*)@(.*)")
 _AWS: Final = re.compile(r"https://s3([.-][a-z0-9-]+)?\.amazonaws\.com")
 
 T = TypeVar("T")
+
+
+class TooLarge(Rejected):
+    """A response is longer than its reader allows."""
 
 
 def patiently(call: Callable[[], T]) -> T:
@@ -49,24 +53,17 @@ class Service:
     def __init__(self, title: str, client: Client, parent: Service | None = None) -> None:
         self.title, self.client, self.name, self.url = title, client, client.bucket, client.endpoint
         self._parent = parent
+        self._known_versioning: Response | None = None
         self._buckets: dict[str, Service] = {}
 
     def bucket(self, name: str) -> Service:
         return self._buckets.setdefault(name, Service(self.title, self.client.for_bucket(name), self))
 
-    def buckets(self) -> list[str]:
-        """Return the names of all buckets. A wrong address fails at once. Raises: Unavailable."""
-        try:
-            listing = self._read()
-        except (Rejected, Unavailable) as error:
-            raise Unavailable(f"cannot list the buckets of {self.title} at {self.url}: {error}") from None
-        if b"<ListAllMyBucketsResult" not in listing.body:
-            raise Unavailable(f"{self.url} is not an S3 service; is this the address of its console?")
-        return listing.texts("Name")
-
-    def get(self, key: str = "", query: Pairs = (), headers: Pairs = ()) -> Response:
+    def get(
+        self, key: str = "", query: Pairs = (), headers: Pairs = (), max_bytes: int = DOCUMENT_MAX_BYTES
+    ) -> Response:
         """Return a whole response. Raises: Unavailable, Rejected."""
-        return patiently(partial(self._read, key, query, headers))
+        return patiently(partial(self.get_once, key, query, headers, max_bytes))
 
     def get_if_any(self, query: Pairs, key: str = "") -> Response | None:
         """Return a sub-resource, or None if it is not set or the service does not have that feature."""
@@ -84,6 +81,30 @@ class Service:
     def minio_admin(self, operation: str, query: Pairs = ()) -> bytes:
         return self.bucket("minio").get(f"admin/v3/{operation}", query).body
 
+    @property
+    def is_versioned(self) -> bool:
+        """Whether the bucket has ever had versioning."""
+        return bool(self._versioning.text("Status"))
+
+    @property
+    def replaces_replicas(self) -> bool:
+        """Whether the bucket replaces the version "null" in one commit. Source: specs/replicas.md."""
+        return self._versioning.headers.get("x-bleepstore-replicas", "1") != "1"
+
+    @property
+    def is_seaweedfs(self) -> bool:
+        return self._versioning.headers.get("server", "").startswith("SeaweedFS")
+
+    @property
+    def is_aws(self) -> bool:
+        return bool(_AWS.match(self.url))
+
+    @property
+    def _versioning(self) -> Response:
+        if self._known_versioning is None:
+            self._known_versioning = self.get_if_any([("versioning", "")]) or Response(200, {}, b"")
+        return self._known_versioning
+
     @cached_property
     def is_minio(self) -> bool:
         """A proxy may replace the header Server, or hide the health check."""
@@ -93,10 +114,12 @@ class Service:
             if self.get().headers.get("server", "").startswith("MinIO"):
                 return True
         with suppress(Rejected):
-            return not _AWS.match(self.url) and not self.bucket("minio").get("health/live").body
+            return not self.is_aws and not self.bucket("minio").get("health/live").body
         return False
 
-    def _read(self, key: str = "", query: Pairs = (), headers: Pairs = ()) -> Response:
+    def get_once(
+        self, key: str = "", query: Pairs = (), headers: Pairs = (), max_bytes: int = DOCUMENT_MAX_BYTES
+    ) -> Response:
         try:
             download = self.client.download(key, query, headers)
         except Rejected as error:
@@ -109,8 +132,8 @@ class Service:
         with closing(download):
             for chunk in download:
                 body += chunk
-                if len(body) > DOCUMENT_MAX_BYTES:
-                    raise Rejected(f"a response of {self.title} is larger than {DOCUMENT_MAX_BYTES >> 20} MiB")
+                if len(body) > max_bytes:
+                    raise TooLarge(f"a response of {self.title} is larger than {max_bytes} bytes")
         return Response(200, download.headers, bytes(body))
 
 

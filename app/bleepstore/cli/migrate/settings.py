@@ -11,6 +11,7 @@ from hashlib import sha256
 from typing import Any, Final
 
 from bleepstore.cli.admin.client import AdminClient, AdminError
+from bleepstore.cli.migrate.comparison import Losses
 from bleepstore.cli.migrate.journal import Journal
 from bleepstore.cli.migrate.minio_iam import tidied
 from bleepstore.cli.migrate.report import ONLY_HERE, Report
@@ -24,6 +25,12 @@ _NOUNS: Final = {"keys": "key", "users": "user", "groups": "group", "policies": 
 _CREATED: Final = "(created)"  # journalled before an identity is created
 _NOT_LISTED: Final = "Here with its objects, but the source does not list it"
 _UNSET: Final = ("", "")
+# A setting that deletes objects or grants access waits for the settings that restrain it (I17).
+_RESTRAINED_BY: Final = {
+    "lifecycle": ("versioning", "object_lock", "replication"),
+    "policy": ("public_access_block",),
+    "acl": ("public_access_block", "ownership", "policy"),
+}
 
 Entries = dict[tuple[str, str], Entry]  # by section and name
 
@@ -43,13 +50,21 @@ def read_bucket(source: Service, name: str, skipped: Collection[str], report: Re
     for setting in (each for each in settings if each not in skipped):
         try:
             value = _quota(source, name) if setting == "quota" else bucket_settings.read(setting, get)
-            entry[setting] = tidied(value) if setting == "policy" else value
+            entry[setting] = _translated(setting, value, source.client.access_key)
         except (Rejected, ValueError) as error:
             if setting == "versioning":  # the first request
                 report.fail(f"bucket {name}", f"cannot be read: {error}")
                 return None
-            report.fail(f"bucket {name}: {setting}", f"cannot be read: {error}")
+            report.fail_setting(f"bucket {name}", setting, f"cannot be read: {error}")
     return entry
+
+
+def _translated(setting: str, value: Any, own_key: str) -> Any:
+    if setting == "ownership" and value == {"Rules": [{"ObjectOwnership": ""}]}:  # SeaweedFS without this setting
+        return None
+    if setting == "acl":  # Garage names no owner, and lists the rights of the caller's key
+        return [each for each in value or () if each.get("Grantee", {}).get("ID") != own_key] or None
+    return tidied(value) if setting == "policy" else value
 
 
 def _quota(source: Service, name: str) -> Entry | None:
@@ -103,12 +118,21 @@ class SettingsMerge:
                 names.add(entry["name"])
         return names
 
+    def has_new_lifecycle(self, entry: Entry) -> bool:
+        """Return whether the source's bucket has lifecycle rules that no run has copied."""
+        as_copied, _ = self._journal.parts("state/buckets", entry["name"]).get("lifecycle", _UNSET)
+        return _hash(entry.get("lifecycle")) not in ("", as_copied)
+
+    def replicating(self) -> list[str]:
+        return [name for (_, name), entry in self._here().items() if entry.get("replication")]
+
     def merge(self, state: State) -> None:
         here, source = self._here(), _by_name(state)
         merged = {key: self._merged(key, entry, here.get(key)) for key, entry in source.items()}
         wanted = {key: entry for key, entry in merged.items() if entry is not None}
         self._drop_refused(wanted)
         for key, entry in list(wanted.items()):
+            self._drop_unrestrained(key, entry)
             needed = _references(entry) - _references(here.get(key, {}))
             if lacking := sorted(each for each in needed if each in source and each not in wanted):
                 self._report.fail(_subject(key), f"it needs the {_subject(lacking[0])}, which was not copied")
@@ -124,8 +148,13 @@ class SettingsMerge:
     def follow_removals(self, state: State, *, deletes: bool) -> None:
         """Handle what is here, but not at the source. Each list of `state` must be complete."""
         source, here = _by_name(state), self._here()
-        for key in (key for section in _NOUNS for key in here if key[0] == section in state and key not in source):
-            if _CREATED not in self._journal.parts(f"state/{key[0]}", key[1]):
+        listed = [key for section in _NOUNS for key in here if key[0] == section in state]
+        copies = {key for key in listed if _CREATED in self._journal.parts(f"state/{key[0]}", key[1])}
+        if deletes and Losses(kept=len(copies & source.keys()), gone=len(copies - source.keys())).is_emptied:
+            doubt = f"the source looks emptied, as it lacks {len(copies - source.keys())} of {len(copies)}"
+            deletes = self._report.confirms("identities", doubt, "follow the source's deletions")
+        for key in (each for each in listed if each not in source):
+            if key not in copies:
                 self._report.note(_NOT_LISTED if key[0] == "buckets" else ONLY_HERE, _subject(key))
             elif deletes:
                 self._remove(key)
@@ -133,15 +162,27 @@ class SettingsMerge:
                 self._report.note("Deleted at the source, but still here; --delete removes it", _subject(key))
 
     def _update_limits(self, buckets: list[Entry], here: Entries) -> None:
-        """Merge the quotas and default retentions that already exist, so that outdated ones do not act on new copies."""
+        """Keep outdated settings from acting on new copies: merge quotas and default retentions, and lift lifecycles."""
         early = []
         for entry in buckets:
             found = here.get(("buckets", entry["name"]), {})
             exists = {"quota": "quota" in found, "object_lock": "Rule" in found.get("object_lock", ())}
-            if fields := {field: entry.pop(field) for field in exists if exists[field] and field in entry}:
+            fields = {field: entry.pop(field) for field in exists if exists[field] and field in entry}
+            before, here_before = self._journal.parts("state/buckets", entry["name"]).get("lifecycle", _UNSET)
+            is_outdated = "lifecycle" in entry and before not in ("", _hash(entry["lifecycle"]))
+            if is_outdated and _hash(found.get("lifecycle")) == here_before:
+                fields["lifecycle"] = None
+            if fields:
                 early.append({"name": entry["name"], **fields})
         if early:
             self.merge({"buckets": early})
+
+    def _drop_unrestrained(self, key: tuple[str, str], entry: Entry) -> None:
+        for field, restraints in _RESTRAINED_BY.items():
+            failed = [each for each in restraints if (_subject(key), each) in self._report.failed_settings]
+            if failed and entry.get(field):
+                del entry[field]
+                self._report.fail_setting(_subject(key), field, f"waits until {failed[0]} is copied")
 
     def _merged(self, key: tuple[str, str], entry: Entry, here: Entry | None) -> Entry | None:
         """Return the entry to apply, or None."""
@@ -182,7 +223,7 @@ class SettingsMerge:
             if _hash(here.get(field)) in (here_before, _hash(value)) or self._is_no_change(key, here | {field: value}):
                 changed[field] = value
             else:
-                self._report.fail(f"{_subject(key)}: {field}", "it has another value here, which is left as it is")
+                self._report.fail_setting(_subject(key), field, "it has another value here, which is left as it is")
         return changed
 
     def _is_no_change(self, key: tuple[str, str], entry: Entry) -> bool:
@@ -197,7 +238,7 @@ class SettingsMerge:
                 if len(at) < 2:
                     raise AdminError(f"{at[0]}: {problem['message']}")
                 key = str(at[0]), name_of(str(at[0]), state[str(at[0])][int(at[1])])
-                self._report.fail(": ".join([_subject(key), *map(str, at[2:3])]), problem["message"])
+                self._report.fail_setting(_subject(key), str(at[2]) if len(at) > 2 else "", problem["message"])
                 if key[0] == "buckets" and len(at) > 2 and at[2] in wanted.get(key, ()):
                     del wanted[key][str(at[2])]
                 else:

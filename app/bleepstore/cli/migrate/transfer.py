@@ -18,7 +18,7 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.cli.migrate.journal import Journal
 from bleepstore.cli.migrate.service import Service, patiently
-from bleepstore.cli.migrate.versions import Listed, Properties, read_tags
+from bleepstore.cli.migrate.versions import ACCEPT_GZIP, METADATA, Listed, read_properties, read_stored
 from bleepstore.core.replication.client import Download, Pairs, Response, Stream
 from bleepstore.core.replication.destination import Rejected
 from bleepstore.core.replication.headers import ENCRYPTION, Headers, exact_date
@@ -32,10 +32,7 @@ PART_BYTES: Final = 1 << 30  # if the source does not tell the sizes of its part
 KMS_KEY: Final = f"{ENCRYPTION}-aws-kms-key-id"
 
 _ETAG: Final = re.compile(r"[0-9a-f]{32}(?:-([0-9]{1,5}))?")
-_COPIED: Final = (
-    "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
-    "x-amz-meta-", "x-amz-storage-class", "x-amz-website-redirect-location", ENCRYPTION,
-)  # fmt: skip
+_COPIED: Final = (*METADATA, "x-amz-storage-class", ENCRYPTION)
 _CHECKSUMS: Final = {digests.header_name(each): each for each in digests.CHECKSUM_ALGORITHMS}
 
 
@@ -43,6 +40,7 @@ class Transfer:
     """The constructor reads the version's description, and `store` copies it. Both raise Rejected and Unavailable.
 
     `headers` describes the copy, and the caller may remove some. `advance` is told the bytes of each part.
+    `differences` says what the copy does not keep.
     """
 
     def __init__(
@@ -52,47 +50,74 @@ class Transfer:
         self._etag = _ETAG.fullmatch(version.etag.lower())
         self._count = int(self._etag[1] or 0) if self._etag else 0
         self._is_multipart = self._count > 0 or version.size_bytes > SINGLE_PUT_MAX_BYTES
-        asked = version.key, version.query, [*self._version.unchanged, ("x-amz-checksum-mode", "ENABLED")]
         is_small = version.size_bytes <= BUFFERED_MAX_BYTES and not self._is_multipart
-        _, found, body = source.get(*asked) if is_small else source.client.request("HEAD", *asked)
-        if (len(body) if is_small else int(found.get("content-length", -1))) != version.size_bytes:
-            raise Rejected("its size differs from the source's listing", 412)
+        _, found, body = read_stored(source, version, with_body=is_small)
         self._body = body if is_small else None
         self._checksums = [each for each in found.items() if each[0] in _CHECKSUMS][:1]
         self.headers = {name: value for name, value in found.items() if name.startswith(_COPIED)}
-        if version.properties is not None:
-            tags = version.properties.tags
-        else:
-            tags = read_tags(source, version) if "x-amz-tagging-count" in found or not is_small else ""
-        self.properties = Properties.of(found, tags)
+        self.properties = read_properties(source, version, found)
+        self.differences: set[str] = set()
+        if "x-amz-missing-meta" in found:
+            self.differences.add("Lacks metadata that the source cannot send in headers")
+        self._checksum_type = found.get("x-amz-checksum-type", "")
         self.reads_twice = self._etag is None or found.get(ENCRYPTION, "").startswith("aws:kms")
 
-    def store(self, before_commit: Callable[[str], None], *, verifies_first: bool) -> str:
+    def store(self, before_commit: Callable[[str], None], conditions: Pairs) -> str:
         """Store the copy, and return its ETag.
 
-        `before_commit` gets the expected ETag. With `verifies_first`, it is called only if the bytes are intact.
+        `before_commit` gets the expected ETag. The `conditions` go with the request that commits the copy.
         """
         version = self._version
         query, first = [("versionId", version.id)], [*REPLICA, *self.headers.items(), *self.properties.as_headers()]
         etag = self._etag[0] if self._etag else md5(version.content.encode()).hexdigest()
-        last = [("x-minio-source-mtime", exact_date(version.modified_ms)), ("x-minio-source-etag", etag)]
+        last = [("x-minio-source-mtime", exact_date(version.modified_ms)), ("x-minio-source-etag", etag), *conditions]
         if self._is_multipart:
             return self._store_parts(query, first, last, partial(before_commit, etag))
-        digest = bytes.fromhex(etag)
-        if self.reads_twice or verifies_first:
-            digest = self._digest(0, version.size_bytes)
-            self._verify(digest.hex())
+        digest = self._digest(0, version.size_bytes) if self.reads_twice else bytes.fromhex(etag)
         before_commit(etag if self.headers.get(ENCRYPTION, "").startswith("aws:kms") else digest.hex())
         # With Content-MD5 the server compares the ETag even if it encrypts the copy, or also gets a checksum.
         sent = self._put(query, [*first, *last, *self._checksums], 0, version.size_bytes, digest)
         return sent.headers["etag"].strip('"')
 
     def _store_parts(self, query: Pairs, first: Headers, last: Headers, before_commit: Callable[[], None]) -> str:
-        key, sizes, algorithm = self._version.key, self._part_sizes(), None
-        for name, value in self._checksums if len(sizes) == self._count else ():
-            algorithm, kind = _CHECKSUMS[name], digests.COMPOSITE if "-" in value else digests.FULL_OBJECT
-            first = [*first, ("x-amz-checksum-algorithm", algorithm), ("x-amz-checksum-type", kind)]
-            last = [*last, (name, value)]
+        sizes = self._part_sizes()
+        upload = partial(self._upload, query, sizes, before_commit)
+        if not self._checksums or len(sizes) != self._count:
+            return upload(first, last, None)
+        name, value = self._checksums[0]
+
+        def with_checksum(kind: str) -> str:
+            described = [("x-amz-checksum-algorithm", _CHECKSUMS[name]), ("x-amz-checksum-type", kind)]
+            expected = value.partition("-")[0] + (f"-{len(sizes)}" if kind == digests.COMPOSITE else "")
+            return upload([*first, *described], [*last, (name, expected)], _CHECKSUMS[name])
+
+        *likely, other = self._checksum_types(name, value)
+        for kind in likely:
+            try:
+                return with_checksum(kind)
+            except Rejected as error:
+                if error.remote_code != "BadDigest":
+                    raise
+        return with_checksum(other)
+
+    def _checksum_types(self, name: str, value: str) -> list[str]:
+        """Return the types that a checksum can have. Garage neither names the type nor appends the number of parts."""
+        if "-" in value or "crc" not in name:
+            return [digests.COMPOSITE]
+        if self._checksum_type or self._source.is_minio or "crc64" in name:
+            return [self._checksum_type or digests.FULL_OBJECT]
+        return [digests.COMPOSITE, digests.FULL_OBJECT]
+
+    def _upload(
+        self,
+        query: Pairs,
+        sizes: list[int],
+        before_commit: Callable[[], None],
+        first: Headers,
+        last: Headers,
+        algorithm: str | None,
+    ) -> str:
+        key = self._version.key
         request = self._here.client.request
         upload_id = request("POST", key, [("uploads", ""), *query], first).text("UploadId")
         self._journal.put(_uploads_area(self._here), key, upload_id, True)
@@ -107,7 +132,7 @@ class Transfer:
 
         try:
             parts = runtime.gather([partial(send, index) for index in range(len(sizes))], PARTS_AT_ONCE)
-            self._verify(digests.multipart_etag([each.headers["etag"].strip('"') for each in parts]))
+            self._verify([each.headers["etag"].strip('"') for each in parts])
             before_commit()
             body = completion(dict(enumerate(parts, 1)), algorithm)
             etag = request("POST", key, upload, [*REPLICATING, *last], body).text("ETag")
@@ -122,18 +147,24 @@ class Transfer:
         version = self._version
 
         def size_of(number: int) -> int:
-            found = self._source.client.request("HEAD", version.key, [*version.query, ("partNumber", str(number))])
-            return int(found.headers.get("content-length", -1))
+            asked = version.key, [*version.query, ("partNumber", str(number))]
+            size_bytes = int(self._source.client.request("HEAD", *asked).headers.get("content-length", -1))
+            if size_bytes == version.size_bytes and self._count > 1:  # SeaweedFS obeys the number only in a GET
+                with closing(self._source.client.download(*asked)) as download:
+                    return int(download.headers.get("content-length", -1))
+            return size_bytes
 
         with suppress(Rejected):
             sizes = runtime.gather([partial(size_of, n + 1) for n in range(self._count)], PARTS_AT_ONCE)
             if sum(sizes) == version.size_bytes and max(sizes) <= SINGLE_PUT_MAX_BYTES:
                 return sizes
         self.reads_twice = True
+        self.differences.add("Has new parts, and may lack its checksum, because the source does not tell its parts")
         return [min(PART_BYTES, version.size_bytes - at) for at in range(0, version.size_bytes or 1, PART_BYTES)]
 
-    def _verify(self, etag: str) -> None:
-        if not self.reads_twice and etag != self._version.etag.lower():
+    def _verify(self, parts: list[str]) -> None:
+        as_garage = f"{md5(''.join(parts).encode()).hexdigest()}-{len(parts)}"  # it hashes the hexadecimal digits
+        if not self.reads_twice and self._version.etag.lower() not in (digests.multipart_etag(parts), as_garage):
             raise Rejected("its bytes do not match its ETag", 400, "BadDigest")
 
     def _digest(self, start: int, size_bytes: int) -> bytes:
@@ -150,8 +181,13 @@ class Transfer:
         return self._here.client.request("PUT", self._version.key, query, headers, body)
 
     def _read(self, start: int, size_bytes: int) -> Download:
-        wanted = [*self._version.unchanged, ("range", f"bytes={start}-{start + size_bytes - 1}")]
+        wanted = [("range", f"bytes={start}-{start + size_bytes - 1}")]
+        if "gzip" in self.headers.get("content-encoding", "").lower():
+            wanted.append(ACCEPT_GZIP)
         download = self._source.client.download(self._version.key, self._version.query, wanted)
+        if not self._version.has_etag_of(download.headers):
+            download.close()
+            raise Rejected("its ETag differs from the listing of the source", 412)
         if download.headers.get("content-length") != str(size_bytes):
             download.close()
             raise Rejected("the source does not return the requested range")

@@ -1,29 +1,32 @@
-"""Lists a bucket's versions key by key, and reads the properties of a version that can change."""
+"""A version as a listing shows it, and the requests that read its metadata, tags and lock."""
 
 from __future__ import annotations
 
 import uuid
-from collections.abc import Callable, Iterator, Mapping
-from concurrent.futures import Future
+from collections.abc import Mapping
 from contextlib import suppress
-from datetime import datetime
-from functools import partial
-from itertools import accumulate, groupby
+from email.errors import HeaderParseError
+from email.header import decode_header, make_header
 from typing import Final, NamedTuple
-from urllib.parse import parse_qsl, quote, unquote_plus, urlencode
+from urllib.parse import quote, urlencode
 
-from bleepstore import runtime
-from bleepstore.cli.migrate.service import Service
-from bleepstore.config.state.bucket_settings import Element, parse
+from bleepstore.cli.migrate.service import Service, TooLarge
 from bleepstore.core.replication import headers
+from bleepstore.core.replication.client import Response
 from bleepstore.core.replication.destination import Rejected
-from bleepstore.domain.dates import parse_date
-from bleepstore.domain.names import is_version_id
+from bleepstore.domain.dates import iso_date, parse_date
+from bleepstore.domain.names import VERSION_TIME_DIGITS, has_version_time, is_version_id
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import NULL_VERSION
 
 CUSTOMER_KEY: Final = "SSE-C"
-POLL_S: Final = 0.01
+ACCEPT_GZIP: Final = ("accept-encoding", "gzip")
+METADATA: Final = (
+    "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
+    "x-amz-meta-", "x-amz-website-redirect-location",
+)  # fmt: skip
+
+_YEAR_2100_MS: Final = 4_102_444_800_000
 
 
 class Properties(NamedTuple):
@@ -62,7 +65,13 @@ class Listed(NamedTuple):
     def id(self) -> str:
         """The id in BleepStore. One that it would not accept becomes a UUID, the same in every run."""
         given = self.source_id or NULL_VERSION
-        return given if is_version_id(given) else str(uuid.uuid5(uuid.NAMESPACE_URL, given))
+        is_accepted = is_version_id(given) and time_in(given) < _YEAR_2100_MS  # hexadecimal ids can look like times
+        return given if is_accepted else str(uuid.uuid5(uuid.NAMESPACE_URL, given))
+
+    @property
+    def second(self) -> int:
+        """BleepStore lists whole seconds."""
+        return self.modified_ms // 1_000
 
     @property
     def query(self) -> list[tuple[str, str]]:
@@ -70,118 +79,66 @@ class Listed(NamedTuple):
 
     @property
     def unchanged(self) -> list[tuple[str, str]]:
-        """The headers that make a request fail if the version has been overwritten since the listing."""
-        return [("if-match", f'"{self.etag}"')] if self.etag else []
+        """The headers that make a request to BleepStore fail if the version has been overwritten since the listing."""
+        return [("if-match", f'"{self.etag}"'), ("x-amz-if-match-last-modified-time", iso_date(self.modified_ms))]
 
     @property
     def content(self) -> str:
         """Tells apart the versions that have had the id "null"."""
         return f"{self.etag} {self.size_bytes} {self.modified_ms}"
 
-
-def histories(bucket: Service, prefix: str = "") -> Iterator[list[Listed]]:
-    """Yield the versions of each key, oldest first. Raises: Rejected, Unavailable."""
-    try:
-        for _, same in groupby(_listed(bucket, prefix), lambda each: each.key):
-            oldest_first = reversed(list(same))  # decides between equal times
-            ordered = sorted(oldest_first, key=lambda each: (each.is_latest, each.modified_ms))
-            yield list(accumulate(ordered, _after))
-    except (ValueError, KeyError) as error:
-        raise Rejected(f"a listing of {bucket.title} cannot be read: {error}") from None
+    def has_etag_of(self, found: Mapping[str, str]) -> bool:
+        """Replaces If-Match, which SeaweedFS tests against the current version, whichever one is requested."""
+        return not self.etag or found.get("etag", self.etag).strip('"').lower() == self.etag.lower()
 
 
-def history(bucket: Service, key: str) -> list[Listed]:
-    return [each for each in next(histories(bucket, key), []) if each.key == key]
+def time_in(version_id: str) -> int:
+    """Return the milliseconds that BleepStore reads from the start of an id, or 0."""
+    return int(version_id[:VERSION_TIME_DIGITS]) // 1_000 if has_version_time(version_id) else 0
 
 
-def read_properties(bucket: Service, version: Listed) -> Properties:
-    found = bucket.client.request("HEAD", version.key, version.query, version.unchanged)
-    return Properties.of(found.headers, read_tags(bucket, version))
+def read_stored(bucket: Service, version: Listed, *, with_body: bool = False) -> Response:
+    """Read a version as it is stored. Raises: Unavailable, and Rejected, with 412 if it is not as listed.
+
+    Some services unpack a gzip-encoded object unless the request accepts gzip. Others compress any object if it does.
+    """
+    for accepted in ([], [ACCEPT_GZIP]):
+        asked = version.key, version.query, [("x-amz-checksum-mode", "ENABLED"), *accepted]
+        with suppress(TooLarge):
+            found = bucket.get(*asked, version.size_bytes) if with_body else bucket.client.request("HEAD", *asked)
+            size_bytes = len(found.body) if with_body else int(found.headers.get("content-length", -1))
+            if size_bytes == version.size_bytes and version.has_etag_of(found.headers):
+                return found
+    raise Rejected(f"its size or ETag differs from the listing of {bucket.title}", 412)
 
 
-def read_tags(bucket: Service, version: Listed) -> str:
-    found = bucket.get_if_any([("tagging", ""), *version.query], version.key)
-    return _encoded(list(zip(found.texts("Key"), found.texts("Value"), strict=False))) if found else ""
+def read_properties(bucket: Service, version: Listed, found: Mapping[str, str]) -> Properties:
+    """Complete the headers `found` with the tags. Not every service counts those in a header."""
+    if version.properties is not None:
+        return Properties.of(found, version.properties.tags)
+    tags = bucket.get_if_any([("tagging", ""), *version.query], version.key)
+    pairs = list(zip(tags.texts("Key"), tags.texts("Value"), strict=False)) if tags else []
+    return Properties.of(found, encoded_tags(pairs))
 
 
-def _after(older: Listed, newer: Listed) -> Listed:
-    """Replicas are ordered by time. Many services list whole seconds, and date a multipart upload by its start."""
-    return newer._replace(modified_ms=max(newer.modified_ms, older.modified_ms + 1))
-
-
-def _page(bucket: Service, query: list[tuple[str, str]]) -> Element | None:
-    if bucket.is_minio:
-        with suppress(ValueError):  # MinIO makes elements of the names of metadata, even if XML forbids them
-            return parse(bucket.get(query=[*query, ("metadata", "true")]).body)
-    found = bucket.get_if_any(query)
-    return None if found is None else parse(found.body)
-
-
-def _encoded(tags: list[tuple[str, str]]) -> str:
+def encoded_tags(tags: list[tuple[str, str]]) -> str:
     return urlencode(sorted(tags), quote_via=quote)
 
 
-def _listed(bucket: Service, prefix: str) -> Iterator[Listed]:
-    common = [("encoding-type", "url"), ("prefix", prefix)]
-    page = _page(bucket, query := [("versions", ""), *common])
-    if page is None or page.tag == "ListBucketResult":
-        if (versioning := bucket.get_if_any([("versioning", "")])) and versioning.text("Status"):
-            raise ValueError("the bucket has versions, but the service does not list them")
-        page = _page(bucket, query := [("list-type", "2"), *common])
-    markers: dict[str, str] = {}
-    while page is not None and page.findtext("IsTruncated") is not None:
-        is_encoded = page.findtext("EncodingType") == "url"
-        is_last, previous, key = page.findtext("IsTruncated") != "true", markers, page.findtext("NextKeyMarker", "")
-        markers = {
-            "key-marker": unquote_plus(key) if is_encoded else key,
-            "version-id-marker": page.findtext("NextVersionIdMarker", ""),
-            "continuation-token": page.findtext("NextContinuationToken", ""),
-        }
-        fetch = partial(_page, bucket, [*query, *(each for each in markers.items() if each[1])])
-        following = fetch if is_last or prefix else _begun(fetch)  # the service lists while this page is compared
-        yield from (_version(each, is_encoded) for each in page if each.tag in ("Version", "DeleteMarker", "Contents"))
-        if is_last:
-            return
-        page = None if markers == previous else following()
-    raise ValueError("it does not say where it continues")
+def differing_metadata(source: Mapping[str, str], here: Mapping[str, str]) -> list[str]:
+    """Return the names of the headers that a copy has not kept. One without a content type gets a default."""
+    names = {name for name in (*source, *here) if name.startswith(METADATA)}
+    names -= set() if source.get("content-type") else {"content-type"}
+    return sorted(name for name in names if _meaning(name, source) != _meaning(name, here))
 
 
-def _begun(fetch: Callable[[], Element | None]) -> Callable[[], Element | None]:
-    """Start a call in the background, and return a function that waits for its outcome."""
-    outcome: Future[Element | None] = Future()
-
-    def run() -> None:
-        try:
-            outcome.set_result(fetch())
-        except Exception as error:
-            outcome.set_exception(error)
-
-    def wait() -> Element | None:
-        while not outcome.done():
-            runtime.sleep(POLL_S)
-        return outcome.result()
-
-    runtime.spawn(run)
-    return wait
-
-
-def _version(element: Element, is_encoded: bool) -> Listed:
-    texts = {child.tag: child.text or "" for child in element}
-    is_marker, properties, encryption = element.tag == "DeleteMarker", None, ""
-    if "UserMetadata" in texts:
-        found = {each.tag.lower(): each.text or "" for each in next(element.iterchildren("UserMetadata"))}
-        tags = texts.get("UserTags", "")
-        properties = Properties.of(found, tags and _encoded(parse_qsl(tags, keep_blank_values=True)))
-        has_customer_key = f"{headers.ENCRYPTION}-customer-algorithm" in found
-        encryption = CUSTOMER_KEY if has_customer_key else found.get(headers.ENCRYPTION, "")
-    return Listed(
-        unquote_plus(texts["Key"]) if is_encoded else texts["Key"],
-        texts.get("VersionId", ""),
-        round(datetime.fromisoformat(texts["LastModified"]).timestamp() * 1_000),
-        "" if is_marker else texts.get("ETag", "").strip('"'),
-        0 if is_marker else int(texts["Size"]),
-        is_marker,
-        texts.get("IsLatest") != "false",
-        properties,
-        encryption,
-    )
+def _meaning(name: str, found: Mapping[str, str]) -> list[str]:
+    """Undo the differences in how services spell the same value."""
+    text = found.get(name, "")
+    if name == "content-encoding":
+        text = text.replace("aws-chunked", "").replace(",", " ")
+    with suppress(ValueError, LookupError, HeaderParseError):
+        text = str(make_header(decode_header(text))) if text.isascii() else text
+    with suppress(UnicodeError):
+        text = text.encode("latin-1").decode()
+    return text.split()

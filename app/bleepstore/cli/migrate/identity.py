@@ -1,0 +1,98 @@
+"""Recognises the two sides by what they are, because a switch gives the source's address to another server (I12).
+
+MinIO and BleepStore have ids. Any other source is known by the creation times of its buckets.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from bleepstore.cli.migrate.journal import SOURCE, Journal
+from bleepstore.cli.migrate.report import Report
+from bleepstore.cli.migrate.service import Service
+from bleepstore.config import ConfigError
+from bleepstore.core.replication.destination import Rejected, Unavailable
+from bleepstore.domain.dates import parse_date
+from bleepstore.domain.names import HOST_ID
+
+BUCKET_PAGES_MAX: Final = 1_000
+
+
+class Identity(NamedTuple):
+    id: str  # empty if the service does not tell
+    buckets: dict[str, str]  # their creation times by name
+    is_bleepstore: bool = False
+
+
+def identify(service: Service, *, needs_buckets: bool = True) -> Identity:
+    """A wrong address fails at once. Raises: Unavailable."""
+    try:
+        identity = _from_bucket_listing(service)
+    except (Rejected, Unavailable) as error:
+        if needs_buckets or isinstance(error, Unavailable):
+            raise Unavailable(f"cannot list the buckets of {service.title} at {service.url}: {error}") from None
+        identity = Identity("", {})
+    if not identity.is_bleepstore and service.is_minio:
+        with suppress(Rejected, ValueError, KeyError):  # it takes an administrator's keys
+            return identity._replace(id=json.loads(service.minio_admin("info"))["deploymentID"])
+    return identity
+
+
+def is_same_store(source: Identity, here: Identity) -> bool:
+    if source.id or here.id:
+        return source.id == here.id
+    # Releases before 0.13 do not tell their id.
+    return source.is_bleepstore and bool(source.buckets) and source.buckets.items() <= here.buckets.items()
+
+
+def recognise(
+    service: Service, source: Identity, here: Identity, names: Collection[str], journal: Journal, report: Report
+) -> bool:
+    """Return whether the run may go on with these buckets, and if so, record their source. Raises: ConfigError."""
+    known = journal.parts(SOURCE, "service").get("id")
+    if known and source.id and known != source.id:
+        raise ConfigError(
+            f"{service.url} is now another service than the one that the journal's runs have copied; "
+            "to copy this one too, name a new --journal"
+        )
+    # AWS changes a bucket's creation time along with its settings.
+    created = {name: source.buckets[name] for name in names if name in source.buckets and not service.is_aws}
+    for name in _replaced(created, here, journal):
+        doubt = "the source's bucket is not the one that earlier runs have copied, as its creation time shows"
+        if not report.confirms(f"bucket {name}", doubt, "copy it over the bucket here"):
+            return False
+    if source.id:
+        journal.put(SOURCE, "service", "id", source.id)
+    for name, time in created.items():
+        journal.put(SOURCE, "buckets", name, time)
+    return True
+
+
+def _replaced(created: dict[str, str], here: Identity, journal: Journal) -> Iterator[str]:
+    known = journal.parts(SOURCE, "buckets")
+    for name in (each for each in created if each in here.buckets):
+        if name not in known and (copied := journal.any_copy(name)):
+            # Journals before 0.13 have no creation times, but the original is older than its copy or its objects.
+            if (parse_date(created[name]) or 0) > max(copied.modified_s, parse_date(here.buckets[name]) or 0):
+                yield name
+        elif known.get(name, created[name]) != created[name]:
+            yield name
+
+
+def _from_bucket_listing(service: Service) -> Identity:
+    buckets: dict[str, str] = {}
+    query: list[tuple[str, str]] = []
+    for _ in range(BUCKET_PAGES_MAX):
+        page = service.get_once(query=query)
+        if b"<ListAllMyBucketsResult" not in page.body:
+            raise Rejected("it is not an S3 service; is this the address of its console?")
+        times = iter(page.texts("CreationDate"))
+        buckets |= {name: next(times, "") for name in page.texts("Name")}
+        if not (token := page.text("ContinuationToken")):
+            found = page.headers
+            return Identity(found.get("x-bleepstore-store", ""), buckets, found.get("x-amz-id-2") == HOST_ID)
+        query = [("continuation-token", token)]
+    raise Rejected(f"the listing has more than {BUCKET_PAGES_MAX} pages")

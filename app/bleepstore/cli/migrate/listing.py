@@ -1,0 +1,156 @@
+"""Reads a bucket's listings page by page, and puts the versions of a key in order."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager, suppress
+from datetime import datetime
+from functools import partial
+from itertools import accumulate, groupby, takewhile
+from typing import Final, NamedTuple
+from urllib.parse import parse_qsl, unquote_plus
+
+from bleepstore import runtime
+from bleepstore.cli.migrate.service import Service
+from bleepstore.cli.migrate.versions import CUSTOMER_KEY, Listed, Properties, encoded_tags
+from bleepstore.config.state.bucket_settings import Element, parse
+from bleepstore.core.replication import headers
+from bleepstore.core.replication.client import Pairs
+from bleepstore.core.replication.destination import Rejected
+
+POLL_S: Final = 0.01
+VERSIONS: Final = ("versions", "")
+OBJECTS: Final = ("list-type", "2")
+
+
+class Page(NamedTuple):
+    versions: list[Listed]
+    folders: list[str]
+    is_last: bool
+
+
+def histories(bucket: Service) -> Iterator[list[Listed]]:
+    """Yield the versions of each key, from a service that lists keys in order. Raises: Rejected, Unavailable."""
+    for _, same in groupby(listed(bucket, VERSIONS), lambda each: each.key):
+        yield in_order(same)
+
+
+def history(bucket: Service, key: str) -> list[Listed]:
+    return in_order(versions_of(bucket, key))
+
+
+def versions_of(bucket: Service, key: str, kind: tuple[str, str] = VERSIONS) -> list[Listed]:
+    """Return one key's versions as they are listed."""
+    found = takewhile(lambda each: each.key <= key, listed(bucket, kind, ("prefix", key)))
+    return [each for each in found if each.key == key]
+
+
+def in_order(as_listed: Iterable[Listed]) -> list[Listed]:
+    """Return a key's versions oldest first, with increasing times. The listing decides between equal times."""
+    oldest_first = reversed(list(as_listed))
+    ordered = sorted(oldest_first, key=lambda each: (each.is_latest, each.modified_ms))
+    return list(accumulate(ordered, _after))
+
+
+def listed(bucket: Service, *query: tuple[str, str]) -> Iterator[Listed]:
+    for page in pages(bucket, *query):
+        yield from page.versions
+
+
+def pages(bucket: Service, *query: tuple[str, str]) -> Iterator[Page]:
+    """Yield a listing to its last page, or nothing if it is of versions and the service has no such feature.
+
+    Raises: Rejected, Unavailable.
+    """
+    query, seen = (*query, ("encoding-type", "url")), {hash(())}
+    with _reading(bucket):
+        page = _page(bucket, query)
+        if VERSIONS in query and (page is None or page.tag == "ListBucketResult"):
+            if bucket.is_versioned or bucket.is_minio:
+                raise ValueError("the bucket can have versions, but the service does not list them")
+            return
+        while page is not None and page.findtext("IsTruncated") in ("true", "false"):
+            decode = unquote_plus if page.findtext("EncodingType") == "url" else str
+            is_last, markers = page.findtext("IsTruncated") == "false", _markers(page, decode)
+            fetch = partial(_page, bucket, [*query, *markers])
+            # The service lists while this page is read. A caller with a prefix rarely needs another page.
+            following = fetch if is_last or "prefix" in dict(query) else _begun(fetch)
+            versions = [_version(each, decode) for each in page.iterchildren("Version", "DeleteMarker", "Contents")]
+            yield Page(versions, [decode(each.text or "") for each in page.iterfind("CommonPrefixes/Prefix")], is_last)
+            if is_last:
+                return
+            page = None if hash(markers) in seen else following()
+            seen.add(hash(markers))
+        raise ValueError("it does not say where it continues")
+
+
+@contextmanager
+def _reading(bucket: Service) -> Iterator[None]:
+    try:
+        yield
+    except (ValueError, KeyError) as error:
+        raise Rejected(f"a listing of {bucket.title} cannot be read: {error}") from None
+
+
+def _markers(page: Element, decode: Callable[[str], str]) -> Pairs:
+    markers = {
+        "key-marker": decode(page.findtext("NextKeyMarker", "")),
+        "version-id-marker": page.findtext("NextVersionIdMarker", ""),
+        "continuation-token": page.findtext("NextContinuationToken", ""),
+    }
+    return tuple(each for each in markers.items() if each[1])
+
+
+def _after(older: Listed, newer: Listed) -> Listed:
+    """Replicas are ordered by time. Many services list whole seconds, and date a multipart upload by its start."""
+    return newer._replace(modified_ms=max(newer.modified_ms, older.modified_ms + 1))
+
+
+def _page(bucket: Service, query: Pairs) -> Element | None:
+    if bucket.is_minio:
+        with suppress(ValueError):  # MinIO makes elements of the names of metadata, even if XML forbids them
+            return parse(bucket.get(query=[*query, ("metadata", "true")]).body)
+    found = bucket.get_if_any(query)
+    return None if found is None else parse(found.body)
+
+
+def _begun(fetch: Callable[[], Element | None]) -> Callable[[], Element | None]:
+    """Start a call in the background, and return a function that waits for its outcome."""
+    outcome: Future[Element | None] = Future()
+
+    def run() -> None:
+        try:
+            outcome.set_result(fetch())
+        except Exception as error:
+            outcome.set_exception(error)
+
+    def wait() -> Element | None:
+        while not outcome.done():
+            runtime.sleep(POLL_S)
+        return outcome.result()
+
+    runtime.spawn(run)
+    return wait
+
+
+def _version(element: Element, decode: Callable[[str], str]) -> Listed:
+    texts = {child.tag: child.text or "" for child in element}
+    is_marker, properties, encryption = element.tag == "DeleteMarker", None, ""
+    if "UserMetadata" in texts:
+        found = {each.tag.lower(): each.text or "" for each in next(element.iterchildren("UserMetadata"))}
+        tags = texts.get("UserTags", "")
+        properties = Properties.of(found, tags and encoded_tags(parse_qsl(tags, keep_blank_values=True)))
+        has_customer_key = f"{headers.ENCRYPTION}-customer-algorithm" in found
+        encryption = CUSTOMER_KEY if has_customer_key else found.get(headers.ENCRYPTION, "")
+    return Listed(
+        decode(texts["Key"]),
+        texts.get("VersionId", ""),
+        round(datetime.fromisoformat(texts["LastModified"]).timestamp() * 1_000),
+        "" if is_marker else texts.get("ETag", "").strip('"'),
+        0 if is_marker else int(texts["Size"]),
+        is_marker,
+        texts.get("IsLatest") != "false",
+        properties,
+        encryption,
+    )
