@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import bz2
 import gzip
 import io
@@ -52,7 +53,7 @@ SQL_SEEDS: Final = (
     b"SELECT EXTRACT(YEAR FROM TO_TIMESTAMP(a)), DATE_DIFF(hour, UTCNOW(), CAST(b AS TIMESTAMP)) FROM S3Object",
 )
 SQL_WORDS: Final = (
-    *(b"(", b")", b"[*]", b".*", b"::", b"->", b"{", b"/*", b"--", b"<>", b"?", b"@", b"1e", b"0x", b"9" * 40),
+    *(b"(", b")", b"[*]", b".*", b"::", b"->", b"{:}", b"/*", b"--", b"<>", b"?", b"@", b"1e", b"0x", b"9" * 40),
     *(b" %s " % each for each in (b"NULL", b"DISTINCT", b"AS", b"INTERVAL", b"ARRAY", b"SELECT", b"OVER", b"JOIN")),
 )
 
@@ -103,7 +104,7 @@ def read_parquet(data: bytes) -> bool:
     from bleepstore.core.select.formats import parquet_reader
     from bleepstore.core.select.sql.statement import parse
 
-    _, session = _session()
+    session = _session()
     with suppress(S3Error, duckdb.OutOfMemoryException, MemoryError):
         for batch in parquet_reader.batches(source, query, parse(ALL), session, 1 << 20):
             list(batch(session, lambda *_: iter(())))
@@ -120,9 +121,9 @@ def parquet_seed(rows_per_group: int) -> bytes:
 
 
 @cache
-def _session() -> tuple[ExitStack, Any]:
-    """The session stays open for as long as the stack is referenced."""
+def _session() -> Any:
     from bleepstore.core.select.engine.database import open_sessions
 
     stack = ExitStack()
-    return stack, stack.enter_context(open_sessions(1, 1 << 28))[0]
+    atexit.register(stack.close)
+    return stack.enter_context(open_sessions(1, 1 << 28))[0]

@@ -127,7 +127,7 @@ def test_error_of_an_expression(expression: str, expected: str) -> None:
         f"{ALL}; {ALL}", f"{ALL} WHERE true; {ALL}", f"{ALL} WHERE true UNION {ALL}", f"{ALL}, S3Object",
         f"{ALL} a JOIN S3Object b ON true", f"{ALL} ORDER BY n", f"{ALL} GROUP BY n", f"{ALL} LIMIT 1 OFFSET 1",
         f"{ALL} LIMIT -1", f"{ALL} LIMIT 5 PERCENT", f"{ALL} WHERE COUNT(*) > 1", "SELECT * INTO t FROM S3Object",
-        f"{ALL} s OFFSET 1", f"{ALL} s HAVING false", f"{ALL}('x')",
+        f"{ALL} s OFFSET 1", f"{ALL} s HAVING false", f"{ALL}('x')", "SELECT {:} FROM S3Object",
         pytest.param(f"{ALL} WHERE {'(' * 999}true{')' * 999}", id="deep"),
     ],
 )  # fmt: skip
