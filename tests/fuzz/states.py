@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from bleepstore.admin.declared import bodies
 from bleepstore.admin.declared.steps import steps_of
 from bleepstore.config.file_formats import read_document
 from bleepstore.config.kinds import ConfigError
@@ -14,6 +15,7 @@ from bleepstore.config.state import bucket_settings
 from bleepstore.config.state.lines import line_of
 from bleepstore.config.state.schema import Invalid, conformed
 from bleepstore.config.variables import Variables
+from bleepstore.domain.errors import S3Error
 from bleepstore.util.text_files import anonymous_file
 
 _EXAMPLE: Final = (Path(__file__).parents[1] / "state" / "everything.yaml").read_bytes()
@@ -31,6 +33,8 @@ WORDS: Final = (
 
 def read_state(data: bytes) -> bool:
     """Return whether the bytes are a valid state, first for the command and then, as JSON, for the server."""
+    with suppress(S3Error):
+        bodies.state_of(bodies.fields_of(b'{"state": %s}' % data).mapping("state") or {})
     with anonymous_file() as file:
         file.write(data)
         file.flush()

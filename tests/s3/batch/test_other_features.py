@@ -115,11 +115,11 @@ def test_a_job_replicates_existing_versions_if_its_role_may(
     failed = jobs.report(jobs.run(replicate, rows(bucket, ["out", "absent"])))
     assert [row[5] for row in failed] == ["InvalidRequest", "NoSuchKey"]
 
-    everything = generated(bucket, EligibleForReplication=True)
-    for status, result in [("Enabled", (4, 0))]:
+    everything, one = (generated(bucket, EligibleForReplication=True), generated(bucket, ObjectSizeGreaterThanBytes=9))
+    for status, selected, result in (("Enabled", everything, (4, 0)), ("Suspended", one, (0, 1))):
         for key, versions in snapshot(other.s3, replica).items():
             for each in versions:
                 other.s3.delete_object(Bucket=replica, Key=key, VersionId=each["VersionId"])
         other.s3.put_bucket_versioning(Bucket=replica, VersioningConfiguration={"Status": status})
-        assert outcome(jobs.run(replicate, ManifestGenerator=everything))[1:] == result
+        assert outcome(jobs.run(replicate, ManifestGenerator=selected))[1:] == result
         assert_holds(other.s3, replica, snapshot(jobs.s3, bucket, prefix="in/") if result[0] else {})
