@@ -16,7 +16,7 @@ from bleepstore import runtime
 from bleepstore.core import iterate
 from bleepstore.core.feed.describe import op_id, removal_op_id
 from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS, Scan
-from bleepstore.core.lifecycle.rules import Evaluation, evaluate, versions_of, written_here_ms
+from bleepstore.core.lifecycle.rules import Evaluation, LifecycleReport, evaluate, versions_of, written_here_ms
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import (
     DOCUMENT,
@@ -42,7 +42,6 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.lifecycle import transitions
-    from bleepstore.core.lifecycle.worker import LifecycleReport
     from bleepstore.core.maintenance import move_copy
 else:
     transitions = LazyModule("bleepstore.core.lifecycle.transitions")

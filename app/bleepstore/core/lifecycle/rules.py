@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from itertools import groupby
 from typing import NamedTuple
 
@@ -66,6 +67,18 @@ def upload_expiration(store: Store, bucket: Bucket, upload: Upload) -> Verdict |
     return lifecycle.upload_abort(configuration(bucket), upload, store.limits.lifecycle_day_s * 1_000)
 
 
+@dataclass(slots=True)
+class LifecycleReport:
+    """Counters for the lifecycle actions performed so far."""
+
+    objects_expired: int = 0
+    versions_deleted: int = 0
+    markers_deleted: int = 0
+    uploads_aborted: int = 0
+    objects_moved: int = 0
+    objects_restored: int = 0
+
+
 class Evaluation(NamedTuple):
     """The result of evaluating the lifecycle rules for one version.
 
@@ -123,6 +136,7 @@ def evaluate_bucket(
 __all__ = [
     "DOCUMENT",
     "Evaluation",
+    "LifecycleReport",
     "upload_expiration",
     "configuration",
     "delete_configuration",

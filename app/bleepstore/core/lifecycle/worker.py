@@ -13,7 +13,6 @@ import heapq
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -22,7 +21,7 @@ from bleepstore.core.background import Background
 from bleepstore.core.clock.moment import JUMP_MIN_MS, Moment
 from bleepstore.core.gc.sweep_steps import Step, StepObserver
 from bleepstore.core.lifecycle.cursors import ScanCursors, scans_of
-from bleepstore.core.lifecycle.rules import configuration
+from bleepstore.core.lifecycle.rules import LifecycleReport, configuration
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import (
     DOCUMENT,
@@ -44,18 +43,6 @@ LEASE: Final = "lifecycle"
 EVERY_S: Final = 60.0
 SAVE_EVERY_S: Final = 5.0
 BUCKETS_PAGE: Final = 1_000
-
-
-@dataclass(slots=True)
-class LifecycleReport:
-    """Counters for the lifecycle actions performed so far."""
-
-    objects_expired: int = 0
-    versions_deleted: int = 0
-    markers_deleted: int = 0
-    uploads_aborted: int = 0
-    objects_moved: int = 0
-    objects_restored: int = 0
 
 
 class LifecycleRunner(Background):
