@@ -1,8 +1,7 @@
-"""Servers that replicate to each other, and the comparison of their buckets."""
+"""Servers that replicate to each other."""
 
 from __future__ import annotations
 
-import hashlib
 import secrets
 from dataclasses import dataclass
 from functools import cached_property
@@ -17,10 +16,6 @@ TOKEN = "token-of-the-operator-0123456789"
 CUSTOMER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}  # for keys that end in "customer"
 ON = {"Status": "Enabled"}
 OFF = {"Status": "Disabled"}
-KEPT = (
-    "ETag", "ContentLength", "ContentType", "CacheControl", "Metadata", "ServerSideEncryption", "ObjectLockMode",
-    "ObjectLockRetainUntilDate", "ObjectLockLegalHoldStatus",
-)  # fmt: skip
 
 
 def settings(**more: str) -> dict[str, str]:
@@ -125,19 +120,3 @@ def listing(s3: Any, bucket: str) -> list[dict[str, Any]]:
 
 def keys(s3: Any, bucket: str) -> list[str]:
     return [each["Key"] for each in listing(s3, bucket)]
-
-
-def contents(s3: Any, bucket: str, *, with_ids: bool = True) -> list[dict[str, Any]]:
-    """Return the listing, with each object's bytes and properties. Ids and times are omitted unless `with_ids`."""
-    found = []
-    for listed in listing(s3, bucket):
-        where = {"Bucket": bucket, "Key": listed["Key"], "VersionId": listed["VersionId"]}
-        entry = dict(listed) if with_ids else {"Key": listed["Key"], "IsLatest": listed["IsLatest"]}
-        if "ETag" in listed:
-            got = s3.get_object(**where, **(CUSTOMER if listed["Key"].endswith("customer") else {}))
-            entry |= {name: got.get(name) for name in KEPT}
-            entry["sha256"] = hashlib.sha256(got["Body"].read()).hexdigest()
-            tags = s3.get_object_tagging(**where)["TagSet"] if got.get("TagCount") or not with_ids else []
-            entry["tags"] = {tag["Key"]: tag["Value"] for tag in tags}
-        found.append(entry)
-    return found
