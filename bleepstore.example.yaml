@@ -233,6 +233,7 @@ select:                    # S3 Select
 feed:                      # the log of changes behind notifications, the event queue and replication
   keep_hours: 24           # how long events can be replayed
   backlog_max: 10000000    # a target that falls further behind misses the oldest changes
+  refill_replicas: true    # send replicas again when a destination has lost them
 
 notifications:
   targets: []              # webhooks and brokers to which buckets may send notifications (see docs/targets.md), such as

@@ -360,6 +360,9 @@ class Feed:
         Integer(100, 1 << 40),
         "most changes that the feed keeps; a target that falls further behind misses the oldest",
     )
+    refill_replicas: bool = setting(
+        True, Flag(), "send replicas again when a destination has lost them; if false, only report the loss"
+    )
 
 
 @dataclass(frozen=True, slots=True)

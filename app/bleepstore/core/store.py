@@ -144,6 +144,7 @@ class Store:
     new_object_id: Callable[[], str] = new_version_id  # gives PutObject its version ids
     why_read_only: Callable[[], str] = str  # returns "" unless the store is fenced or has `server.read_only`
     are_nodes_upgraded: Callable[[], bool] = lambda: True  # false during a cluster's rolling upgrade
+    refills_replicas: bool = True
 
     def require_writable(self) -> None:
         """Call this before a request changes anything, here or elsewhere (I13). Raises: ServiceUnavailable."""

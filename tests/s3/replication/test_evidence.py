@@ -162,6 +162,19 @@ def test_an_emptied_destination_is_refilled_in_order(here: Site, other: Any) -> 
     pair.assert_alike()
 
 
+def test_an_emptied_destination_is_only_reported_if_refilling_is_off(start_server: Any, there: Site) -> None:
+    here = Site(start_server(environ=settings(BLEEPSTORE_FEED_REFILL_REPLICAS="false")))
+    pair = link(here, there)
+    pair.put("k", b"1")
+    pair.assert_alike()
+    pair.empty()
+    here.add_target(pair.source, here, versioned(here.s3))
+    wait_until(lambda: "lost a replica" in (pair.status()["last_failure"] or ""), "the report")
+    assert not snapshot(pair.far, pair.replica)
+    here.resync(pair.source)
+    pair.assert_alike()
+
+
 def test_a_bucket_that_was_created_again_is_refilled(here: Site, there: Site) -> None:
     pair = link(here, there)
     pair.put("before", b"1")

@@ -103,6 +103,9 @@ class Watcher:
         return None
 
     def _refill(self, now_ms: int) -> Scan | None:
+        if not self._store.refills_replicas:
+            self._sender.last_failure = "the destination has lost a replica; a resync sends it again"
+            return None
         if now_ms - self._watch.refilled_ms < REFILL_PAUSE_MS:
             self._sender.last_failure = "the destination has lost a replica again; a comparison follows within an hour"
             return None
