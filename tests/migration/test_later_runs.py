@@ -203,7 +203,8 @@ def test_a_store_that_is_older_than_the_journal_is_brought_up_to_date(minio, old
     (tmp_path / "stale").rename(here.data_dir)
     here.start()
     assert migrate(here, minio, status=1)["counts"] == {"copied": 1, "missing": 1}
-    assert migrate(here, minio, "--delete")["notes"] == []
+    assert noted(migrate(here, minio, "--delete"), "") == ["locked/k"]
+    assert_alike(old, "locked", here.client(), "locked")
 
 
 def test_a_recheck_compares_the_copies_themselves(minio, old, here, proxy):

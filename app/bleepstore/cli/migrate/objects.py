@@ -325,6 +325,8 @@ class Mirror:
         is_rolled_back = update.is_rolled_back(wanted, old, copied)
         if is_rolled_back and not self._options.deletes:
             raise Rejected("its tags or lock here have gone back to earlier values; --delete copies the source's again")
+        if is_rolled_back:
+            self._note("Its tags or lock had gone back to earlier values here, and are copied again", twin)
         new = update.merged(wanted, old, old if is_rolled_back else copied.properties)
         if new != old and not self._report.is_dry:
             own = f"{self._here.name}/{encode_path(twin.key)}?versionId={twin.id}"
