@@ -24,8 +24,9 @@ from pathlib import Path
 from bleepstore.core.replication.client import Client
 from loadtests import peers
 from loadtests.prepare import Signer
-from tests.migration.sides import described, keys_of, listed, put_parts
+from tests.migration.sides import keys_of
 from tests.support.commands import administered, command, start_command
+from tests.support.comparer import assert_alike
 from tests.support.servers import RunningServer, boto_client
 
 USER = "app", "secret-of-the-app"
@@ -117,8 +118,8 @@ def with_kills(source: Signer, here: RunningServer, each_s: float) -> None:
             stop.set()
     measured("the switch", migrate(source, here))
     old, new = (boto_client(each.endpoint, *USER) for each in (source, here))
-    assert listed(old, "data") == listed(new, "data")
-    assert described(old, "archive") == described(new, "archive")
+    for bucket in ("data", "archive"):
+        assert_alike(old, bucket, new, bucket)
     command(here, "fsck")
     print(f"After {writes.result()} concurrent writes, both sides answer alike to the same user's keys.")
 
