@@ -24,7 +24,7 @@ from pathlib import Path
 from bleepstore.core.replication.client import Client
 from loadtests import peers
 from loadtests.prepare import Signer
-from tests.migration.sides import keys_of
+from tests.migration.sides import keys_of, put_parts
 from tests.support.commands import administered, command, start_command
 from tests.support.comparer import assert_alike
 from tests.support.servers import RunningServer, boto_client
