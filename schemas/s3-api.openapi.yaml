@@ -87,6 +87,10 @@ paths:
       responses:
         '200':
           description: One page of buckets.
+          headers:
+            x-bleepstore-store:
+              description: The store's id, which is the same under every address.
+              schema: {type: string}
           content: {application/xml: {schema: {$ref: '#/components/schemas/ListAllMyBucketsResult'}}}
         default: {$ref: '#/components/responses/Error'}
 
@@ -462,6 +466,12 @@ paths:
         '200':
           description: The state.
           headers:
+            x-bleepstore-bucket-created:
+              description: When the bucket was created, in milliseconds since 1970.
+              schema: {type: integer}
+            x-bleepstore-replica-conditions:
+              description: 1 if replica requests obey their preconditions.
+              schema: {type: integer}
             x-bleepstore-replicas:
               description: 1 if the server accepts replicas with their version ids and times (specs/replicas.md).
               schema: {type: integer}

@@ -89,7 +89,7 @@ class Service:
     @property
     def replaces_replicas(self) -> bool:
         """Whether the bucket replaces the version "null" in one commit. Source: specs/replicas.md."""
-        return self._versioning.headers.get("x-bleepstore-replicas", "1") != "1"
+        return self._versioning.headers.get("x-bleepstore-replica-conditions") == "1"
 
     @property
     def is_seaweedfs(self) -> bool:

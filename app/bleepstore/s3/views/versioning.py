@@ -27,7 +27,8 @@ def get_bucket_versioning(request: S3Request) -> S3Response:
     document = xml.versioning_configuration(bucket.versioning, bucket_settings.mfa_delete(bucket))
     engine = request.store.metadata
     for_senders = {  # specs/replicas.md
-        "x-bleepstore-replicas": "2" if engine.checks_replica_conditions else "1",
+        "x-bleepstore-replicas": "1",
+        "x-bleepstore-replica-conditions": str(int(engine.checks_replica_conditions)),
         "x-bleepstore-bucket-created": str(request.bucket.created_ms),
     }
     return xml_response(document, headers=for_senders if engine.replicates else {})
