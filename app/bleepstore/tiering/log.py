@@ -19,6 +19,7 @@ _BLOBS: Final = """
 SELECT ref, size_bytes, digest, position, dropped IS NOT NULL, is_lost, position <= hwm FROM tier_blobs, tier_state
 """
 
+_READ_LAST: Final = f"SELECT position, committed_ms, sequence, x'' FROM {LAST_COMMIT}"
 _LOST_SINCE: Final = """
 SELECT 1 FROM tier_blobs INDEXED BY tier_blobs_by_position WHERE position > :position AND is_lost
 UNION ALL
@@ -102,7 +103,7 @@ class CommitLog:
 
     def last_commit(self) -> Commit:
         """Return the last commit, without its changes."""
-        return Commit(*self._read(f"SELECT position, committed_ms, sequence, x'' FROM {LAST_COMMIT}")[0])
+        return Commit(*self._read(_READ_LAST)[0])
 
     def committed_ms(self, position: int) -> int | None:
         rows = self._read("SELECT committed_ms FROM tier_log WHERE position = :position", position=position)
