@@ -8,6 +8,8 @@ compare current objects only.
 
 import hashlib
 from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator
+from typing import Any
 
 from botocore.exceptions import ClientError
 
@@ -20,24 +22,31 @@ HEADERS = (
 )  # fmt: skip
 SHOWN_MAX = 20
 
+Fields = dict[str, Any]
+Snapshot = dict[str, list[Fields]]
 
-def assert_alike(left_s3, left_bucket, right_s3, right_bucket, ignore=(), **options):
+
+def assert_alike(
+    left_s3: Any, left_bucket: str, right_s3: Any, right_bucket: str, ignore: Collection[str] = (), **options: Any
+) -> None:
     assert_holds(right_s3, right_bucket, snapshot(left_s3, left_bucket, **options), ignore, **options)
 
 
-def assert_holds(s3, bucket, expected, ignore=(), **options):
+def assert_holds(s3: Any, bucket: str, expected: Snapshot, ignore: Collection[str] = (), **options: Any) -> None:
     """Assert that a bucket has exactly what the snapshot `expected` has."""
     found = list(_differences(expected, snapshot(s3, bucket, **options), ignore))
     assert not found, f"{bucket} differs in {len(found)} places:\n" + "\n".join(found[:SHOWN_MAX])
 
 
-def differences(left_s3, left_bucket, right_s3, right_bucket, ignore=(), **options):
+def differences(
+    left_s3: Any, left_bucket: str, right_s3: Any, right_bucket: str, ignore: Collection[str] = (), **options: Any
+) -> list[str]:
     """Return a sentence for each difference."""
     left, right = snapshot(left_s3, left_bucket, **options), snapshot(right_s3, right_bucket, **options)
     return list(_differences(left, right, ignore))
 
 
-def snapshot(s3, bucket, *, prefix="", keys=()):
+def snapshot(s3: Any, bucket: str, *, prefix: str = "", keys: Collection[str] = ()) -> Snapshot:
     """Return each key's objects and then its delete markers, both newest first, with all that a client can read.
 
     No single listing is trusted: the keys come from both listings and from `keys`, and a read without a version id
@@ -50,18 +59,18 @@ def snapshot(s3, bucket, *, prefix="", keys=()):
     return {key: found for key in sorted(listed) if (found := _describe_key(s3, bucket, key, listed[key]))}
 
 
-def _pages(s3, operation, bucket, prefix):
+def _pages(s3: Any, operation: str, bucket: str, prefix: str) -> Any:
     return s3.get_paginator(operation).paginate(Bucket=bucket, Prefix=prefix).build_full_result()
 
 
-def _versions(s3, bucket, prefix):
+def _versions(s3: Any, bucket: str, prefix: str) -> Snapshot:
     listing, by_key = _unless(501, _pages, s3, "list_object_versions", bucket, prefix), defaultdict(list)
     for each in (*listing.get("Versions", ()), *listing.get("DeleteMarkers", ())):
         by_key[each["Key"]].append(each)
     return by_key
 
 
-def _describe_key(s3, bucket, key, listed):
+def _describe_key(s3: Any, bucket: str, key: str, listed: list[Fields]) -> list[Fields]:
     current = _unless(404, _read, s3, Bucket=bucket, Key=key)
     if current and [each["VersionId"] for each in listed] in ([], ["null"]):
         return [current | {"VersionId": "null", "IsLatest": True, "IsServed": True}]
@@ -76,7 +85,7 @@ def _describe_key(s3, bucket, key, listed):
     return found
 
 
-def _read(s3, **where):
+def _read(s3: Any, **where: str) -> Fields:
     got = s3.get_object(**where, **(CUSTOMER if where["Key"].endswith("customer") else {}))
     digest = hashlib.sha256()
     for chunk in got["Body"].iter_chunks(1 << 20):
@@ -92,7 +101,7 @@ def _read(s3, **where):
     }
 
 
-def _unless(status, call, *arguments, **options):
+def _unless(status: int, call: Callable[..., Fields], *arguments: Any, **options: Any) -> Fields:
     try:
         return call(*arguments, **options)
     except ClientError as error:
@@ -101,7 +110,7 @@ def _unless(status, call, *arguments, **options):
         return {}
 
 
-def _differences(left, right, ignore):
+def _differences(left: Snapshot, right: Snapshot, ignore: Collection[str]) -> Iterator[str]:
     for key in sorted({*left, *right}):
         ours, theirs = (
             [each for each in side.get(key, ()) if each["IsServed"] or HISTORY not in ignore] for side in (left, right)
