@@ -401,6 +401,7 @@ paths:
       summary: RevokeUserSessions
       description: >-
         Revokes all temporary credentials issued to a user so far, including those for roles. Access keys stay valid.
+        The name `openid:all` stands for all users of identity providers.
       x-iam-action: [admin:DisableUser, admin:RemoveServiceAccount]
       responses:
         '204': {description: Done.}

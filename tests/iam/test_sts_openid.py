@@ -40,6 +40,7 @@ from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.iam.test_sts import ACCOUNT, NO_ROLE, s3_with, trust
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.server.clocked import Clock
+from tests.support.commands import administered, command
 from tests.support.ports import free_port
 from tests.support.servers import GUARD, RunningServer
 from tests.support.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
@@ -155,6 +156,20 @@ def test_web_identity_token_grants_the_permissions_of_a_role(
     s3 = s3_with(account, answer)
     assert s3.get_object(Bucket=bucket, Key="ann")["Body"].read() == b"ann"
     assert code_of(s3.get_object, Bucket=bucket, Key="bob") == "AccessDenied"
+
+
+@pytest.mark.full
+def test_all_sessions_of_providers_can_be_revoked(start_server: StartServer, configured: OpenIdProvider) -> None:
+    url = f"{configured.url}{CONFIGURATION}"
+    environ = administered(BLEEPSTORE_AUTH_OPENID_CONFIG_URL=url, BLEEPSTORE_AUTH_OPENID_CLIENT_ID=CLIENT)
+    server = start_server(environ=environ)
+    account = Account(server, Account(server, None).client(server.access_key, server.secret_key))
+    assume, token = unsigned_client(server).assume_role_with_web_identity, configured.token(policy="readwrite")
+    for arn in (NO_ROLE, role_for(account, configured, "s3:*")):
+        s3 = s3_with(account, assume(RoleArn=arn, RoleSessionName="ann", WebIdentityToken=token))
+        s3.list_buckets()
+        command(server, "admin", "users", "revoke-sessions", "openid:all")
+        assert code_of(s3.list_buckets) == "InvalidAccessKeyId"
 
 
 def test_a_trust_policy_tests_claims_and_names_its_provider(

@@ -441,10 +441,12 @@ def _settings_parser(explained: Collection[str] = (), usage: str | None = None) 
 
 def _unknown(arguments: Sequence[str]) -> str:
     """Return the error message for unrecognised command-line arguments."""
-    flag = arguments[0].partition("=")[0]
+    from bleepstore.util.logins import masked
+
+    flag = masked(arguments[0]).partition("=")[0]  # the value of a mistyped flag may be a secret
     known = ["--config", "--data-dir", *SHORT_FLAGS.values(), *(setting.flag for setting in all_settings().values())]
     near = nearest(flag, known) if flag.startswith("--") else None
-    return f"unrecognized arguments: {' '.join(arguments)}" + (f"; did you mean {near}?" if near else "")
+    return f"unrecognized arguments: {flag}" + (f"; did you mean {near}?" if near else "")
 
 
 def _help(setting: Setting) -> str:

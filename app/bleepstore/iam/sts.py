@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.domain.errors import AccessDenied, S3Error
@@ -196,6 +197,7 @@ def assume_role_with_web_identity(call: Call) -> str:
         about = _assumed(role, name)
     subject = element("SubjectFromWebIdentityToken", identity.subject)
     more = f"{element('Audience', identity.audience[0])}{element('Provider', identity.provider)}"
+    spec = replace(spec, origin=call.identities.origin_without_user())
     return f"{issue(call, spec, by=identity.subject)}{about}{subject}{more}"
 
 

@@ -63,8 +63,10 @@ def test_the_error_for_a_mistyped_flag_suggests_the_closest_match(capsys: pytest
         ("--auth.tls.cert_file", "--server.tls.cert_file"),
     ):
         with pytest.raises(SystemExit):
-            main(["serve", given, "1"])
-        assert f"did you mean {meant}?" in capsys.readouterr().err
+            main(["serve", given, "my-password"])
+        error = capsys.readouterr().err
+        assert f"did you mean {meant}?" in error
+        assert "my-password" not in error
 
 
 def help_of(capsys: pytest.CaptureFixture[str], *arguments: str) -> str:

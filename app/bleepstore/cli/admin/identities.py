@@ -46,7 +46,8 @@ def add_users(add: Add) -> None:
     )
     text = (
         "Revoke all of a user's temporary credentials, including role sessions, and end their console logins, shared "
-        "links and watches. Disable a leaked key first. The root user's name is root."
+        "links and watches. Disable a leaked key first. The root user's name is root, and openid:all stands for "
+        "everyone who has signed in through an identity provider."
     )
     named(add("revoke-sessions", _revoke_sessions, text, "NAME"))
     add_quota(add, "users", "a user, across all buckets")

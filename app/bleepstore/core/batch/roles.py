@@ -53,7 +53,9 @@ def assume(store: Store, job: Job) -> Principal:
     role = find_role(identities, job.role_arn)
     if role is not None and not trusts_jobs(store, role, job.id):
         raise JobFailed("AccessDenied", f"The role {role.name} no longer trusts {SERVICE_NAME}.")
-    ties = Ties("", "", "", None, may_call_iam=False, role_id=job.role_id, inherited=0)
+    ties = Ties(
+        "", "", identities.origin_without_user().revocation, None, may_call_iam=False, role_id=job.role_id, inherited=0
+    )
     name = job.role_arn.rpartition("/")[2]
     session = Session(until_s=0, issued_s=store.now_ms() // 1000, role=name, name=f"job-{job.id}", ties=ties)
     principal = None if role is None else identities.principal_of(session)

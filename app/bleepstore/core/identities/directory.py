@@ -284,7 +284,7 @@ class Identities(Records):
         * The session's user is disabled or deleted.
         * The session token refers to an access key, and that key is deleted.
         """
-        origin = self.origin_of(ties.user) if ties.user else Origin()
+        origin = self.origin_of(ties.user) if ties.user else self.origin_without_user()
         if origin is None or origin.user_id != ties.user_id:
             renamed = self.find(UserSessions, ties.user_id)
             origin = self.origin_of(renamed.renamed_to) if renamed and renamed.renamed_to else None

@@ -10,6 +10,7 @@ from typing import Final, TypeVar
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.identities import (
+    ALL_OPENID,
     ROOT,
     IdentityRecord,
     ManagedPolicy,
@@ -113,6 +114,11 @@ class Records:
             return None
         sessions_of = self.find(UserSessions, user.id)
         return Origin(name, user.id, "" if sessions_of is None else sessions_of.revocation)
+
+    def origin_without_user(self) -> Origin:
+        """Return the `Origin` of the sessions of identity providers' users, which are all revoked together."""
+        sessions_of = self.find(UserSessions, ALL_OPENID)
+        return Origin(revocation="" if sessions_of is None else sessions_of.revocation)
 
     def is_known(self, name: str) -> bool:
         """Return whether a user with this name exists.

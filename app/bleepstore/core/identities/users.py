@@ -11,7 +11,18 @@ from bleepstore.core.identities import attachments, inheritance
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.stamps import new_epoch
 from bleepstore.core.identities.transaction import IdentityTransaction, change
-from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, Kind, User, UserSessions, new_id, new_secret
+from bleepstore.domain.identities import (
+    ALL_OPENID,
+    ROOT,
+    AccessKey,
+    Actor,
+    Group,
+    Kind,
+    User,
+    UserSessions,
+    new_id,
+    new_secret,
+)
 from bleepstore.domain.identity_errors import DeleteConflict, LimitExceeded, NoSuchEntity, ValidationError
 from bleepstore.domain.principals import PolicyLimits
 from bleepstore.domain.types import Tags
@@ -132,14 +143,18 @@ def switch_user(txn: IdentityTransaction, user: User, by: Actor, *, is_enabled: 
 def revoke_sessions(identities: Identities, by: Actor, name: str) -> None:
     """Revoke a user's STS sessions, including those for assumed roles, and their logins, links and long requests.
 
-    This also works for the root user and for users that are defined in the server's configuration.
+    This also works for the root user and for users that are defined in the server's configuration, and for
+    ALL_OPENID.
 
     Raises: NoSuchEntity.
     """
 
     def edit(txn: IdentityTransaction) -> None:
-        configured = identities.root_user() if name == ROOT else identities.user(name)
-        user = configured if configured is not None and configured.is_fixed else txn.need(User, name)
+        if name == ALL_OPENID:
+            user = User(name=name, id=name)
+        else:
+            configured = identities.root_user() if name == ROOT else identities.user(name)
+            user = configured if configured is not None and configured.is_fixed else txn.need(User, name)
         txn.put(replace(_sessions_of(txn, user), revocation=secrets.token_urlsafe(12)))
 
     change(identities, by, "RevokeSessions", f"user/{name}", edit)
