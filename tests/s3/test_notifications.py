@@ -340,9 +340,11 @@ def test_refused_messages_block_nothing_and_can_be_sent_again(start_server: Star
         letters = partial(command, server, "admin", "dead-letters")
         first, second = json.loads(letters("list", "--json")[0])
         assert (first["consumer"], second["consumer"]) == ("notify:primary:webhook", "notify:second:webhook")
-        assert "is kept" in letters("resend", "--all", status=1)[1]
+        assert letters("resend", "--all", status=1)[1].count("is kept") == 2
+        assert "notify:NAME:TYPE" in letters("resend", "--all", "--consumer", "second", status=2)[1]
+        assert second["consumer"] in letters("resend", "--all", "--consumer", "notify:secnod:webhook")[1]
         assert "Name the consumer" in letters("discard", str(first["position"]), status=1)[1]
-        letters("discard", str(second["position"]), "--consumer", second["consumer"])
+        letters("discard", str(second["position"]), "--consumer", "notify:Second:webhook")
         one.answer, count = 200, len(one.requests)
         assert [letters("resend", "--all")[0] for _ in range(2)] == ["resent  1\n", "resent  0\n"]
         assert {each.body for each in one.requests[count:]} == refused

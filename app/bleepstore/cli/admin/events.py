@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 import time
+from argparse import ArgumentTypeError
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
@@ -37,7 +39,13 @@ def add_events(group: Callable[..., Add]) -> None:
         parser.add_argument("--all", action="store_true", dest="takes_all", help="all dead letters, oldest first")
         parsers.append(parser)
     for parser in parsers:
-        parser.add_argument("--consumer", help="only the letters of this consumer, such as queue")
+        parser.add_argument("--consumer", type=_consumer, help="only the letters of this consumer, such as queue")
+
+
+def _consumer(text: str) -> str:
+    if not re.fullmatch("queue|notify:[^:]+:[^:]+", text.lower()):
+        raise ArgumentTypeError("give queue or notify:NAME:TYPE, as `dead-letters list` shows it")
+    return text.lower()
 
 
 def _events(client: AdminClient, options: Options) -> None:
@@ -57,6 +65,8 @@ def _status(client: AdminClient, options: Options) -> None:
         return
     if found["head"] is None:
         print("The change feed is off.")
+        if found["dead_letters"]:
+            print(f"dead letters  {found['dead_letters']}")
         return
     rows = [
         each | {"consumer": each["name"], "oldest": f"{each['oldest_age_s']:.0f} s"} for each in found.pop("consumers")
@@ -72,10 +82,13 @@ def _drop(client: AdminClient, options: Options) -> None:
 def _letters(client: AdminClient, options: Options) -> list[dict[str, Any]]:
     # A server before 0.13 knows only the queue's letters, and no parameter that names a consumer.
     consumers = client.request("GET", "dead-letters", query={"limit": "1"}).get("consumers", [None])
+    names = {each or "queue": each for each in consumers}
+    if names and options.consumer not in (None, *names):
+        print(f"{options.consumer} has no dead letters, unlike {', '.join(names)}.", file=sys.stderr)
     return [
         each | {"consumer": consumer}
-        for consumer in consumers
-        if options.consumer in (None, consumer)
+        for name, consumer in names.items()
+        if options.consumer in (None, name)
         for each in client.all("dead-letters", consumer=consumer)
     ]
 
@@ -88,15 +101,25 @@ def _list_letters(client: AdminClient, options: Options) -> None:
 
 
 def _on_letters(verb: str, client: AdminClient, options: Options) -> None:
-    """Resend or discard the letters in order. Stop at the first failure, so that no letter overtakes another."""
+    """Resend or discard the letters in order. A failure stops those of its consumer, so that none overtakes another."""
     if bool(options.positions) == options.takes_all:
         raise AdminError("give either positions or --all")
     given = [{"position": each, "consumer": options.consumer} for each in options.positions]
     letters = given or _letters(client, options)
+    failures: dict[str | None, str] = {}
     for letter in letters:
-        position, query = str(letter["position"]), {"consumer": letter["consumer"]}
-        if verb == "resend":
-            client.request("POST", "dead-letters", position, "resend", query=query)
-        else:
-            client.request("DELETE", "dead-letters", position, query=query)
+        position, consumer = str(letter["position"]), letter["consumer"]
+        if consumer in failures:
+            continue
+        try:
+            if verb == "resend":
+                client.request("POST", "dead-letters", position, "resend", query={"consumer": consumer})
+            else:
+                client.request("DELETE", "dead-letters", position, query={"consumer": consumer})
+        except AdminError as error:
+            if given or error.status not in (404, 502):  # these mean that one target is gone, or refuses
+                raise
+            failures[consumer] = f"{consumer or 'queue'}: {error}"
+    if failures:
+        raise AdminError("; ".join(failures.values()))
     print_one({"resent" if verb == "resend" else "discarded": len(letters)}, options)
