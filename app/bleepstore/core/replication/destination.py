@@ -108,5 +108,9 @@ class Destination(ABC):
         """Return whether the destination has applied a version without keeping it. Such a version has no bytes."""
         return False
 
+    def passes_on_deletions(self, rule: Rule) -> bool:
+        """Return whether the bucket replicates permanent deletions. If it may not tell, assume that it mirrors `rule`."""
+        return False
+
     def close(self) -> None:  # noqa: B027 - optional
         """Close the connections."""

@@ -17,7 +17,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain import object_lock
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.config.names import LIFECYCLE
-from bleepstore.domain.config.replication import Rule
+from bleepstore.domain.config.replication import Rule, rules_of
 from bleepstore.domain.encryption import SSE_C, SSE_KMS, EncryptionSpec
 from bleepstore.domain.errors import NoSuchBucket, QuotaExceeded
 from bleepstore.domain.types import Bucket, NewVersion, Tags, Version, Versioning
@@ -76,6 +76,9 @@ class LocalBucket(Destination):
     def current(self, key: str) -> Found | None:
         bucket, version = self._bucket(), self._store.metadata.look_up(self._name, key, None).version
         return version and _described(bucket, version)
+
+    def passes_on_deletions(self, rule: Rule) -> bool:
+        return any(each.version_deletes for each in rules_of(self._bucket()).rules)
 
     def _bucket(self) -> Bucket:
         with suppress(NoSuchBucket):

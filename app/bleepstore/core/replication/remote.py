@@ -162,6 +162,13 @@ class BleepStoreBucket(RemoteBucket):
     def delete(self, key: str, version_id: str) -> None:
         self._client.request("DELETE", key, [("versionId", version_id)], REPLICA)
 
+    def passes_on_deletions(self, rule: Rule) -> bool:
+        try:
+            rules = self._client.request("GET", query=[("replication", "")])
+        except Rejected as error:
+            return error.answer != 404 and bool(rule.version_deletes)
+        return any(status.endswith("Enabled") for status in rules.texts("DeleteReplication"))
+
     def _put(self, version: Version, rule: Rule) -> str:
         if version.is_delete_marker:
             send_marker(self._client, version.key, version.version_id, version.modified_ms)

@@ -25,6 +25,8 @@ def advance(store: Store, sender: Sender, scan: Scan) -> Scan:
     page, before = store.metadata.list_versions(query), sender.counts
     keys = {key: list(versions) for key, versions in groupby(page.entries, lambda version: version.key)}
     listings: dict[str, Iterable[Version]] = dict(keys)
+    if not scan.after:
+        sender.lacks_received = False
     if page.is_truncated and keys:  # the last key may have more versions
         listings[page.last] = versions_of(store.metadata, sender.bucket.name, page.last)
     if page.is_truncated or any(_is_due(sender, version, scan.depth) for version in page.entries):
@@ -49,10 +51,12 @@ def catch_up(sender: Sender, versions: Iterable[Version], depth: Depth) -> None:
                 continue
             if _is_inherited(sender, version, depth):
                 sender.mark_pending(version)
-            elif version.is_delete_marker:
-                unmarked.add(version.version_id)
-            else:
+            elif not version.is_delete_marker:
                 has_new_objects = True
+            elif not State.of(version).is_replica:
+                unmarked.add(version.version_id)
+        elif depth is Depth.COMPARE and version.is_current:
+            sender.look_for_received(version)
     # A marker without a state is either older than the rule or a lifecycle rule's. It is sent only with the existing
     # objects of its key. It gets its state first, because after an interruption those objects may no longer be new.
     for version_id in unmarked if has_new_objects else ():

@@ -60,6 +60,7 @@ class Sender:
         self.counts = Counts()  # not stored yet
         self.last_failure = ""
         self.last_sent: Witness | None = None
+        self.lacks_received = False  # reported in the present scan
         restored_ms = progress.restored_ms(store.metadata, bucket)
         is_stale = restored_ms and restored_ms > progress.read_watch(store.metadata, bucket, destination_id).resynced_ms
         self.stale_before_ms = restored_ms if is_stale else 0  # the destination may know more about earlier versions
@@ -153,6 +154,15 @@ class Sender:
                 return
             if State.of(version).is_replica and self.destination.keeps_ids:
                 return  # it may have come from the destination
+
+    def look_for_received(self, version: Version) -> None:
+        """Report the first replica of this bucket that the destination lacks. A refill is incomplete without it."""
+        rule = self.rule_of(version) if State.of(version).is_replica and not self.copy_of(version) else None
+        if rule and rule.existing_objects and self.destination.keeps_ids and not self.lacks_received:
+            with suppress(Rejected):
+                if self._replica(version, "") is None and not self.lacks_received:  # another key may have been first
+                    self.lacks_received = True
+                    self._report(version, "the destination lacks versions that are replicas here; a resync sends them")
 
     def update(self, version: Version, rule: Rule, subject: str, changed_ms: int) -> None:
         """Send a change of one of a version's SUBJECTS."""

@@ -12,6 +12,7 @@ from bleepstore.core.replication.destination import Rejected, Unavailable
 from bleepstore.core.replication.progress import Depth, Progress, Scan, Watch, Witness
 from bleepstore.core.replication.sender import Sender
 from bleepstore.core.store import Store
+from bleepstore.domain.config.replication import Rule
 from bleepstore.domain.replication_state import COMPLETED
 from bleepstore.domain.types import VersionQuery
 
@@ -86,23 +87,23 @@ class Watcher:
         sender.last_sent = None
         for witness in reversed(witnesses):
             version = sender.find(witness.key, witness.version_id)
-            copy = sender.copy_of(version) if version and sender.rule_of(version) else None
-            if (
-                version is None
-                or copy is None
-                or copy.status != COMPLETED
-                or sender.destination.omits(version, copy.version_id)
-            ):
+            if version is None or (rule := sender.rule_of(version)) is None:
+                continue
+            copy = sender.copy_of(version)
+            if copy is None or copy.status != COMPLETED or sender.destination.omits(version, copy.version_id):
                 continue
             if found := sender.destination.describe(version, copy.version_id):
                 kept = kept or witness._replace(may_expire=found.may_expire)
             elif now_ms - version.modified_ms < EXPIRY_MIN_MS or (version.is_current and not witness.may_expire):
                 self._set(witness=witness)
-                return self._refill(now_ms)
+                return self._refill(rule, now_ms)
         self._set(witness=kept)
         return None
 
-    def _refill(self, now_ms: int) -> Scan | None:
+    def _refill(self, rule: Rule, now_ms: int) -> Scan | None:
+        if self._sender.destination.passes_on_deletions(rule):  # a refill would undo a deletion that is on its way here
+            self._sender.last_failure = "the destination lacks a replica; resync unless it was deleted there on purpose"
+            return None
         if not self._store.refills_replicas:
             self._sender.last_failure = "the destination has lost a replica; a resync sends it again"
             return None
