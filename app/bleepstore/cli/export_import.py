@@ -96,7 +96,7 @@ def export(invocation: Invocation) -> int:
     if omitted:
         print(
             f"export: warning: the file omits {' and '.join(omitted)}. To keep them, run the server until "
-            "`bleepstore admin feed status` shows none, and export again.",
+            "`bleepstore admin feed status` shows none, resending any dead letters, and export again.",
             file=sys.stderr,
         )
     return 0

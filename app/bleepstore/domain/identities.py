@@ -19,6 +19,7 @@ from bleepstore.domain.types import Tags
 
 ROOT = "root"  # the account's root user, who owns the access key in the server's configuration
 ALL_OPENID = "openid:all"  # stands for all users of identity providers in a revocation; no user can have this name
+ALL_OPENID_ID = "openid"  # the name of their `UserSessions` record
 ARN_PREFIX = f"arn:aws:iam::{ACCOUNT_ID}:"
 SESSION_ARN_PREFIX = f"arn:aws:sts::{ACCOUNT_ID}:"
 _ID_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"

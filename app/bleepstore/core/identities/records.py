@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.identities import (
-    ALL_OPENID,
+    ALL_OPENID_ID,
     ROOT,
     IdentityRecord,
     ManagedPolicy,
@@ -117,7 +117,7 @@ class Records:
 
     def origin_without_user(self) -> Origin:
         """Return the `Origin` of the sessions of identity providers' users, which are all revoked together."""
-        sessions_of = self.find(UserSessions, ALL_OPENID)
+        sessions_of = self.find(UserSessions, ALL_OPENID_ID)
         return Origin(revocation="" if sessions_of is None else sessions_of.revocation)
 
     def is_known(self, name: str) -> bool:

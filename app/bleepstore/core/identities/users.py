@@ -13,6 +13,7 @@ from bleepstore.core.identities.stamps import new_epoch
 from bleepstore.core.identities.transaction import IdentityTransaction, change
 from bleepstore.domain.identities import (
     ALL_OPENID,
+    ALL_OPENID_ID,
     ROOT,
     AccessKey,
     Actor,
@@ -151,7 +152,7 @@ def revoke_sessions(identities: Identities, by: Actor, name: str) -> None:
 
     def edit(txn: IdentityTransaction) -> None:
         if name == ALL_OPENID:
-            user = User(name=name, id=name)
+            user = User(name=name, id=ALL_OPENID_ID)
         else:
             configured = identities.root_user() if name == ROOT else identities.user(name)
             user = configured if configured is not None and configured.is_fixed else txn.need(User, name)

@@ -168,6 +168,8 @@ def _parse(tokens: list[Token], text: str) -> Node:
     try:
         trees = _Parser(PARSER_STEPS_MIN + PARSER_STEPS_PER_TOKEN * len(tokens)).parse(tokens, text)
     except ParseError as error:
+        if isinstance(error.__context__, RecursionError):
+            raise UnsupportedSqlStructure(TOO_COMPLEX) from None
         place = " at line {line}, column {col}, near {highlight}".format(**error.errors[0]) if error.errors else ""
         raise ParseUnexpectedToken(f"The SQL expression has a syntax error{place}.") from None
     except (AttributeError, LookupError, TypeError, ValueError):  # sqlglot stumbles over some mistakes, such as {:}
