@@ -8,6 +8,7 @@ import logging
 
 import pytest
 
+from bleepstore.cli.commands import main
 from bleepstore.cli.config_show import rendered
 from bleepstore.cli.failures import reason_of
 from bleepstore.config import Config, ConfigError, load_config
@@ -67,6 +68,17 @@ def test_logs_and_errors_mask_a_login(url):
     EventHandler("json", log).emit(logging.makeLogRecord(fields))
     text = log.getvalue().decode() + Unreachable("down", error).reason + reason_of(error)
     assert ("hidden" in text, text.count("host.test:9000")) == (False, 5)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("engine", "url"), [("redis", ""), ("redis", "ann:hidden@host"), ("postgres", "ann:hidden@host")]
+)
+def test_advice_on_a_database_url_still_shows_how_to_write_a_password(engine, url, tmp_path, capsys):
+    flags = ["--data-dir", str(tmp_path), "--metadata.engine", engine, f"--metadata.{engine}.url", url]
+    assert main(["config", "check", *flags]) == 2
+    message = capsys.readouterr().err
+    assert (":password@" in message, "hidden" in message) == (True, False)
 
 
 def test_other_text_with_an_at_sign_is_unchanged():

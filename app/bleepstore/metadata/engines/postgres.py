@@ -331,7 +331,10 @@ def _check_url(url: str) -> None:
     The message never quotes the URL, because any part of a malformed URL may contain the password.
     """
     if not url.startswith(("postgresql://", "postgres://")):
-        raise ConfigError("metadata.postgres.url: expected a URL such as postgresql://user:password@host/database")
+        raise ConfigError(
+            "metadata.postgres.url: expected a URL such as postgresql://host/database, "
+            "with user:password@ before the host if needed"
+        )
     try:
         parts = conninfo_to_dict(url)
     except psycopg.ProgrammingError as error:

@@ -335,8 +335,8 @@ def _client(url: str, timeout_s: float) -> redis.Redis:
         )
     except (ValueError, TypeError):  # these errors' messages may quote the password
         raise ConfigError(
-            "metadata.redis.url: expected a URL such as redis://:password@host:6379/0, with valid options after the ?. "
-            "In the password, percent-encode special characters: / is %2F"
+            "metadata.redis.url: expected a URL such as redis://host:6379/0, with valid options after the ?. "
+            "For a password, put :password@ before the host, and percent-encode special characters: / is %2F"
         ) from None
 
 
@@ -376,7 +376,10 @@ class RedisStore(GroupingStore, ServerStore):
     def from_config(cls, config: Config) -> Self:
         settings = config.metadata.redis
         if not settings.url:
-            raise ConfigError("metadata.redis.url: is needed, such as redis://:password@redis.example.com:6379/0")
+            raise ConfigError(
+                "metadata.redis.url: is needed, such as redis://host:6379/0. "
+                "For a password, put :password@ before the host"
+            )
         return cls(
             RedisKeyspace(settings.url, settings.prefix, requires_persistence=settings.require_persistence),
             inline_max_bytes=INLINE_MAX_BYTES,
