@@ -6,6 +6,7 @@ import html
 import json
 import re
 import shlex
+from contextlib import closing
 from functools import partial
 
 import pytest
@@ -13,7 +14,8 @@ import requests
 
 from bleepstore.core.identities.sealing_key import EPOCHS_NOTE
 from tests.admin.api import Keys
-from tests.console.site import ROOT, Site, at, settings, unique
+from tests.console.site import ROOT, Client, Site, at, hidden, settings, unique
+from tests.iam.openid_provider import CLIENT, CLIENT_SECRET, CONFIGURATION, OpenIdProvider
 from tests.s3.notified import heard, listening
 from tests.support.identities import identities_of
 from tests.support.jobs import allow, policy
@@ -96,3 +98,27 @@ def test_what_a_configured_key_began_survives_a_restart_but_not_another_secret(s
         site.admin.ask("DELETE", "/admin/users/root/sessions")
         server.client().put_object(Bucket=bucket, Key="after")
         assert (client.is_logged_in, requests.get(link).ok, next(heard(watch), None)) == (False, False, None)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("denied_by", ["own policy", "bucket policy"])
+def test_a_deny_by_time_of_issue_stops_a_single_sign_on_and_its_links(start_site, denied_by):
+    with closing(OpenIdProvider()) as provider:
+        site = start_site(
+            *("--auth.openid_config_url", provider.url + CONFIGURATION, "--auth.openid_client_id", CLIENT),
+            *("--auth.openid_client_secret", CLIENT_SECRET),
+        )
+        site.admin.ask("PUT", "/admin/policies/own", json.loads(policy(allow("s3:ListBucket"))))
+        provider.claims, client = {"policy": "readwrite,own"}, Client(site.url)
+        back = requests.get(client.get("/login/openid").headers["Location"], allow_redirects=False)
+        client.get(back.headers["Location"].removeprefix(site.url))
+    bucket, client.csrf = site.bucket({"a": b"1"}), hidden(client.get("/").text)["csrf"]
+    link = share(site, client, bucket)[0]
+    for year, status in ((2000, 200), (2999, 403)):
+        before = {"DateLessThan": {"aws:TokenIssueTime": f"{year}-01-01T00:00:00Z"}}
+        deny = {"Effect": "Deny", "Action": "s3:*", "Resource": f"arn:aws:s3:::{bucket}/*", "Condition": before}
+        if denied_by == "own policy":
+            site.admin.ask("PUT", "/admin/policies/own", json.loads(policy(deny)))
+        else:
+            site.s3.put_bucket_policy(Bucket=bucket, Policy=policy(deny | {"Principal": "*"}))
+        assert client.get(at(bucket, "/content", key="a")).status_code == requests.get(link).status_code == status
