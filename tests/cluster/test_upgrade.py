@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cluster.record_format import RecordFormat
+from bleepstore import build_store
 from tests import ROOT
 from tests.cluster import ledger
 from tests.cluster.load import Load
@@ -38,7 +38,7 @@ def unpack_previous_release(folder: Path) -> Path:
 
 
 def records_arrivals(node: RunningNode) -> bool:
-    return RecordFormat(str(node.directory)).is_shared()
+    return build_store(node.config()).are_nodes_upgraded()
 
 
 def test_a_rolling_upgrade_loses_no_write(tmp_path: Path) -> None:
