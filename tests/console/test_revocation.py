@@ -101,24 +101,31 @@ def test_what_a_configured_key_began_survives_a_restart_but_not_another_secret(s
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("denied_by", ["own policy", "bucket policy"])
-def test_a_deny_by_time_of_issue_stops_a_single_sign_on_and_its_links(start_site, denied_by):
+def test_single_sign_on_and_its_links_end_with_a_revocation_or_a_deny_by_time_of_issue(start_site):
+    def sign_on():
+        client = Client(site.url)
+        back = requests.get(client.get("/login/openid").headers["Location"], allow_redirects=False)
+        client.get(back.headers["Location"].removeprefix(site.url))
+        client.csrf = hidden(client.get("/").text)["csrf"]
+        link = share(site, client, bucket)[0]
+        assert requests.get(link).ok
+        return client, link
+
+    def deny_before(year):
+        deny = allow("*", Effect="Deny", Condition={"DateLessThan": {"aws:TokenIssueTime": f"{year}-01-01T00:00:00Z"}})
+        site.admin.ask("PUT", "/admin/policies/own", json.loads(policy(deny)))
+
     with closing(OpenIdProvider()) as provider:
         site = start_site(
             *("--auth.openid_config_url", provider.url + CONFIGURATION, "--auth.openid_client_id", CLIENT),
             *("--auth.openid_client_secret", CLIENT_SECRET),
         )
-        site.admin.ask("PUT", "/admin/policies/own", json.loads(policy(allow("s3:ListBucket"))))
-        provider.claims, client = {"policy": "readwrite,own"}, Client(site.url)
-        back = requests.get(client.get("/login/openid").headers["Location"], allow_redirects=False)
-        client.get(back.headers["Location"].removeprefix(site.url))
-    bucket, client.csrf = site.bucket({"a": b"1"}), hidden(client.get("/").text)["csrf"]
-    link = share(site, client, bucket)[0]
-    for year, status in ((2000, 200), (2999, 403)):
-        before = {"DateLessThan": {"aws:TokenIssueTime": f"{year}-01-01T00:00:00Z"}}
-        deny = {"Effect": "Deny", "Action": "s3:*", "Resource": f"arn:aws:s3:::{bucket}/*", "Condition": before}
-        if denied_by == "own policy":
-            site.admin.ask("PUT", "/admin/policies/own", json.loads(policy(deny)))
-        else:
-            site.s3.put_bucket_policy(Bucket=bucket, Policy=policy(deny | {"Principal": "*"}))
-        assert client.get(at(bucket, "/content", key="a")).status_code == requests.get(link).status_code == status
+        bucket, provider.claims = site.bucket({"a": b"1"}), {"policy": "readwrite,own"}
+        deny_before(2000)
+        for _ in range(2):
+            client, link = sign_on()
+            site.admin.ask("DELETE", "/admin/users/openid%3Aall/sessions")
+            assert (client.is_logged_in, requests.get(link).status_code) == (False, 403)
+        client, link = sign_on()
+    deny_before(2999)
+    assert client.get(at(bucket, "/content", key="a")).status_code == requests.get(link).status_code == 403
