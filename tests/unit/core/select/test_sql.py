@@ -182,8 +182,12 @@ def test_a_string_in_the_wrong_quotes_gets_a_hint(text: str) -> None:
 
 @pytest.mark.parametrize(
     "projections",
-    [f"{'ARRAY[' * 14}1{']' * 14}", ", ".join([f"COUNT({'(' * 4}true{' AND true) = true' * 4})"] * 20)],
-    ids=["to parse", "to translate"],
+    [
+        f"{'ARRAY[' * 14}1{']' * 14}",
+        ", ".join([f"COUNT({'(' * 4}true{' AND true) = true' * 4})"] * 20),
+        f"{'(' * 500}1{')' * 500}",
+    ],
+    ids=["to parse", "to translate", "too deep"],
 )
 def test_a_statement_that_takes_exponential_time_is_refused(projections: str, monkeypatch: pytest.MonkeyPatch) -> None:
     require_select()
