@@ -1,0 +1,63 @@
+"""What a state file may not do, or not yet."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from bleepstore.admin.declared.workspace import unrecorded
+from bleepstore.bootstrap import state_file, worker_hooks
+from bleepstore.config.state.file import StateFile
+from bleepstore.config.state.schema import BUCKET_MAX_CHARS, ENTRY_MAX_CHARS, Invalid, conformed
+from bleepstore.core import background
+from bleepstore.domain.types import Versioning
+from tests.support.waiting import POLL_S, wait_until
+from tests.support.workspaces import declare_bucket, in_memory
+
+
+def test_a_bucket_has_a_larger_limit_of_characters_than_other_entries():
+    def state(chars):
+        return {"buckets": [{"name": "abc", "policy": {"Statement": ["a" * 1_024] * (chars // 1_024)}}]}
+
+    conformed(state(2 * ENTRY_MAX_CHARS))
+    with pytest.raises(Invalid, match=f"more than {BUCKET_MAX_CHARS} characters"):
+        conformed(state(BUCKET_MAX_CHARS))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("versioning", [False, "Suspended"])
+def test_versioning_is_suspended_only_once_the_remote_target_answers(server, s3, bucket, tmp_path, versioning):
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    keys = {"access_key": server.access_key, "secret_key": server.secret_key}
+    target = {"endpoint": server.endpoint, "bucket": bucket, **keys}
+    entry = {"name": "abc", "versioning": versioning, "remote_targets": [target]}
+    (file := tmp_path / "state.json").write_text(json.dumps({"buckets": [entry]}))
+    with in_memory({}) as space:
+        declare_bucket(space, "abc", versioning=True)
+        apply_local, apply_remote = state_file.stages(StateFile(str(file)), space.store)
+        apply_local()
+        assert space.store.metadata.bucket("abc").versioning is Versioning.ENABLED
+        apply_remote()
+        assert space.store.metadata.bucket("abc").versioning is Versioning.SUSPENDED
+
+
+@pytest.mark.full
+def test_a_read_only_server_does_not_apply_its_file(start_server, tmp_path):
+    """An ordinary start waits for the first attempt, so the server's readiness shows that there is none."""
+    (file := tmp_path / "state.yaml").write_text("users: [{name: ann}]\nbuckets: [{name: abc}]")
+    server = start_server("--server.state_file", str(file), environ={"BLEEPSTORE_SERVER_READ_ONLY": "true"})
+    assert server.client().list_buckets()["Buckets"] == []
+    assert "state.not_applied" not in server.log()
+
+
+@pytest.mark.full
+def test_the_file_is_applied_once_a_fence_is_lifted(tmp_path, monkeypatch):
+    (file := tmp_path / "state.yaml").write_text("buckets: [{name: abc}]")
+    monkeypatch.setattr(background, "READ_ONLY_POLL_S", POLL_S)
+    fence = "fenced"
+    with in_memory({}, why_read_only=lambda: fence) as space:
+        worker_hooks._provision(space.store, state_file.Provisioner(str(file), space.store, unrecorded), waits=True)
+        fence = ""
+        wait_until(lambda: space.store.metadata.note(state_file.NOTE), "the state file")
+        assert space.store.metadata.bucket("abc")
