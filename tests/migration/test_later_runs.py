@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -10,6 +11,7 @@ import subprocess
 import sys
 import time
 from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
 from botocore.exceptions import ClientError
@@ -115,7 +117,7 @@ def test_a_server_that_cannot_replace_keeps_its_copy_and_the_run_fails(minio, ol
     migrate(here, minio)
     before = snapshot(old, "plain")
     old.put_object(Bucket="plain", Key="k", Metadata={"a": "b"})
-    says_so = rewrite(lambda _, head, body: (re.sub(rb"replicas: \d+", b"replicas: 1", head), body))
+    says_so = rewrite(lambda _, head, body: (re.sub(rb"(?i)x-bleepstore-replica-conditions: 1\r\n", b"", head), body))
     confirmed = f"HTTP/1.1 200 OK\r\nETag: {before['k'][0]['ETag']}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
     for fault in (
         Fault(says_so, "GET", ("versioning",)),
@@ -191,13 +193,15 @@ def test_a_version_stays_while_its_successor_is_missing(minio, old, here, proxy)
 def test_a_store_that_is_older_than_the_journal_is_brought_up_to_date(minio, old, here, tmp_path):
     for bucket in ("plain", "locked"):
         old.put_object(Bucket=bucket, Key="k", Body=b"one")
+    old.put_object(Bucket="plain", Key="gone")
     migrate(here, minio)
     here.terminate()
     shutil.copytree(here.data_dir, tmp_path / "stale")
     here.start()
     old.put_object(Bucket="plain", Key="k", Body=b"two")
     old.put_object_legal_hold(Bucket="locked", Key="k", LegalHold={"Status": "ON"})
-    migrate(here, minio)
+    old.delete_object(Bucket="plain", Key="gone")
+    migrate(here, minio, "--delete")
     here.terminate()
     shutil.rmtree(here.data_dir)
     (tmp_path / "stale").rename(here.data_dir)
@@ -205,6 +209,66 @@ def test_a_store_that_is_older_than_the_journal_is_brought_up_to_date(minio, old
     assert migrate(here, minio, status=1)["counts"] == {"copied": 1, "missing": 1}
     assert noted(migrate(here, minio, "--delete"), "") == ["locked/k"]
     assert_alike(old, "locked", here.client(), "locked")
+
+
+def test_tags_and_holds_that_the_keys_may_not_read_are_not_removed(minio, old, mc, here, tmp_path):
+    old.put_object(Bucket="plain", Key="k", Tagging="a=b")
+    old.put_object(Bucket="locked", Key="k", ObjectLockLegalHoldStatus="ON")
+    migrate(here, minio)
+    actions = ["s3:List*", "s3:GetObject", "s3:GetObjectVersion", "s3:GetBucket*", "s3:Get*Configuration"]
+    statement = {"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"]}
+    (tmp_path / "reads.json").write_text(json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
+    mc(
+        "admin user add old app a-long-secret",
+        "admin policy create old reads reads.json",
+        "admin policy attach old reads --user app",
+    )
+    narrow = SimpleNamespace(endpoint=minio.endpoint, access_key="app", secret_key="a-long-secret")
+    report = migrate(here, narrow, "--recheck", "--skip=identities,quota", status=1)
+    assert (report["counts"], report["errors"].count("may not read")) == ({"missing": 2}, 2)
+    assert migrate(here, minio)["counts"] == {}
+    old.delete_object_tagging(Bucket="plain", Key="k")
+    old.put_object_legal_hold(Bucket="locked", Key="k", LegalHold={"Status": "OFF"})
+    assert migrate(here, minio)["counts"] == {"updated": 2}
+
+
+def test_an_older_object_replaces_a_copy_only_with_delete(minio, old, here):
+    old.put_object(Bucket="plain", Key="k", Body=b"newer")
+    migrate(here, minio)
+    expected = snapshot(old, "plain")
+    old.meta.events.register(
+        "before-sign.s3.PutObject",
+        lambda request, **_: request.headers.add_header("x-minio-source-mtime", "2020-01-01T00:00:00Z"),
+    )
+    old.put_object(Bucket="plain", Key="k", Body=b"older")
+    assert "an older object" in migrate(here, minio, status=1)["errors"]
+    assert_holds(here.client(), "plain", expected)
+    migrate(here, minio, "--delete")
+    assert_alike(old, "plain", here.client(), "plain")
+
+
+@pytest.mark.parametrize(("kept", "lost", "asks"), [(1, 10, False), (11, 11, False), (10, 11, True)])
+def test_losing_more_than_half_and_more_than_ten_keys_needs_consent(minio, old, here, kept, lost, asks):
+    for number in range(kept + lost):
+        old.put_object(Bucket="plain", Key=str(number))
+    migrate(here, minio)
+    for number in range(lost):
+        old.delete_object(Bucket="plain", Key=str(number))
+    assert migrate(here, minio, "--delete", status=int(asks))["counts"] == ({} if asks else {"deleted": lost})
+
+
+def test_a_policy_waits_for_the_public_access_block(here, start_server):
+    source = start_server()
+    statement = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::plain/*"}
+    source.client().create_bucket(Bucket="plain")
+    source.client().put_bucket_policy(Bucket="plain", Policy=json.dumps({"Statement": [statement]}))
+    with FaultProxy(source.endpoint) as proxy:
+        proxy.add(Fault(answer(403), "GET", ("publicAccessBlock",)))
+        assert "policy: waits until" in migrate(here, source, url=proxy.url, status=1)["errors"]
+    with pytest.raises(ClientError, match="NoSuchBucketPolicy"):
+        here.client().get_bucket_policy(Bucket="plain")
+    migrate(here, source)
+    assert here.client().get_bucket_policy(Bucket="plain")["Policy"]
 
 
 def test_a_recheck_compares_the_copies_themselves(minio, old, here, proxy):

@@ -110,6 +110,18 @@ def test_a_listing_that_drops_keys_or_breaks_off_is_not_believed(start_server, h
     assert_alike(old, "history", here.client(), "history")
 
 
+def test_the_listing_of_buckets_is_read_to_its_last_page(minio, old, here, proxy):
+    def paged(exchange, head, body):
+        is_second = "continuation-token=next" in exchange.target
+        body = re.sub(rb"<Bucket><Name>%b<.*?</Bucket>" % (b"locked" if is_second else b"plain"), b"", body)
+        token = b"" if is_second else b"<ContinuationToken>next</ContinuationToken>"
+        return head, body.replace(b"</Buckets>", b"</Buckets>" + token)
+
+    proxy.add(Fault(rewrite(paged), "GET", times=2))
+    migrate(here, minio, url=proxy.url)
+    assert [each["Name"] for each in here.client().list_buckets()["Buckets"]] == ["locked", "plain"]
+
+
 def test_keys_that_minio_hides_can_be_named_and_their_copies_are_not_deleted(minio, old, here, tmp_path):
     new, hidden = here.client(), "photo/thumb é"
     for bucket in ("plain", "locked"):
@@ -125,6 +137,10 @@ def test_keys_that_minio_hides_can_be_named_and_their_copies_are_not_deleted(min
         assert_alike(old, bucket, new, bucket, ["VersionId"], keys=[hidden])
     old.put_object(Bucket="plain", Key=hidden, Body=b"2")
     assert "name it in --keys" in migrate(here, minio, "--delete", status=1)["errors"]
+    old.delete_object(Bucket="locked", Key=hidden)
+    assert "delete the key here" in migrate(here, minio, "--delete", "--keys=keys.txt", status=1)["errors"]
+    new.delete_object(Bucket="locked", Key=hidden)
+    migrate(here, minio, "--delete", "--keys=keys.txt")
     (tmp_path / "keys.txt").write_text(hidden, "utf-16")
     assert "line 1: expected BUCKET/KEY" in refusal(here, minio, "--keys=keys.txt")
 

@@ -25,6 +25,7 @@ from bleepstore.cli.migrate.versions import (
     differing_metadata,
     read_properties,
     read_stored,
+    require_readable,
 )
 from bleepstore.core.replication.destination import Rejected, Unavailable
 from bleepstore.core.replication.headers import ENCRYPTION, exact_date
@@ -328,6 +329,10 @@ class Mirror:
         if is_rolled_back:
             self._note("Its tags or lock had gone back to earlier values here, and are copied again", twin)
         new = update.merged(wanted, old, old if is_rolled_back else copied.properties)
+        if old.tags and not new.tags:
+            require_readable(self._source, task.version, "tagging")
+        if old.is_held and not new.is_held:
+            require_readable(self._source, task.version, "legal-hold")
         if new != old and not self._report.is_dry:
             own = f"{self._here.name}/{encode_path(twin.key)}?versionId={twin.id}"
             change = [("x-amz-copy-source", own), ("x-amz-copy-source-if-match", f'"{twin.etag}"')]
@@ -346,7 +351,10 @@ class Mirror:
         self._counts.present += new == old
 
     def _delete(self, version: Listed) -> None:
-        """Ask the source once more, because a listing can miss versions (I16)."""
+        """Ask the source once more, because a listing can miss versions (I16).
+
+        The journal keeps the copy's record, because a restore can bring the copy back.
+        """
         if any(each.id == version.id for each in versions_of(self._source, version.key)):
             return
         if self._inventory.still_has(version):
@@ -354,6 +362,8 @@ class Mirror:
             known = self._journal.copies(self.name, version.key).get(current.id) if current else None
             if current is not None and (known is None or known.etag != current.etag):
                 raise Rejected("the source has a newer object with this key, but does not list it; name it in --keys")
+            if current is None and version.is_latest and not version.is_marker:
+                raise Rejected("the source has deleted this key, but does not list the marker; delete the key here")
             self._note("The source still has it, but does not list it; --keys follows its changes", version)
         elif not self._options.deletes:
             self._note(_STILL_HERE, version)
@@ -361,7 +371,6 @@ class Mirror:
             if not self._report.is_dry:
                 conditions = [] if version.is_marker else version.unchanged
                 self._here.client.request("DELETE", version.key, version.query, [*REPLICA, *conditions])
-                self._journal.forget(self._here.name, version.key, version.id)
             self._counts.deleted += 1
 
     def _record(self, version: Listed, copied: Copied) -> None:

@@ -121,6 +121,17 @@ def read_properties(bucket: Service, version: Listed, found: Mapping[str, str]) 
     return Properties.of(found, encoded_tags(pairs))
 
 
+def require_readable(bucket: Service, version: Listed, subresource: str) -> None:
+    """Raise Rejected if a sub-resource is denied. Listings and HEAD then leave out its values without an error."""
+    try:
+        bucket.get_if_any([(subresource, ""), *version.query], version.key)
+    except Rejected as error:
+        if error.answer == 403:
+            raise Rejected(f"the keys of {bucket.title} may not read its {subresource}, which stays here") from None
+        if error.remote_code != "NoSuchObjectLockConfiguration":
+            raise
+
+
 def encoded_tags(tags: list[tuple[str, str]]) -> str:
     return urlencode(sorted(tags), quote_via=quote)
 
