@@ -111,7 +111,7 @@ def test_mistakes_of_a_rebuild_are_named(site):
     site.start()
     site.settle()
     empty = replace(site.server, data_dir=site.folder / "empty")
-    assert "exists already" in site.run("tier", "rebuild", code=1)
+    assert "take precedence over --data-dir" in site.run("tier", "rebuild", code=1)
     for flags, code, message in (
         (("--time", "2026-03-01T14:30"), 2, "with its zone"),
         (("--time", "2001-03-01T14:30Z"), 1, "The oldest state"),
@@ -166,6 +166,7 @@ def test_a_detach_needs_every_blob_even_if_it_was_taken_for_lost(site):
     put_back()
     site.run("tier", "detach")
     assert [path.read_bytes() for path in site.hot_files()] == [OBJECTS["blob"]]
+    assert "set storage.backend to local" in site.run("tier", "detach", code=2)
 
 
 @pytest.mark.full

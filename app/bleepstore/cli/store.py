@@ -244,7 +244,8 @@ def opened(config: Config) -> Iterator[Store]:
             check_tiered(config, store)
             if store.tiered is not None and not store.metadata.is_tiered:
                 raise ConfigError(
-                    f"storage.backend: {path} is not tiered yet; start the server once with these settings"
+                    f"storage.backend: {path} is not tiered; start the server once with these settings or, "
+                    "after `tier detach`, set storage.backend to local"
                 )
             StoreClock(store).peek()
         except S3Error as error:

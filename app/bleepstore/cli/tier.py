@@ -132,7 +132,10 @@ def _rebuild(invocation: Invocation) -> int:
     backend = TieredStorage.from_config(config)
     path, cold = config.metadata.sqlite.path, backend.cold
     if os.path.lexists(path):
-        raise ServiceUnavailable(f"{path} exists already. Rebuild into an empty directory, with --data-dir.")
+        raise ServiceUnavailable(
+            f"{path} exists already. Rebuild into an empty directory, with --data-dir. "
+            "Paths that the configuration names take precedence over --data-dir."
+        )
     if options.read_only and backend.read_mark() is not None:
         raise ServiceUnavailable(f"{backend.hot.root_dir} is in use. Give the copy its own storage.local.root_dir.")
     with exclusive_use(config):
