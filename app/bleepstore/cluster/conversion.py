@@ -31,6 +31,7 @@ from bleepstore.core.access_logs.spool import DIRECTORY_NAME as SPOOL
 from bleepstore.core.backup.restore import notes_for_full_restore
 from bleepstore.core.gc import quarantine
 from bleepstore.core.ownership import marker
+from bleepstore.core.replication.progress import RESTORED_NOTE
 from bleepstore.metadata.sqlite import rqlite_format
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import MAIN, MARK_NAME
@@ -240,8 +241,11 @@ def notes_to_keep(notes: Mapping[str, str]) -> dict[str, str]:
             f"the store has suspended deletes ({record.unsettled}), and the cluster would not. Run "
             "`bleepstore fsck --adopt` with the embedded store's configuration first"
         )
-    quarantines = {name: text for name, text in notes.items() if name.startswith(quarantine.NOTE)}
-    return notes_for_full_restore(notes) | quarantines
+    kept = notes_for_full_restore(notes)
+    del kept[RESTORED_NOTE]  # a conversion goes back to no earlier state, so replication need not doubt it
+    return kept | {
+        name: text for name, text in notes.items() if name.startswith(quarantine.NOTE) or name == RESTORED_NOTE
+    }
 
 
 def _rename(source: str, target: str) -> None:

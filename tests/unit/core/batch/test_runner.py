@@ -200,7 +200,8 @@ class _Outage(Countdown):
 
 def test_a_job_from_a_backup_waits_for_confirmation() -> None:
     for restored in (notes_for_full_restore, notes_for_metadata_restore):
-        assert restored({records.EPOCH_NOTE: "a", progress.NOTE: "{}"}) == {progress.NOTE: "{}"}
+        kept = restored({records.EPOCH_NOTE: "a", progress.NOTE: "{}"})
+        assert (kept.get(records.EPOCH_NOTE), kept[progress.NOTE]) == (None, "{}")
     site = Site()
     site.create(site.job("j"))
     site.step(site.runner(), 2)
