@@ -24,7 +24,8 @@ def migrate(here: Any, source: Any, *flags: str, url: str = "", status: int = 0,
     out, err = command(here, "migrate", url or source.endpoint, "--json", *flags, status=status, **keys_of(source))
     report = json.loads(out)
     if compares and not status and not {"--dry-run", "--skip=objects", "--skip=encryption"} & set(flags):
-        differing = {each.partition("/")[0] for note in report["notes"] for each in note["examples"]}
+        notes = [note for note in report["notes"] if not note["note"].startswith("Copied again")]
+        differing = {each.partition("/")[0] for note in notes for each in note["examples"]}
         for bucket in {each["bucket"] for each in report["buckets"]} - differing:
             assert_alike(client_of(source), bucket, here.client(), bucket)
     sums = {key: sum(each[key] for each in report["buckets"]) for key in ("copied", "updated", "deleted", "missing")}
@@ -32,10 +33,13 @@ def migrate(here: Any, source: Any, *flags: str, url: str = "", status: int = 0,
 
 
 def client_of(source: Any) -> Any:
-    """boto3 would refuse the checksums of Garage's multipart objects, which lack the number of parts."""
-    return boto_client(
-        source.endpoint, source.access_key, source.secret_key, response_checksum_validation="when_required"
-    )
+    """Return a client that copes with the other services' own faults.
+
+    The checksums of Garage's multipart objects lack the number of parts. SeaweedFS answers 500 if the chunks of an
+    upload race for a new volume, which S3 clients are expected to retry.
+    """
+    options = {"response_checksum_validation": "when_required", "retries": {"mode": "standard", "max_attempts": 10}}
+    return boto_client(source.endpoint, source.access_key, source.secret_key, **options)
 
 
 def noted(report: Any, words: str) -> list[str]:

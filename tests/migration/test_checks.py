@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import re
-from contextlib import closing, suppress
+from contextlib import closing
 from hashlib import md5
 
 import pytest
-from botocore.exceptions import ClientError
 
 from bleepstore.cli.migrate.inventory import Inventory, read_further_keys
 from bleepstore.cli.migrate.report import Report
@@ -24,7 +23,6 @@ from tests.migration.test_other_services import ENABLED, MIB, seaweedfs  # noqa:
 from tests.s3.naming import fresh_name
 from tests.support.comparer import assert_alike
 from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, receive_body
-from tests.support.waiting import wait_until
 
 
 class Source:
@@ -37,11 +35,7 @@ class Source:
         self.inventory = Inventory(self.bucket, Report(is_dry=True))
 
     def put(self, key, body=b"x"):
-        def store():
-            with suppress(ClientError):  # SeaweedFS sometimes fails an upload that has several chunks
-                return self.s3.put_object(Bucket=self.name, Key=key, Body=body)
-
-        wait_until(store, f"the upload of {key}")
+        self.s3.put_object(Bucket=self.name, Key=key, Body=body)
 
     def histories(self):
         return list(self.inventory.histories((), None))

@@ -271,6 +271,14 @@ def test_a_policy_waits_for_the_public_access_block(here, start_server):
     assert here.client().get_bucket_policy(Bucket="plain")["Policy"]
 
 
+def test_a_copy_that_was_deleted_here_is_named_when_it_comes_back(minio, old, here):
+    old.put_object(Bucket="plain", Key="deleted")
+    migrate(here, minio)
+    here.client().delete_object(Bucket="plain", Key="deleted")
+    old.put_object(Bucket="plain", Key="new")
+    assert noted(migrate(here, minio), "Copied again") == ["plain/deleted"]
+
+
 def test_a_recheck_compares_the_copies_themselves(minio, old, here, proxy):
     for bucket in ("plain", "locked"):
         old.put_object(Bucket=bucket, Key="k", Metadata={"a": "right"})

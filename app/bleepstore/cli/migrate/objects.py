@@ -79,6 +79,7 @@ class Mirror:
                 if here:
                     self._losses.count(source, tasks)
                 if tasks := [each for each in tasks if self._needs_requests(each)]:
+                    self._note_returning(tasks)
                     yield tasks
             self._judge_losses()
         except Rejected as error:
@@ -117,6 +118,13 @@ class Mirror:
             self._may_remove = True
         if self._may_remove and self._postponed and self._options.deletes:
             self._journal.forget(SOURCE, "emptied", self.name)
+
+    def _note_returning(self, tasks: list[Task]) -> None:
+        """A run after the switch brings back what clients have deleted here, so the report names it."""
+        copies = {} if self._journal.is_new else self._journal.copies(self.name, tasks[0].version.key)
+        for task in tasks:
+            if task.action is Action.COPY and task.here is None and task.version.id in copies:
+                self._note("Copied again, because it was deleted here or its first copy was cut off", task.version)
 
     def _judge_losses(self) -> None:
         """The verdict is journalled, because the keys that this run copies would make the loss look smaller."""

@@ -163,7 +163,8 @@ class Transfer:
         return [min(PART_BYTES, version.size_bytes - at) for at in range(0, version.size_bytes or 1, PART_BYTES)]
 
     def _verify(self, parts: list[str]) -> None:
-        as_garage = f"{md5(''.join(parts).encode()).hexdigest()}-{len(parts)}"  # it hashes the hexadecimal digits
+        # Early releases of Garage hash the hexadecimal digits.
+        as_garage = f"{md5(''.join(parts).encode()).hexdigest()}-{len(parts)}"
         if not self.reads_twice and self._version.etag.lower() not in (digests.multipart_etag(parts), as_garage):
             raise Rejected("its bytes do not match its ETag", 400, "BadDigest")
 
