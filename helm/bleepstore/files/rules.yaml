@@ -335,7 +335,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: BleepStore at {{ $labels.instance }} could not replicate some changes of {{ $labels.bucket }}
-          description: "{{ $value | humanize }} changes failed in the last hour. They are not retried until the next resync."
+          description: "{{ $value | humanize }} changes failed in the last hour. Failed versions are retried with growing pauses."
           runbook: specs/alerts.md#bleepstorereplicationfails
       - alert: BleepStoreReportFails
         expr: bleepstore_reports_failed > 0
