@@ -129,7 +129,9 @@ class About:
 def expected(who: Who, asked: Question) -> bool:
     """Return whether AWS would allow the request. GetObjectAttributes also requires GetObject."""
     needed = [asked.action, *(["GetObject"] if asked.action == "GetObjectAttributes" else [])]
-    return all(may(who, Question(each, asked.place, asked.key, asked.thing, asked.values), STORE) for each in needed)
+    # Only a listing has a prefix, although our archives and searches carry one while they decide on objects.
+    values = {name: value for name, value in asked.values.items() if asked.key is None or name != "s3:prefix"}
+    return all(may(who, Question(each, asked.place, asked.key, asked.thing, values), STORE) for each in needed)
 
 
 def check_decision(who: Who, asked: Question) -> None:
