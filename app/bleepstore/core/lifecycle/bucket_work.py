@@ -41,17 +41,14 @@ from bleepstore.metadata.features.lifecycle import Reminder
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
+    from bleepstore.core.access_logs import config as access_logs
     from bleepstore.core.lifecycle import transitions
     from bleepstore.core.maintenance import move_copy
-else:
-    transitions = LazyModule("bleepstore.core.lifecycle.transitions")
-    move_copy = LazyModule("bleepstore.core.maintenance.move_copy")
-
-if TYPE_CHECKING:
-    from bleepstore.core.access_logs import config as access_logs
     from bleepstore.core.replication import progress
     from bleepstore.domain.config import replication
 else:
+    transitions = LazyModule("bleepstore.core.lifecycle.transitions")
+    move_copy = LazyModule("bleepstore.core.maintenance.move_copy")
     progress = LazyModule("bleepstore.core.replication.progress")
     access_logs = LazyModule("bleepstore.core.access_logs.config")
     replication = LazyModule("bleepstore.domain.config.replication")

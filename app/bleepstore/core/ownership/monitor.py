@@ -238,9 +238,11 @@ class OwnershipMonitor:
     # -- for the sweep -------------------------------------------------------------------------------------------
 
     def rejection(self, backend: str) -> str | None:
+        if read_only := self.why_read_only():
+            return read_only
         location = self._locations.get(backend)
-        if location is None or self.why_read_only():
-            return self.why_read_only() or None
+        if location is None:
+            return None
         now_s = self._monotonic()
         try:
             self._ticks.read()  # a rollback of the metadata invalidates any cached result
