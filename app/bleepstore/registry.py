@@ -169,12 +169,10 @@ def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> typ
 
 
 def _missing(setting: str, name: str, entry: Entry, error: ImportError) -> str:
-    if entry.extra is None:
-        return f"{setting}: {name} cannot be loaded: {error}"
-    return (
-        f"{setting}: {name} needs packages that are not installed ({error.name}): "
-        f"pip install 'bleepstore[{entry.extra}]'"
-    )
+    from bleepstore.util import extras
+
+    problem = f"{setting}: {name} cannot be loaded: {error}"
+    return problem if entry.extra is None else f"{problem}. {extras.needs('It', entry.extra)}"
 
 
 def _third_party(group: str) -> dict[str, Entry]:

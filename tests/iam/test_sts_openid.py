@@ -558,4 +558,4 @@ def test_a_configured_provider_needs_its_package(configured: OpenIdProvider, tmp
         command, env=os.environ | environ, capture_output=True, text=True, timeout=PATIENCE_S, check=False
     )
     assert ended.returncode != 0
-    assert "requires the package bleepstore[oidc]" in ended.stderr
+    assert "install 'joserfc" in ended.stderr

@@ -192,5 +192,6 @@ def test_parquet_is_refused_without_its_extra(start_server: StartServer, tmp_pat
     server.environ = {"PYTHONPATH": f"{tmp_path}:{server.environment()['PYTHONPATH']}"}
     s3 = server.restart().client()
     bucket = created(s3)
-    with pytest.raises(s3.exceptions.ClientError, match=r"NotImplemented.*bleepstore\[parquet\]"):
+    with pytest.raises(s3.exceptions.ClientError, match=r'NotImplemented[^/]*the extra "parquet"[^/]*$'):
         put_inventory(s3, bucket, bucket, "Parquet")
+    assert "install 'arro3-io" in server.log()

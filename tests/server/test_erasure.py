@@ -106,5 +106,5 @@ def test_a_code_without_pyeclib_stops_the_start(start_server: StartServer, tmp_p
     (tmp_path / "pyeclib.py").write_text("raise ImportError(name='pyeclib')")
     server = RunningServer(tmp_path / "data")
     environ = {"PYTHONPATH": f"{tmp_path}:{server.environment()['PYTHONPATH']}"}
-    with pytest.raises(ServerDied, match=r"cannot start: .* the code 2\+2 needs a package .*bleepstore\[erasure\]"):
+    with pytest.raises(ServerDied, match=r"cannot start: .* the code 2\+2 needs the extra .* install 'pyeclib"):
         start_server(*flags(disks), environ=environ)

@@ -169,7 +169,9 @@ def _require_oidc(config: Config) -> None:
     from bleepstore.config.kinds import ConfigError
 
     if config.auth.openid_config_url and find_spec("joserfc") is None:
-        raise ConfigError("auth.openid_config_url requires the package bleepstore[oidc]")
+        from bleepstore.util import extras
+
+        raise ConfigError(extras.needs("auth.openid_config_url", "oidc"))
 
 
 def read_lifecycle_rules(document: bytes) -> Configuration:

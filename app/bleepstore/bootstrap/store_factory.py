@@ -292,7 +292,9 @@ def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) 
 
             return AwsKms(encryption.kms_key_id, encryption.kms_region, endpoint_url)
     except ImportError:
-        raise ConfigError(f"encryption.{setting}: {service} requires the package bleepstore[{service}]") from None
+        from bleepstore.util import extras
+
+        raise ConfigError(extras.needs(f"encryption.{setting}: {service}", service)) from None
     return None
 
 

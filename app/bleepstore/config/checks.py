@@ -166,11 +166,10 @@ def _check_grpc(config: Config, given: Mapping[str, Given]) -> None:
         )
     from importlib.util import find_spec
 
-    for module in ("grpc", "grpc_health", "grpc_reflection"):
-        if find_spec(module) is None:
-            raise ConfigError(
-                f"{source}: needs a package that is not installed ({module}): pip install 'bleepstore[grpc]'"
-            )
+    if not all(map(find_spec, ("grpc", "grpc_health", "grpc_reflection"))):
+        from bleepstore.util import extras
+
+        raise ConfigError(extras.needs(f"{source}: gRPC", "grpc"))
 
 
 def _check_domains(config: Config, given: Mapping[str, Given]) -> None:

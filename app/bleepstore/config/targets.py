@@ -291,7 +291,9 @@ def missing_package(type_name: str) -> str | None:
     _, _, module, extra = TYPES[type_name]
     if not module or find_spec(module):
         return None
-    return f"{type_name} needs a package that is not installed ({module}): pip install 'bleepstore[{extra}]'"
+    from bleepstore.util import extras
+
+    return extras.needs(type_name, extra)
 
 
 def _options(name: str, target_type: TargetType, entry: Mapping[str, object]) -> dict[str, object]:

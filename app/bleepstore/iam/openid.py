@@ -103,7 +103,9 @@ def verify(token: str, identities: Identities) -> WebIdentity:
     try:
         from joserfc.errors import ExpiredTokenError, JoseError
     except ImportError:
-        raise S3NotImplemented("Identity provider tokens require the package bleepstore[oidc] on the server.") from None
+        from bleepstore.util import extras
+
+        raise S3NotImplemented(extras.report_to_client("Single sign-on", "oidc")) from None
     try:
         return _verified(token.strip(), identities)  # SDKs send the token file including its trailing newline
     except ExpiredTokenError:

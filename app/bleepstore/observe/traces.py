@@ -70,9 +70,9 @@ class Traces:
             import opentelemetry.exporter.otlp.proto.http.trace_exporter
             import opentelemetry.sdk.trace.export  # noqa: F401
         except ImportError:
-            raise ConfigError(
-                "observability.traces_endpoint_url needs more packages: pip install 'bleepstore[traces]'"
-            ) from None
+            from bleepstore.util import extras
+
+            raise ConfigError(extras.needs("observability.traces_endpoint_url", "traces")) from None
         self._endpoint = endpoint
         self._sample_ratio = sample_ratio
         self._lock = threading.Lock()

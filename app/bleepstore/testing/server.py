@@ -167,7 +167,9 @@ class Server:
         try:
             import boto3
         except ImportError:
-            raise ImportError("this needs boto3: pip install 'bleepstore[aws]'") from None
+            from bleepstore.util import extras
+
+            raise ImportError(extras.needs("A boto3 client", "aws")) from None
         return boto3.Session(self.access_key, self.secret_key, region_name=self.region)
 
     def _launch(self) -> None:

@@ -233,4 +233,4 @@ def test_unusable_settings_are_explained(tmp_path: Path, monkeypatch: pytest.Mon
     tls = {f"BLEEPSTORE_SERVER_TLS_{name}_FILE": str(self_signed(tmp_path)) for name in ("CERT", "KEY")}
     assert "choose a secret key" in problem(":9003", **tls)
     monkeypatch.setitem(sys.modules, "grpc_health", None)
-    assert "pip install 'bleepstore[grpc]'" in problem("127.0.0.1:9003")
+    assert "install 'grpcio>=" in problem("127.0.0.1:9003")

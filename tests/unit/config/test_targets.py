@@ -91,7 +91,7 @@ def test_a_wrong_target_is_refused_without_showing_a_secret(entries: list[Any], 
 
 def test_a_missing_package_names_the_extra(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "confluent_kafka", None)
-    with pytest.raises(ConfigError, match=r"k: kafka needs a package .* pip install 'bleepstore\[kafka\]'"):
+    with pytest.raises(ConfigError, match=r"k: kafka needs the extra .* install 'confluent-kafka"):
         with_targets(KAFKA)
 
 
@@ -169,7 +169,7 @@ def test_minios_other_variables_are_reported() -> None:
         (minio("WEBHOOK"), "MINIO_NOTIFY_WEBHOOK_ENABLE: _.url is missing"),
         (minio("WEBHOOK", ENABLE="maybe"), "expected on or off"),
         (minio("WEBHOOK", "_HOOK", ENDPOINT="http://other"), "hook:webhook is configured already"),
-        (minio("KAFKA", BROKERS="a:1", TOPIC="t"), "pip install 'bleepstore[kafka]'"),
+        (minio("KAFKA", BROKERS="a:1", TOPIC="t"), "install 'confluent-kafka"),
         (minio("NATS", ADDRESS="a:1", SUBJECT="s", STREAMING="on"), "not supported"),
     ],
 )

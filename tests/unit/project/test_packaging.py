@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import re
+import shlex
 import subprocess
 import sys
+import tomllib
 import zipfile
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
 
+from bleepstore.util import extras
 from bleepstore.version import __version__
 from tests import ROOT
 from tests.support import locks
@@ -35,6 +39,15 @@ def test_the_wheel_declares_the_console_script(installed: Path) -> None:
     assert (installed.parent / f"bleepstore-{__version__}-py3-none-any.whl").is_file()
     entry_points = next(installed.glob("*.dist-info/entry_points.txt")).read_text()
     assert "bleepstore = bleepstore.cli:main" in entry_points
+
+
+def test_advice_on_an_extra_names_this_interpreter_and_never_our_package(installed: Path) -> None:
+    wanted = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]["azure"]
+    from_wheel = run(installed, "from bleepstore.util import extras; print(extras.needs('It', 'azure'))")
+    for advice in (from_wheel, extras.needs("It", "azure")):
+        command = shlex.split(advice.partition("Run: ")[2])
+        assert sys.executable in command
+        assert set(map(Requirement, command[-len(wanted) :])) == set(map(Requirement, wanted))
 
 
 def test_the_wheel_includes_the_licences(installed: Path) -> None:

@@ -40,8 +40,10 @@ def open_repository(repository: str, endpoint_url: str, *, makes: bool) -> Itera
             raise ConfigError(f"{repository}: expected s3://bucket/prefix")
         try:
             from bleepstore.cli.backup.repo_s3 import S3Repository
-        except ImportError as error:
-            raise ConfigError(f"{repository} needs the package {error.name}: pip install 'bleepstore[aws]'") from None
+        except ImportError:
+            from bleepstore.util import extras
+
+            raise ConfigError(extras.needs(repository, "aws")) from None
         target = S3Repository(bucket, prefix.strip("/"), endpoint_url)
     else:
         from bleepstore.cli.backup.repo_folder import DirectoryRepository

@@ -104,9 +104,9 @@ def _require_support(store: Store, destination: Destination) -> None:
     if not (store.metadata.keeps_notes and store.metadata.ages):
         raise S3NotImplemented(f"The metadata engine {store.metadata.name} does not support reports.")
     if destination.format == reports.PARQUET and not (find_spec("arro3") and find_spec("arro3.io")):
-        raise S3NotImplemented(
-            "This server cannot write Parquet files. Use CSV, or ask the operator to install bleepstore[parquet]."
-        )
+        from bleepstore.util import extras
+
+        raise S3NotImplemented(extras.report_to_client("Unlike CSV, Parquet", "parquet"))
 
 
 def _check_destination(

@@ -48,7 +48,9 @@ def run(
     Raises: S3NotImplemented, SlowDown, the errors of S3 Select, and those of the two callbacks.
     """
     if not (find_spec("duckdb") and find_spec("sqlglot")):
-        raise errors.S3NotImplemented("S3 Select needs more packages on the server: pip install 'bleepstore[select]'")
+        from bleepstore.util import extras
+
+        raise errors.S3NotImplemented(extras.report_to_client("S3 Select", "select"))
     with _slot(store), closing(_Object(open_range)) as content:
         deadline_s = store.monotonic() + store.select.timeout_s
 

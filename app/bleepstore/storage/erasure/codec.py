@@ -101,10 +101,9 @@ def _driver(code: Code) -> ECDriver:
     try:
         from pyeclib.ec_iface import ECDriver, ECDriverError
     except ImportError as error:
-        raise ConfigError(
-            f"storage.erasure: the code {code} needs a package that is not installed ({error.name}): "
-            "pip install 'bleepstore[erasure]'"
-        ) from error
+        from bleepstore.util import extras
+
+        raise ConfigError(extras.needs(f"storage.erasure: the code {code}", "erasure")) from error
     # glibc keeps freed memory for reuse only up to twice the size of the largest block that has been freed. Without
     # this, every stripe gets new pages from the kernel, and the page faults make encoding nine times slower.
     bytes(RETAINED_BYTES // 2)

@@ -18,4 +18,4 @@ next(bleepstore.core.select.runner.run(None, None, 0, None, None))
 def test_a_worker_imports_neither_package_and_says_what_to_install() -> None:
     done = subprocess.run([sys.executable, "-c", WITHOUT_THE_EXTRA], cwd=ROOT / "app", capture_output=True, text=True)
     assert "S3NotImplemented: " in done.stderr
-    assert done.stderr.endswith("pip install 'bleepstore[select]'\n")
+    assert 'S3 Select needs the extra "select"' in done.stderr

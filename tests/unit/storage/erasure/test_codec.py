@@ -76,5 +76,5 @@ require(Code(4, 2))
 """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
     assert done.stdout == "[b'a', b'a']\n"
-    assert "the code 4+2 needs a package that is not installed" in done.stderr
-    assert "bleepstore[erasure]" in done.stderr
+    assert "the code 4+2 needs the extra" in done.stderr
+    assert "install 'pyeclib" in done.stderr
