@@ -104,7 +104,7 @@ def _listen(server: Any, service: ObjectStore) -> None:
         return grpc.ssl_server_certificate_configuration([(loaded.private_key.encode(), loaded.certificate.encode())])
 
     def renewed() -> Any:
-        """Return the certificate if a reload may have changed it. grpcio asks before each handshake."""
+        """Return the certificate if new settings may have changed it. grpcio asks before each handshake."""
         nonlocal loaded
         before, loaded = loaded, service.settings
         return None if loaded is before else certificate()

@@ -10,8 +10,8 @@ from __future__ import annotations
 import os
 import socket
 import subprocess
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from logging import getLogger
 from typing import TYPE_CHECKING, Final
@@ -22,7 +22,7 @@ from bleepstore.server.child_process import ChildProcess
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.listeners import grpc_bind
 from bleepstore.util.child_python import start_module
-from bleepstore.util.text_files import read_text
+from bleepstore.util.text_files import decoded, read_text
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -61,20 +61,29 @@ class GrpcProcess(ChildProcess):
     def reload(self, config: Config, limits: WireLimits) -> None:
         """Pass on new settings. The child keeps its address, and whether it uses TLS."""
         old = self._settings
-        try:
+        with _logging_failure():
             new = replace(_settings_of(config, limits), bind=old.bind)
             if bool(new.certificate) != self.is_secure:
                 _log.warning("grpc.not_reloaded", extra={"reason": "turning TLS on or off needs a restart"})
                 new = replace(new, certificate=old.certificate, private_key=old.private_key)
-            self._settings = new
-            if self._child is not None:
-                self._control.send(new.encode())
-        except (OSError, ValueError) as error:
-            _log.warning("grpc.not_reloaded", extra={"reason": str(error)})
+            self._pass_on(new)
+
+    def use_certificate(self, certificate: bytes, private_key: bytes) -> None:
+        """Pass on the contents of a renewed certificate's files."""
+        if self.is_secure:
+            with _logging_failure():
+                self._pass_on(
+                    replace(self._settings, certificate=decoded(certificate), private_key=decoded(private_key))
+                )
 
     def close_in_worker(self) -> None:
         """Close a new worker's copy of the control socket, which would hide the master's death from the child."""
         self._control.close()
+
+    def _pass_on(self, settings: Settings) -> None:
+        self._settings = settings
+        if self._child is not None:
+            self._control.send(settings.encode())
 
     def _spawn(self) -> subprocess.Popen[bytes]:
         environ = _MALLOC | {name: value for name, value in os.environ.items() if name.startswith(_INHERITED)}
@@ -97,6 +106,14 @@ class GrpcProcess(ChildProcess):
     def _schedule_restart(self, reason: str) -> None:
         self._control.close()
         super()._schedule_restart(reason)
+
+
+@contextmanager
+def _logging_failure() -> Iterator[None]:
+    try:
+        yield
+    except (OSError, ValueError) as error:
+        _log.warning("grpc.not_reloaded", extra={"reason": str(error)})
 
 
 def _settings_of(config: Config, limits: WireLimits) -> Settings:

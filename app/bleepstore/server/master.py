@@ -24,7 +24,7 @@ from bleepstore.observe import logging
 from bleepstore.observe.metrics import registry as metrics
 from bleepstore.s3 import xml
 from bleepstore.server.bind_errors import bind_problem
-from bleepstore.server.certificate import check_certificate
+from bleepstore.server.certificate import Certificate
 from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.listeners import names_of
@@ -71,6 +71,7 @@ class MasterState:
     shares: ConnectionBalancer
     config: Config  # as it was at startup
     grpc: GrpcProcess | None = None
+    certificate: Certificate | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,12 +91,12 @@ class MasterHooks:
         """Run startup recovery, before the listeners are bound. Exit if the store or a listen address is unusable."""
         self._configure_observability()
         warn(self.config)
+        server.master_state = MasterState(secrets.token_hex(8), *os.pipe(), ConnectionBalancer(), self.config)
         try:
-            check_certificate(self.config)
+            _load_certificate(server)
         except ConfigError as error:
             sys.stderr.write(f"bleepstore: cannot start: {error}\n")
             sys.exit(1)
-        server.master_state = MasterState(secrets.token_hex(8), *os.pipe(), ConnectionBalancer(), self.config)
         server_id, is_supervised = server.master_state.server_id, self.supervision is not None
         if needs_recovery(self.config) and not recover_in_child(self.config, server_id, is_supervised=is_supervised):
             sys.exit(1)
@@ -115,6 +116,7 @@ class MasterHooks:
         listen addresses.
         """
         server.setup = partial(_setup_keeping_listeners, server, server.setup)
+        server.manage_workers = partial(_manage_with_certificate, server, server.manage_workers)
         server.handle_usr2 = _ignoring_handler("usr2", "two masters must not share one directory")
         if self.reloading is not None:
             server.handle_hup = partial(reload, server, server.handle_hup, self.reloading, self.config)
@@ -134,6 +136,10 @@ class MasterHooks:
 
     def on_reload(self, server: Any) -> None:
         self._configure_observability()  # the settings for logs and metrics may have changed
+        try:
+            _load_certificate(server)
+        except ConfigError as error:  # the files have changed since the reload checked them
+            _log.warning("certificate.not_renewed", extra={"pid": os.getpid(), "reason": str(error)})
         if server.master_state.grpc is not None:
             server.master_state.grpc.reload(self.config, self.limits)
         _share_modules(server, self.config)
@@ -146,6 +152,7 @@ class MasterHooks:
         worker.server_id = server.master_state.server_id
         worker.lifeline = server.master_state.lifeline_read
         worker.grpc = server.master_state.grpc
+        worker.certificate = server.master_state.certificate
         worker.shares = shares = server.master_state.shares
         worker.slot = shares.take(each.slot for each in server.WORKERS.values())
 
@@ -191,6 +198,20 @@ class MasterHooks:
     def _configure_observability(self) -> None:
         logging.configure(self.config.server.log_level, self.config.server.log_format)
         metrics.setup(self.config)
+
+
+def _load_certificate(server: Any) -> None:
+    """Raises: ConfigError."""
+    certificate = Certificate.for_workers(server.cfg.certfile, server.cfg.keyfile) if server.cfg.is_ssl else None
+    server.master_state = replace(server.master_state, certificate=certificate)
+
+
+def _manage_with_certificate(server: Any, manage_workers: Callable[[], None]) -> None:
+    """Look for a renewed certificate whenever Gunicorn looks after its workers, which it does every second."""
+    state: MasterState = server.master_state
+    if state.certificate is not None and state.certificate.renew() and state.grpc is not None:
+        state.grpc.use_certificate(*state.certificate.contents)
+    manage_workers()
 
 
 def _freeze() -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import select
 import socket
-import ssl
 import threading
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Final
@@ -12,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 from bleepstore.config.kinds import host_and_port
 from bleepstore.observe.health import ALIVE, PROBES, HealthChecks
 from bleepstore.s3.routing.service_paths import ADMIN
+from bleepstore.server.certificate import check_certificate
 from bleepstore.server.listeners import listeners
-from bleepstore.util.text_files import plain_path
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -39,11 +38,7 @@ class Placeholder:
         self._thread: threading.Thread | None = None
         self._connections: dict[socket.socket, None] = {}  # oldest first
         self._lock = threading.Lock()
-        self._tls: ssl.SSLContext | None = None
-        if (tls := config.server.tls).cert_file:
-            self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            with plain_path(tls.cert_file) as cert, plain_path(tls.key_file) as key:
-                self._tls.load_cert_chain(cert, key)
+        self._certificate = check_certificate(config)
 
     def open(self) -> None:
         """Raises: OSError, for example if a port is in use."""
@@ -88,7 +83,7 @@ class Placeholder:
     def _respond(self, accepted: socket.socket) -> None:
         with suppress(OSError), accepted.dup() as plain:
             plain.settimeout(SILENCE_MAX_S)
-            with self._tls.wrap_socket(plain, server_side=True) if self._tls else plain as connection:
+            with self._secured(plain) as connection:
                 request = b""
                 while b"\r\n\r\n" not in request and len(request) < REQUEST_MAX_BYTES:
                     if not (received := connection.recv(REQUEST_MAX_BYTES)):
@@ -98,6 +93,13 @@ class Placeholder:
         with self._lock:
             self._connections.pop(accepted, None)
             accepted.close()
+
+    def _secured(self, plain: socket.socket) -> socket.socket:
+        if self._certificate is None:
+            return plain
+        with self._lock:
+            self._certificate.renew()
+        return self._certificate.context.wrap_socket(plain, server_side=True)
 
 
 def _listen(host: str, port: int) -> socket.socket:

@@ -28,13 +28,13 @@ from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.s3.routing.service_paths import CONSOLE, WEBSITE
 from bleepstore.s3.wsgi_app import WsgiApp
+from bleepstore.server.certificate import Certificate
 from bleepstore.server.http.accept import Acceptor, fitting_limits
 from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import CONSOLE_CONNECTIONS_MAX, CONSOLE_WEIGHT, GRPC, S3, SERVICE_CONNECTIONS_MAX
 from bleepstore.server.locks import DataLock
-from bleepstore.util.text_files import plain_path
 
 if TYPE_CHECKING:
     from bleepstore.server.grpc_process import GrpcProcess
@@ -60,6 +60,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     * `shares` is the object that balances connections across the workers, and `slot` is this worker's index in it.
     * `listener_names` gives the name of the listener that each socket belongs to, in the order of the sockets.
     * `grpc` is the gRPC process, whose calls this worker also serves, or None if there is none.
+    * `certificate` is the TLS certificate in use, or None if the master has loaded none.
     """
 
     sockets: list[Any]
@@ -71,6 +72,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     slot = 0
     listener_names: tuple[str, ...] = (S3,)
     grpc: GrpcProcess | None = None
+    certificate: Certificate | None = None
     _is_troubled = False
 
     # -- start ---------------------------------------------------------------------------------------------------
@@ -111,7 +113,11 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
 
     def run(self) -> None:
         lifecycle = _lifecycle_of(self.wsgi)
+        if self.cfg.is_ssl and self.certificate is None:
+            self.certificate = Certificate.for_workers(self.cfg.certfile, self.cfg.keyfile)
         services = self._services(lifecycle)
+        if self.certificate is not None:
+            runtime.spawn(_follow_renewals, self.certificate, [each for each in services.values() if each.tls])
         acceptors = self._acceptors(services)
         self._watch_master()
         for acceptor in acceptors:
@@ -158,7 +164,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         S3, websites and gRPC each get the configured connection limit, reduced if the process has too few file
         descriptors. Every other listener has its own small limit.
         """
-        tls = _tls_context(self.cfg.certfile, self.cfg.keyfile) if self.cfg.is_ssl else None
+        tls = None if self.certificate is None else self.certificate.context
         has_websites = WEBSITE in self.listener_names
         with_files = 1 + has_websites + CONSOLE_WEIGHT * (CONSOLE in self.listener_names) + (self.grpc is not None)
         shares, limits = self.shares, fitting_limits(self.limits, with_files)
@@ -295,12 +301,10 @@ def _exit(status: int) -> NoReturn:
     os._exit(status)
 
 
-def _tls_context(cert_file: str, key_file: str) -> Any:
-    """Return the context for incoming TLS connections. `ssl` is imported here because only TLS needs it."""
-    from gevent import ssl
-
-    # This must be gevent's own class: a context from create_default_context would block the hub.
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    with plain_path(cert_file) as cert, plain_path(key_file) as key:
-        context.load_cert_chain(cert, key)
-    return context
+def _follow_renewals(certificate: Certificate, services: list[Service]) -> NoReturn:
+    """Give new connections the renewed certificate. A thread reads the files, because their volume may hang."""
+    while True:
+        runtime.sleep(HEARTBEAT_S)
+        if runtime.offload(certificate.renew):
+            for service in services:
+                service.tls = certificate.context

@@ -101,15 +101,16 @@ def test_a_download_that_fails_midway_does_not_end_with_ok(start: Start) -> None
 
 
 @pytest.mark.full
-def test_a_reload_applies_a_new_certificate_and_region(start: Start, tmp_path: Path) -> None:
+def test_a_renewed_certificate_and_a_reloaded_region_apply(start: Start, tmp_path: Path) -> None:
     config = tmp_path / "config.yaml"
     config.write_text("server: {region: eu-west-1}")
     server, client = start("--config", str(config), certificate=self_signed(tmp_path, LOOPBACK))
     config.write_text("server: {region: eu-north-1}")
     renewed = self_signed(tmp_path, LOOPBACK)
-    os.kill(server.pid, signal.SIGHUP)
-    logged(server, "reload.done")
     with connect(port_of(server), ACCESS_KEY, SECRET_KEY, renewed) as new:
+        assert eventually(lambda: serves(new))
+        os.kill(server.pid, signal.SIGHUP)
+        logged(server, "reload.done")
         assert eventually(lambda: serves(new))
     assert serves(client)  # its connection has survived, for it does not trust the new certificate
 
