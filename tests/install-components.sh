@@ -8,7 +8,7 @@ umask 022
 
 ALL="strace openssl curl postgres rqlite redis aws mc minio rclone helm opentofu vault node azurite fake-gcs-server
      chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl axe
-     garage seaweedfs"
+     garage seaweedfs pythons"
 
 install() {
   case $1 in
@@ -30,6 +30,7 @@ install() {
     opentofu) conda opentofu opentofu=1.11.5 terraform-provider-aws=6.46.0 ;;
     postgres) postgres ;;
     prometheus) unpacked prometheus usr/bin/prometheus ;; # with promtool
+    pythons) conda python3.12 python=3.12; conda python3.14 python=3.14 python-gil ;;
     rabbitmq) conda rabbitmq rabbitmq-server=4.2.5 ;;
     rclone) conda rclone rclone=1.73.3 ;;
     redis) redis ;;
