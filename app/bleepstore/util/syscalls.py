@@ -1,0 +1,276 @@
+"""The system calls that are not available everywhere, each with its fallback. No other module makes them.
+
+A call can be unavailable for three reasons:
+
+* The system lacks it, as macOS does.
+* Python was built for an old C library and lacks the name, as conda-forge's builds do.
+* The name exists, but the kernel, a sandbox or one file system refuses the call.
+
+specs/portability.md lists the differences. ctypes is imported late, because it costs half a megabyte.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import select
+import socket
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import cache
+from typing import IO, Any, Final
+
+IS_LINUX: Final = sys.platform == "linux"
+IS_MACOS: Final = sys.platform == "darwin"
+HAS_PROC: Final = IS_LINUX and os.path.exists("/proc/self/fd")
+
+# ENOTSUP and EOPNOTSUPP are different numbers on macOS.
+UNSUPPORTED: Final = frozenset({errno.ENOSYS, errno.EOPNOTSUPP, errno.ENOTSUP, errno.EINVAL, errno.ENOTTY})
+COPY_BYTES: Final = 256 << 10  # the most that a fallback reads or writes in one call
+MACOS_OPEN_FILES: Final = 10_240  # OPEN_MAX: older versions reject more, even if the hard limit is infinite
+
+# These are 0 where they are missing.
+O_DIRECT: Final[int] = getattr(os, "O_DIRECT", 0)
+MSG_MORE: Final[int] = getattr(socket, "MSG_MORE", 0)
+TCP_CONGESTION: Final[int] = getattr(socket, "TCP_CONGESTION", 0)
+_RWF_NOWAIT: Final[int] = getattr(os, "RWF_NOWAIT", 0)
+_F_FULLFSYNC: Final[int] = getattr(fcntl, "F_FULLFSYNC", 0)
+
+_HUNG_UP: Final[int] = getattr(select, "POLLRDHUP", select.POLLHUP)  # macOS reports POLLHUP at the end of input
+_OPENAT2: Final = 437  # the system call number on every architecture except alpha
+_AT_FDCWD: Final = -100
+_RESOLVE_CACHED: Final = 0x20
+_FALLOC_FL_KEEP_SIZE: Final = 1
+_MFD_CLOEXEC: Final = 1
+
+
+def fsync(fd: int) -> None:
+    """Make a file or a directory durable. On macOS, fsync(2) would leave the data in the drive's cache."""
+    if _F_FULLFSYNC:
+        with _if_supported():
+            fcntl.fcntl(fd, _F_FULLFSYNC)
+            return
+    os.fsync(fd)
+
+
+def fdatasync(fd: int) -> None:
+    """Make a file's content and length durable."""
+    if IS_LINUX and hasattr(os, "fdatasync"):
+        os.fdatasync(fd)
+    else:
+        fsync(fd)
+
+
+def reserve(fd: int, offset: int, length: int) -> None:
+    """Extend a file to include a range, and allocate its space. Other processes may be writing to the file.
+
+    The fallback leaves existing holes, and concurrent calls can make the file longer than any of them asked for.
+    """
+    if hasattr(os, "posix_fallocate"):
+        with _if_supported():
+            os.posix_fallocate(fd, offset, length)
+            return
+    flags = fcntl.fcntl(fd, fcntl.F_GETFL)
+    fcntl.fcntl(fd, fcntl.F_SETFL, flags | os.O_APPEND)  # so that the zeros cannot overwrite anything
+    try:
+        while (missing := offset + length - os.fstat(fd).st_size) > 0:
+            os.write(fd, bytes(min(missing, COPY_BYTES)))
+    finally:
+        fcntl.fcntl(fd, fcntl.F_SETFL, flags)
+
+
+def allocate(fd: int, size_bytes: int) -> int:
+    """Preallocate disk space for a file. Return the number of bytes allocated, or 0 if the file system cannot do so.
+
+    Unlike `reserve`, this does not change the file's length, and never falls back to writing every block.
+    """
+    import ctypes
+
+    call = _libc("fallocate64") or _libc("fallocate")
+    while call is not None:
+        if call(fd, _FALLOC_FL_KEEP_SIZE, ctypes.c_int64(0), ctypes.c_int64(size_bytes)) == 0:
+            return size_bytes
+        if (error := ctypes.get_errno()) in UNSUPPORTED:
+            break
+        if error != errno.EINTR:
+            raise OSError(error, os.strerror(error))
+    return 0
+
+
+def open_cached(path: str) -> int | None:
+    """Open a file for reading and return its descriptor, or None unless the path is known to be in the kernel's cache.
+
+    This takes two microseconds. Handing the call to another thread takes thirty times as long.
+    """
+    call = _cached_opener()
+    return None if call is None else call(os.fsencode(path))
+
+
+def read_cached(fd: int, buffers: Sequence[bytearray | memoryview], offset: int) -> int:
+    """Like `os.preadv`, but read only from the page cache.
+
+    Raises: BlockingIOError if the read might wait for the disk, and another OSError if the file system cannot tell.
+    """
+    if not _RWF_NOWAIT:
+        raise BlockingIOError
+    return os.preadv(fd, buffers, offset, _RWF_NOWAIT)
+
+
+def advise_sequential(fd: int) -> None:
+    """Enlarge a file's read-ahead window, if possible."""
+    with suppress(AttributeError, OSError):
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_SEQUENTIAL)
+
+
+def anonymous_file(label: str) -> IO[bytes]:
+    """Return an empty file without a name, in memory if possible. The caller closes it."""
+    if hasattr(os, "memfd_create"):
+        with suppress(OSError):
+            return open(os.memfd_create(label), "w+b")
+    elif (call := _libc("memfd_create")) and (fd := call(label.encode(), _MFD_CLOEXEC)) >= 0:
+        return open(fd, "w+b")
+    from tempfile import TemporaryFile
+
+    return TemporaryFile(dir=memory_directory())
+
+
+@contextmanager
+def reopenable_file(label: str) -> Iterator[tuple[IO[bytes], str]]:
+    """Yield an empty private file, and a path by which this process can open it any number of times.
+
+    Without HAS_PROC, it is an ordinary temporary file, which a killed process leaves behind. The /dev/fd of macOS is no
+    substitute: all who open a path there share one file position.
+    """
+    if HAS_PROC:
+        with anonymous_file(label) as file:
+            yield file, f"/proc/self/fd/{file.fileno()}"
+    else:
+        from tempfile import NamedTemporaryFile
+
+        with NamedTemporaryFile(prefix=f"bleepstore-{label}-") as file:
+            yield file, os.path.realpath(file.name)
+
+
+def memory_directory() -> str:
+    """Return a directory for temporary files: one in memory if there is one, and otherwise the usual one."""
+    from tempfile import gettempdir
+
+    return "/dev/shm" if os.access("/dev/shm", os.W_OK | os.X_OK) else gettempdir()  # noqa: S108  # used with tempfile
+
+
+def sendfile(socket_fd: int, fd: int, offset: int, count: int) -> int:
+    """Send up to `count` bytes of a file, and return how many were sent, or 0 at its end. Raises: OSError."""
+    if IS_LINUX:  # elsewhere, sendfile(2) can send some bytes and still fail with EINTR
+        try:
+            return os.sendfile(socket_fd, fd, offset, count)
+        except OSError as error:
+            if error.errno not in UNSUPPORTED:
+                raise
+    return os.write(socket_fd, os.pread(fd, min(count, COPY_BYTES), offset))
+
+
+def set_low_water(sock: socket.socket, least_bytes: int) -> None:
+    """If possible, have a socket reported as readable only when `least_bytes` have arrived or its input has ended."""
+    if IS_LINUX:  # on macOS, a non-blocking read would also refuse to return fewer bytes
+        with suppress(OSError):
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, least_bytes)
+
+
+def has_hung_up(socket_fd: int) -> bool:
+    """Return whether the other side has closed or reset a connection, even if there is unread input."""
+    poll = select.poll()
+    poll.register(socket_fd, _HUNG_UP)
+    return bool(poll.poll(0))
+
+
+def keepalive_options(idle_s: int, interval_s: int, probes: int) -> list[tuple[int, int, int]]:
+    """Return the arguments for each call of `setsockopt` that is needed to probe an idle TCP connection."""
+    idle = "TCP_KEEPALIVE" if IS_MACOS else "TCP_KEEPIDLE"
+    values = {idle: idle_s, "TCP_KEEPINTVL": interval_s, "TCP_KEEPCNT": probes}
+    known = [(socket.IPPROTO_TCP, getattr(socket, name), values[name]) for name in values if hasattr(socket, name)]
+    return [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1), *known]
+
+
+def usable_cpus() -> int:
+    """Return the number of CPUs that this process may run on."""
+    try:
+        return len(os.sched_getaffinity(0))
+    except (AttributeError, OSError):
+        return os.cpu_count() or 1
+
+
+def kernel_boot_id() -> str | None:
+    """Return an id that changes whenever the machine boots, or None if the system does not provide one."""
+    if IS_MACOS:
+        return _sysctl_text(b"kern.bootsessionuuid")
+    with suppress(OSError), open("/proc/sys/kernel/random/boot_id", encoding="ascii") as file:
+        return file.read().strip()
+    return None
+
+
+def prepare_to_fork() -> None:
+    """Change the defaults of macOS that do not suit a server with forked workers."""
+    if not IS_MACOS:
+        return
+    import resource
+
+    # Without any proxy variable, urllib asks a system framework for the proxies, which can crash a forked process.
+    if not any(value and name.lower().endswith("_proxy") for name, value in os.environ.items()):
+        os.environ["no_proxy"] = "*"
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)  # 256 and infinite by default
+    with suppress(OSError, ValueError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, MACOS_OPEN_FILES)), hard))
+
+
+@contextmanager
+def _if_supported() -> Iterator[None]:
+    """Continue after the block if its call is not supported. A real failure, such as EIO, must not reach a fallback."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno not in UNSUPPORTED:
+            raise
+
+
+@cache
+def _libc(name: str) -> Any:
+    """Return a function of the C library, or None if it has none of that name."""
+    import ctypes
+
+    return getattr(ctypes.CDLL(None, use_errno=True), name, None)
+
+
+@cache
+def _cached_opener() -> Callable[[bytes], int | None] | None:
+    """Return a function that calls openat2(2) with RESOLVE_CACHED (Linux 5.12), or None if that is unavailable."""
+    if not IS_LINUX or os.uname().machine == "alpha":
+        return None
+    import ctypes
+
+    # Unlike CDLL, PyDLL does not release the GIL. The call never blocks, and reacquiring the GIL could be slow.
+    syscall = ctypes.PyDLL(None, use_errno=True).syscall
+    syscall.restype = ctypes.c_long
+    how = (ctypes.c_uint64 * 3)(os.O_RDONLY | os.O_CLOEXEC, 0, _RESOLVE_CACHED)
+    number, directory, size = ctypes.c_long(_OPENAT2), ctypes.c_long(_AT_FDCWD), ctypes.c_size_t(ctypes.sizeof(how))
+
+    def open_at_once(path: bytes) -> int | None:
+        fd: int = syscall(number, directory, path, how, size)
+        return fd if fd >= 0 else None
+
+    ctypes.set_errno(0)
+    tried = open_at_once(b"/")
+    if tried is not None:
+        os.close(tried)
+    return None if ctypes.get_errno() in {*UNSUPPORTED, errno.EPERM} else open_at_once  # EPERM comes from a sandbox
+
+
+def _sysctl_text(name: bytes) -> str | None:
+    import ctypes
+
+    value = ctypes.create_string_buffer(256)
+    size = ctypes.c_size_t(len(value))
+    if _libc("sysctlbyname")(name, value, ctypes.byref(size), None, ctypes.c_size_t(0)) != 0:
+        return None
+    return value.value.decode() or None
