@@ -295,6 +295,10 @@ class S3Request:
         return (self.principal if self.posted is None else self.posted[0]).name
 
     @property
+    def user_agent(self) -> str:
+        return self.headers.get("user-agent") or ""
+
+    @property
     def payload(self) -> CountedPayload:
         if self._payload is None:
             self._payload = self.make_payload()

@@ -297,6 +297,7 @@ class _OwnRequest:
     is_replica: bool = True
     operation_name: str = "Replication"
     requester: str = ""
+    user_agent: str = ""
 
 
 @contextmanager
