@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -13,6 +12,7 @@ import duckdb
 
 from bleepstore.core.select.formats.base import Session
 from bleepstore.domain import errors
+from bleepstore.util import syscalls
 
 _SETTINGS: Final = {
     "threads": "1",  # each session runs in its caller's thread
@@ -30,9 +30,8 @@ def open_sessions(count: int, memory_bytes: int) -> Iterator[list[Session]]:
     """Yield sessions on a new database. An error of DuckDB in the block is raised as an S3Error."""
     try:
         with duckdb.connect(config={**_SETTINGS, "memory_limit": f"{memory_bytes}B"}) as database, ExitStack() as stack:
-            sessions = [Session(database.cursor(), os.memfd_create("select")) for _ in range(count)]
-            for session in sessions:
-                stack.callback(os.close, session.fd)
+            opened = [stack.enter_context(syscalls.reopenable_file("select")) for _ in range(count)]
+            sessions = [Session(database.cursor(), file.fileno(), name) for file, name in opened]
             database.execute(f"SET allowed_paths = [{', '.join(session.path for session in sessions)}]")
             database.execute("SET GLOBAL TimeZone = 'UTC'")
             database.execute("SET enable_external_access = false; SET lock_configuration = true")

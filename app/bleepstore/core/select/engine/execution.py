@@ -19,6 +19,7 @@ from bleepstore.core.select.sql.plan import Plan
 from bleepstore.core.select.sql.statement import Statement, parse
 from bleepstore.core.select.sql.tables import Table
 from bleepstore.domain.errors import InvalidKeyPath, OverMaxRecordSize, UnsupportedSqlStructure
+from bleepstore.util import syscalls
 
 THREADS_MAX: Final = 4
 THREAD_MEMORY_BYTES: Final = 384 << 20
@@ -30,7 +31,7 @@ def execute(query: Query, source: Source, memory_bytes: int) -> Iterator[bytes]:
     """Yield the serialised result in pieces, at least one for each batch. Raises: the errors of S3 Select."""
     try:
         statement = parse(query.expression)
-        threads = min(THREADS_MAX, len(os.sched_getaffinity(0)), memory_bytes // THREAD_MEMORY_BYTES)
+        threads = min(THREADS_MAX, syscalls.usable_cpus(), memory_bytes // THREAD_MEMORY_BYTES)
         # With a limit, each batch depends on those before it. A row group and its result may be too large to hold two.
         if statement.limit is not None or isinstance(query.input, ParquetInput):
             threads = 1

@@ -10,6 +10,7 @@ from typing import Any, Final
 import duckdb
 
 from bleepstore.core.select.sql.tables import Table
+from bleepstore.core.select.sql.values import literal
 
 FIRST_BATCH_BYTES: Final = 256 << 10  # small, so that a query with LIMIT reads little
 BATCH_BYTES: Final = 8 << 20
@@ -32,11 +33,12 @@ class Session:
 
     cursor: duckdb.DuckDBPyConnection
     fd: int
+    file_name: str
 
     @property
     def path(self) -> str:
         """The file's path, as an SQL literal."""
-        return f"'/proc/self/fd/{self.fd}'"
+        return literal(self.file_name)
 
     def load(self, data: bytes) -> None:
         os.ftruncate(self.fd, len(data))

@@ -41,7 +41,7 @@ class _Chunk(NamedTuple):
 
 
 def batches(source: Source, query: Query, statement: Statement, session: Session, max_bytes: int) -> Iterator[Batch]:
-    with _parsing(duckdb.Error):
+    with _parsing(session, duckdb.Error):
         file = _File(source, session, max_bytes)
     Plan(statement, file.table, query.output)  # records which columns the statement uses
     offsets = None if query.scan_range is None else query.scan_range.offsets(source.size_bytes)
@@ -87,7 +87,7 @@ class _File:
             f"(FROM read_parquet({session.path}, file_row_number = true, can_have_nan = true) "
             f"AS file({columns}, number) WHERE number >= {rows.start} AND number < {rows.stop} LIMIT {len(rows)})"
         )
-        with _parsing(duckdb.IOException):
+        with _parsing(session, duckdb.IOException):
             yield from scan(session, self.table, relation)
 
     def _read_footer(self) -> bytes:
@@ -141,7 +141,7 @@ def _spans(chunks: Sequence[_Chunk]) -> list[tuple[int, int]]:
 
 
 @contextmanager
-def _parsing(blamed: type[duckdb.Error]) -> Iterator[None]:
+def _parsing(session: Session, blamed: type[duckdb.Error]) -> Iterator[None]:
     """Blame the file for errors of the given class, for unclassified errors, and for those that name the file."""
     try:
         yield
@@ -149,6 +149,6 @@ def _parsing(blamed: type[duckdb.Error]) -> Iterator[None]:
         raise
     except duckdb.Error as error:
         line = str(error).partition("\n")[0]
-        if isinstance(error, blamed) or type(error) is duckdb.Error or "/proc/self/fd/" in line:
+        if isinstance(error, blamed) or type(error) is duckdb.Error or session.file_name in line:
             raise ParquetParsingError(f"{ParquetParsingError.default} {line}") from None
         raise
