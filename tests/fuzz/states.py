@@ -16,7 +16,7 @@ from bleepstore.config.state.lines import line_of
 from bleepstore.config.state.schema import Invalid, conformed
 from bleepstore.config.variables import Variables
 from bleepstore.domain.errors import S3Error
-from bleepstore.util.text_files import anonymous_file
+from bleepstore.util.syscalls import anonymous_file
 
 _EXAMPLE: Final = (Path(__file__).parents[1] / "state" / "everything.yaml").read_bytes()
 SEEDS: Final = (
@@ -35,7 +35,7 @@ def read_state(data: bytes) -> bool:
     """Return whether the bytes are a valid state, first for the command and then, as JSON, for the server."""
     with suppress(S3Error):
         bodies.state_of(bodies.fields_of(b'{"state": %s}' % data).mapping("state") or {})
-    with anonymous_file() as file:
+    with anonymous_file("state") as file:
         file.write(data)
         file.flush()
         path = f"/dev/fd/{file.fileno()}"

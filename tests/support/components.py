@@ -126,6 +126,12 @@ def require_python(module: str, package: str | None = None) -> ModuleType:
         _missing(package or module, f"make test-full, which installs it, or pip install {package or module}")
 
 
+def require_conda_python(version: str) -> str:
+    """Return the path of conda-forge's Python in .tools. A Python on the PATH would be another build."""
+    path = _find("python", f"python{version}/bin")
+    return path if path and Path(path).is_relative_to(TOOLS) else _missing(f"python {version}", WITH_CONDA)
+
+
 def require_node_module(name: str) -> Path:
     """Return the directory that contains `node_modules/name`. Run node in that directory."""
     node = subprocess.run([require("node"), "--version"], capture_output=True, text=True, check=True).stdout.strip()

@@ -31,7 +31,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identities import Actor
 from bleepstore.s3.outcome import Recorder
-from bleepstore.util.text_files import anonymous_file
+from bleepstore.util.syscalls import anonymous_file
 
 NOTE: Final = "state_file"  # the digest of the last file that was applied
 START_WAIT_MAX_S: Final = 30.0  # half of the time after which the master kills a silent worker
@@ -135,7 +135,7 @@ class Provisioner:
 
     def __init__(self, path: str, store: Store, record: Recorder) -> None:
         self._file, self._store, self._record = StateFile(path), store, record
-        self._shared = anonymous_file()
+        self._shared = anonymous_file("state")
         weakref.finalize(self, self._shared.close)
         self._sighup = mmap.mmap(-1, 1)
         self.outlives_sighup = False  # set before the fork if SIGHUP does not replace the worker

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.export.file_reader import GZIP_MAGIC
 from bleepstore.storage.local.files import sync_directory
+from bleepstore.util import syscalls
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -24,7 +25,9 @@ def is_stream(path: str) -> bool:
 
     An export must write to such a path directly, instead of renaming a temporary file over it.
     """
-    return path == "-" or (os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path))
+    if path == "-" or os.path.realpath(path).startswith("/dev/fd/"):  # on macOS, these paths are not links to files
+        return True
+    return os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path)
 
 
 def require_replaceable(config: Config, path: str) -> None:
@@ -61,7 +64,7 @@ def write_file(lines: Iterable[str], scratch: str, path: str) -> None:
     with open(fd, "w", encoding="utf-8", newline="\n") as file:
         file.writelines(lines)
         file.flush()
-        os.fsync(fd)
+        syscalls.fsync(fd)
     os.replace(temporary, path)
     sync_directory(os.path.dirname(path))
 

@@ -21,7 +21,7 @@ from typing import Final
 
 from bleepstore.cluster import state
 from bleepstore.cluster.lifetime import bound_to_caller
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, syscalls
 
 NODES: Final = ("node1", "node2", "node3")
 PORT_STEP: Final = 10
@@ -35,6 +35,9 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--cluster-port", type=int, default=9300, help="likewise, for the traffic between the nodes")
     parser.add_argument("--rqlited", default="rqlited", help="the rqlited program")
     options, passed_on = parser.parse_known_args(arguments)
+    if not syscalls.IS_LINUX:
+        print("A cluster needs Linux.", file=sys.stderr)
+        return 1
     if (rqlited := shutil.which(options.rqlited)) is None:
         print(f"{options.rqlited} was not found. `sh tests/install-components.sh rqlite` builds it.", file=sys.stderr)
         return 1

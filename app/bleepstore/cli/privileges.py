@@ -23,6 +23,7 @@ from bleepstore.config.kinds import fill
 from bleepstore.config.minio_data import check_minio_data, has_only_minio_data
 from bleepstore.config.paths import STORAGE_PATHS
 from bleepstore.server.locks import CONTENT_MAX_BYTES, LOCK_NAME
+from bleepstore.util import syscalls
 from bleepstore.util.file_modes import is_permission_denied, nearest_existing, with_user_advice
 from bleepstore.util.text_files import read_bytes
 
@@ -97,6 +98,8 @@ def load_and_drop(
 
 
 def _parse(run_as: str) -> Account:
+    if not syscalls.IS_LINUX:
+        raise ConfigError("BLEEPSTORE_RUN_AS: changing the user needs Linux")
     found = re.fullmatch(r"(\d{1,10})(?::(\d{1,10}))?", run_as, re.ASCII)
     if found is None or any(int(number) >= 1 << 31 for number in found.groups("0")):
         raise ConfigError(f"BLEEPSTORE_RUN_AS: expected the numbers UID or UID:GID, not {run_as!r}")
@@ -274,10 +277,9 @@ def _with_readable_certificate(config: Config) -> Config:
     for field in fields(config.server.tls):
         path = getattr(config.server.tls, field.name)
         if path and not os.access(path, os.R_OK):
-            copy = os.memfd_create(field.name)
-            with open(copy, "wb", closefd=False) as target:
-                target.write(read_bytes(path))
-            copies[f"server.tls.{field.name}"] = f"/proc/self/fd/{copy}"
+            with syscalls.anonymous_file(field.name) as copy:
+                copy.write(read_bytes(path))
+                copies[f"server.tls.{field.name}"] = f"/proc/self/fd/{os.dup(copy.fileno())}"
     return fill(config, copies)
 
 

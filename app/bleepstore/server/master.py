@@ -32,6 +32,7 @@ from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.server.recovery import needs_recovery, recover_in_child
 from bleepstore.server.reload import Reloading, reload
 from bleepstore.server.startup_log import announce, warn
+from bleepstore.util import syscalls
 
 if TYPE_CHECKING:
     from bleepstore.cluster.forker import Supervision
@@ -89,6 +90,7 @@ class MasterHooks:
 
     def on_starting(self, server: Any) -> None:
         """Run startup recovery, before the listeners are bound. Exit if the store or a listen address is unusable."""
+        syscalls.prepare_to_fork()
         self._configure_observability()
         warn(self.config)
         server.master_state = MasterState(secrets.token_hex(8), *os.pipe(), ConnectionBalancer(), self.config)

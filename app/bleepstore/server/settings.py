@@ -11,7 +11,9 @@ from bleepstore.server.http.limits import WireLimits, wire_limits
 from bleepstore.server.listeners import listeners
 from bleepstore.server.master import MasterHooks
 from bleepstore.server.reload import Reloading, Reread
-from bleepstore.server.worker_count import CGROUP_ROOT, heartbeat_dir, resolve_workers, usable_cpus
+from bleepstore.server.run import platform_problem
+from bleepstore.server.worker_count import CGROUP_ROOT, resolve_workers
+from bleepstore.util import syscalls
 
 if TYPE_CHECKING:
     from bleepstore.cluster.forker import Supervision
@@ -38,6 +40,8 @@ def gunicorn_settings(
     callback `reread` reloads the configuration on SIGHUP. If it is None, SIGHUP only replaces the workers.
     `supervision` is given if the supervisor of `bleepstore serve` has started this process.
     """
+    if problem := platform_problem(config):
+        raise ConfigError(problem)
     if supervision is None and (config.is_cluster or config.manages_rqlite):
         raise ConfigError(
             f"{'cluster.peers' if config.is_cluster else 'storage.erasure.disks'}: with this setting, the server needs "
@@ -52,10 +56,10 @@ def gunicorn_settings(
     return {
         "bind": [each.bind for each in listeners(config)],
         "backlog": BACKLOG,
-        "workers": resolve_workers(server.workers, usable_cpus(), CGROUP_ROOT, shared=shared),
+        "workers": resolve_workers(server.workers, syscalls.usable_cpus(), CGROUP_ROOT, shared=shared),
         "worker_class": "bleepstore.server.worker.BleepWorker",
         "worker_connections": limits.connections_max,
-        "worker_tmp_dir": heartbeat_dir(),
+        "worker_tmp_dir": syscalls.memory_directory(),  # a heartbeat must not wait for a disk
         "preload_app": True,
         "timeout": HEARTBEAT_TIMEOUT_S,
         "graceful_timeout": server.shutdown_timeout_s,

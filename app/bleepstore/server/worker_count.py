@@ -1,15 +1,12 @@
-"""Chooses the number of workers and the directory for their heartbeat files."""
+"""Chooses the number of workers."""
 
 from __future__ import annotations
 
-import os
-import tempfile
 from pathlib import Path
 from typing import Literal
 
 AUTO_WORKERS_MAX = 8
 CGROUP_ROOT = Path("/sys/fs/cgroup")
-MEMORY_FILES = Path("/dev/shm")  # noqa: S108  # a tmpfs: a heartbeat must not wait for a disk
 
 
 def resolve_workers(setting: int | Literal["auto"], affinity: int, cgroup_root: Path, *, shared: bool) -> int:
@@ -38,20 +35,6 @@ def cpu_quota(cgroup_root: Path) -> int | None:
         if quota and period:
             return _rounded_up(quota[0], period[0])
     return None
-
-
-def usable_cpus() -> int:
-    return len(os.sched_getaffinity(0))
-
-
-def heartbeat_dir() -> str:
-    """Return the directory for the workers' heartbeat files.
-
-    This is /dev/shm if it is writable, and otherwise the system's directory for temporary files.
-    """
-    if MEMORY_FILES.is_dir() and os.access(MEMORY_FILES, os.W_OK | os.X_OK):
-        return str(MEMORY_FILES)
-    return tempfile.gettempdir()
 
 
 def _rounded_up(quota: str, period: str) -> int | None:

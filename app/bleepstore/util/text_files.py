@@ -10,7 +10,7 @@ import stat
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
-from typing import IO, Any, Final
+from typing import Any, Final
 
 TEXT_MAX_BYTES: Final = 64 << 20
 SECRET_MAX_BYTES: Final = 64 << 10
@@ -110,23 +110,18 @@ def text_stream(file: Any) -> io.TextIOWrapper:
 def plain_path(path: str) -> Iterator[str]:
     """Yield the path of a UTF-8 file with the same text as `path`, for libraries that accept only paths.
 
-    A pipe, or a file in another encoding, is copied to an anonymous file, in memory if possible. Raises: OSError.
+    A pipe, or a file in another encoding, is copied to a private file, in memory if possible. Raises: OSError.
     """
     data = read_bytes(path)
     if os.path.isfile(path) and _encoding(data) == "utf-8":
         yield path
         return
-    with anonymous_file() as copy:
+    from bleepstore.util.syscalls import reopenable_file
+
+    with reopenable_file("text") as (copy, copy_path):
         copy.write(data.decode(_encoding(data), "replace").encode())
-        copy.seek(0)
-        yield f"/dev/fd/{copy.fileno()}"
-
-
-def anonymous_file() -> IO[bytes]:
-    """Return an empty file without a name, in memory if possible. The caller closes it."""
-    from tempfile import TemporaryFile
-
-    return open(os.memfd_create("text"), "w+b") if hasattr(os, "memfd_create") else TemporaryFile()
+        copy.flush()
+        yield copy_path
 
 
 def position(text: str, index: int) -> str:

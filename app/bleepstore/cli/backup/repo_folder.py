@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from typing import Final
 
 from bleepstore.core.backup.repository import Entry, FileMissing, Repository, RepositoryError
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, syscalls
 
 READ_BYTES: Final = 1 << 20
 _PARTIAL = re.compile(r"[0-9a-f]{16}\.partial", re.ASCII)
@@ -58,7 +58,7 @@ class DirectoryRepository(Repository):
                     with self._translating_errors(name):
                         _write(file, chunk)
                 with self._translating_errors(name):
-                    os.fsync(file)
+                    syscalls.fsync(file)
             finally:
                 os.close(file)
             with self._translating_errors(name):
@@ -123,7 +123,7 @@ class DirectoryRepository(Repository):
             with self._translating_errors(directory), suppress(FileNotFoundError):
                 opened = os.open(directory or ".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC, dir_fd=self._root)
                 try:
-                    os.fsync(opened)
+                    syscalls.fsync(opened)
                 finally:
                     os.close(opened)
 

@@ -18,6 +18,7 @@ from bleepstore.config import ConfigError
 APPLICATION_ID: Final = 0x426C4D67
 SOURCE: Final = "source/"
 _SCHEMA: Final = f"""
+    PRAGMA fullfsync = ON;
     PRAGMA application_id = {APPLICATION_ID};
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = NORMAL;

@@ -35,7 +35,7 @@ from typing import Final, NamedTuple, Protocol
 
 from bleepstore import runtime
 from bleepstore.domain.config.access_logs import Source
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, syscalls
 
 # Deliberately not a valid bucket name: with MinIO's settings, a subdirectory of the data directory may be a bucket.
 DIRECTORY_NAME: Final = "access_logs"
@@ -356,7 +356,7 @@ def keep(directory: str, records: Sequence[SpooledRecord], sealed_ms: int) -> No
         with os.fdopen(fd, "w", encoding="ascii") as file:
             file.writelines(_lines("R", records, {}))
             file.flush()
-            os.fsync(file.fileno())
+            syscalls.fsync(file.fileno())
         os.rename(unfinished, path)
     except OSError:
         with suppress(OSError):

@@ -8,7 +8,6 @@ file, and a failed ZIP has no central directory. Source: specs/archives.md.
 from __future__ import annotations
 
 import base64
-import os
 import tempfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator
@@ -27,6 +26,7 @@ from bleepstore.domain.archives import ArchiveMember
 from bleepstore.domain.digests import FULL_OBJECT
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable
 from bleepstore.domain.types import Body, FileSpan, Version
+from bleepstore.util import syscalls
 
 SMALL_MAX_BYTES: Final = 1 << 20  # larger objects are streamed in chunks
 BATCH_MAX: Final = 128  # objects that are read together
@@ -252,7 +252,7 @@ def _read_cached(span: FileSpan) -> bytes | None:
     """Return a span's bytes if all of them are in the page cache. This saves the switch to a thread and back."""
     buffer = bytearray(span.length)
     try:
-        count = os.preadv(span.fd, (buffer,), span.offset, os.RWF_NOWAIT)
+        count = syscalls.read_cached(span.fd, (buffer,), span.offset)
     except OSError:  # the read in a thread waits for the disk, or reports the error
         return None
     return bytes(buffer) if count == span.length else None

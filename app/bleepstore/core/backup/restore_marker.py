@@ -15,7 +15,7 @@ from bleepstore.core.backup.repository import BackupError
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.restore_notes import LOADING, RESTORING
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, syscalls
 
 NOTE: Final = RESTORING
 
@@ -59,7 +59,7 @@ class RestoreMarker:
         with open(file_modes.open_file(self._path, os.O_WRONLY | os.O_TRUNC), "w", encoding="utf-8") as file:
             json.dump({"snapshot": self._snapshot}, file)
             file.flush()
-            os.fsync(file.fileno())
+            syscalls.fsync(file.fileno())
 
     def remove(self) -> None:
         if os.path.exists(self._path):

@@ -26,6 +26,7 @@ from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.clock.moment import JUMP_MIN_MS, UNWATCHED_MAX_MS, Moment, Span
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error, SlowDown
+from bleepstore.util import syscalls
 
 NOTE: Final = "time"
 FORMER_NOTE: Final = "clock"  # the property of earlier releases, which keep writing it during a rolling upgrade
@@ -343,10 +344,8 @@ def boot_id() -> str:
 
     If the kernel has no time namespaces, the id is just "BOOT". If the boot id cannot be read, the id is random.
     """
-    try:
-        with open("/proc/sys/kernel/random/boot_id") as file:
-            boot = file.read().strip()
-    except OSError:
+    boot = syscalls.kernel_boot_id()
+    if boot is None:
         return f"unknown/{secrets.token_hex(16)}"
     try:
         return f"{boot}/{os.stat('/proc/self/ns/time').st_ino}"  # a container can have its own monotonic clock

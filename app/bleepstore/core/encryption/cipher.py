@@ -13,7 +13,6 @@ import base64
 import hmac
 import os
 import secrets
-import sys
 from collections.abc import Iterator
 from io import BytesIO
 from typing import Final
@@ -29,6 +28,7 @@ from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.types import BlobRef, Body, FileSpan
 from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobWriter, ObjectStorage
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
+from bleepstore.util import syscalls
 
 SALT_BYTES: Final = 16
 READ_FRAMES: Final = CHUNK_MAX_BYTES // FRAME_BYTES  # frames that a reader decrypts at a time
@@ -101,8 +101,8 @@ def _frames(body: Body, length: int) -> Iterator[Buffer]:
         # Start with a short read, which makes the kernel read ahead in the background. A long first read would block
         # until all of its data had been read.
         os.preadv(body.fd, [frame[:LEAD_BYTES]], body.offset)
-        if length > CHUNK_MAX_BYTES and sys.platform == "linux":
-            os.posix_fadvise(body.fd, 0, 0, os.POSIX_FADV_SEQUENTIAL)  # enlarge the read-ahead window
+        if length > CHUNK_MAX_BYTES:
+            syscalls.advise_sequential(body.fd)
         for at in range(0, length, _SEALED_FRAME):
             yield frame[: os.preadv(body.fd, [frame[: length - at]], body.offset + at)]
         return

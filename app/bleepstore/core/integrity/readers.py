@@ -18,6 +18,7 @@ from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.types import Body, FileSpan, Part, Version
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
+from bleepstore.util import syscalls
 
 STEP_BYTES: Final = 8 << 20  # a thread hashes this much, and is then free for another request
 SLICE_BYTES: Final = 256 << 10  # small enough to stay in the CPU's cache between the read and the hash
@@ -26,7 +27,6 @@ AT_ONCE_CRC_MAX_BYTES: Final = BUFFER_BYTES
 AT_ONCE_HASH_MAX_BYTES: Final = 128 << 10
 
 _BUFFERS: Final = Buffers()
-_O_DIRECT: Final = getattr(os, "O_DIRECT", 0)
 
 
 class VerifyingReader:
@@ -88,7 +88,7 @@ class VerifyingReader:
         self._is_direct = False
         if self.span is not None:
             with suppress(OSError):
-                fcntl.fcntl(self.span.fd, fcntl.F_SETFL, _O_DIRECT if is_direct else 0)
+                fcntl.fcntl(self.span.fd, fcntl.F_SETFL, syscalls.O_DIRECT if is_direct else 0)
                 self._is_direct = is_direct
 
     def close(self) -> None:
@@ -143,10 +143,10 @@ def is_intact_at_once(body: Body, row: Version | Part) -> bool:
     buffer = _BUFFERS.take()
     try:
         # A long read that misses the page cache fills it in a way that makes every later sendfile a few percent slower.
-        if body.length > SLICE_BYTES and not os.preadv(body.fd, (buffer[:1],), body.offset, os.RWF_NOWAIT):
+        if body.length > SLICE_BYTES and not syscalls.read_cached(body.fd, (buffer[:1],), body.offset):
             return False
         room = buffer[: body.length]
-        return os.preadv(body.fd, (room,), body.offset, os.RWF_NOWAIT) == body.length and is_intact(room, row)
+        return syscalls.read_cached(body.fd, (room,), body.offset) == body.length and is_intact(room, row)
     except OSError:
         return False
     finally:

@@ -26,6 +26,7 @@ from bleepstore.core.ownership.marker import (
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataStore, attempts_at
 from bleepstore.storage.base import MAIN
+from bleepstore.util import syscalls
 
 # After this many heartbeats in a row find its own marker, a server counts as the location's only user.
 HEARTBEATS_MIN: Final = 3
@@ -148,11 +149,9 @@ def home_in(data_dir: str | None) -> str:
     `ServerRun.home`. A server that holds the lock then knows that any earlier server with the same string has stopped,
     because two servers cannot lock the same file at once.
     """
-    if data_dir is None:
+    if data_dir is None or (boot_id := syscalls.kernel_boot_id()) is None:
         return ""
     try:
-        with open("/proc/sys/kernel/random/boot_id", encoding="ascii") as file:
-            boot_id = file.read().strip()
         lock = os.stat(os.path.join(data_dir, ".lock"))
     except OSError:
         return ""

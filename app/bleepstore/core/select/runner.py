@@ -6,8 +6,9 @@ import pickle
 import socket
 import subprocess
 from collections.abc import Callable, Generator, Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from importlib.util import find_spec
+from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
 from bleepstore import runtime
@@ -18,6 +19,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain import errors
 from bleepstore.domain.types import Body
 from bleepstore.storage.base import CHUNK_MAX_BYTES
+from bleepstore.util import syscalls
 from bleepstore.util.child_python import bare_environ, start_module
 
 SLOT_WAIT_MAX_S: Final = 10.0
@@ -111,13 +113,22 @@ def _slot(store: Store) -> Iterator[None]:
 @contextmanager
 def _process() -> Iterator[socket.socket]:
     """Run a query process for the duration of the block, and yield the connection to it."""
-    environ = _MALLOC | bare_environ()
+    environ, arguments = _MALLOC | bare_environ(), list[str]()
     ours, theirs = socket.socketpair()
-    with ours:
+    with ours, ExitStack() as stack:
         with theirs:
+            if not syscalls.HAS_PROC:  # the process's files then have names, and would outlive it
+                scratch = runtime.offload(lambda: TemporaryDirectory(prefix="bleepstore-select-"))
+                stack.callback(runtime.offload, scratch.cleanup)
+                environ["TMPDIR"], arguments = scratch.name, [scratch.name]
             process = runtime.offload(
                 lambda: start_module(
-                    _ENGINE, environ=environ, stdin=theirs.fileno(), stdout=subprocess.DEVNULL, process_group=0
+                    _ENGINE,
+                    *arguments,
+                    environ=environ,
+                    stdin=theirs.fileno(),
+                    stdout=subprocess.DEVNULL,
+                    process_group=0,
                 )
             )
         try:

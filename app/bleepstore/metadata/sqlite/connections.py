@@ -78,6 +78,7 @@ def open_reader(path: str, cache_kib: int) -> apsw.Connection:
 def _open(path: str, cache_kib: int, vfs: str | None = None) -> apsw.Connection:
     checksums.load()
     connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE, vfs=vfs, statementcachesize=STATEMENTS_MAX)
+    connection.pragma("fullfsync", True)  # only macOS needs this, to flush the drive's cache
     # After a crash the first of several workers recovers the WAL, and the others wait for it here.
     connection.set_busy_timeout(OPEN_WAIT_MS)
     # Enable the query planner stability guarantee. Without it, a SQLite build with STAT4 replans a statement for every

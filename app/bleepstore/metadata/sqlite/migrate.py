@@ -20,7 +20,7 @@ from bleepstore.metadata.sqlite import checksums, rewrite_checksums, wal_check
 from bleepstore.metadata.sqlite.connections import PAGE_SIZE_BYTES, check_schema, schema_version
 from bleepstore.metadata.sqlite.open_files import OWN_SUFFIXES, SQLITE_SUFFIXES
 from bleepstore.metadata.sqlite.state import StateFile, StateRecord
-from bleepstore.util import file_modes, sqlite_files
+from bleepstore.util import file_modes, sqlite_files, syscalls
 
 Prepare = Callable[[apsw.Connection], object]
 
@@ -58,6 +58,7 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile, p
     connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE)
     try:
         connection.set_busy_timeout(5_000)
+        connection.pragma("fullfsync", True)
         if schema_version(connection) == 0:
             # These settings take effect only before the first page is written, and the space for checksums must be
             # requested first.
@@ -121,6 +122,7 @@ def end_leases(path: str) -> None:
     connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)
     try:
         connection.set_busy_timeout(5_000)
+        connection.pragma("fullfsync", True)
         with suppress(apsw.Error):  # a full disk must not keep a server from starting
             connection.execute("DELETE FROM leases")
     finally:
@@ -134,7 +136,7 @@ def _sync_directory(path: str) -> None:
     """
     directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        os.fsync(directory)
+        syscalls.fsync(directory)
     finally:
         os.close(directory)
 

@@ -63,6 +63,7 @@ def renew(path: str, state: StateFile) -> None:
     state.write(StateRecord.CONTENT, None)
     state.write(StateRecord.CHECK, {"check": "due"})
     with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)) as connection:
+        connection.pragma("fullfsync", True)
         connection.execute("PRAGMA checksum_verification = OFF").fetchall()
         found = [row[0] for row in connection.execute(f"PRAGMA integrity_check({PROBLEMS_SHOWN})")]
         if found != ["ok"]:
@@ -100,6 +101,7 @@ def _checksums_match(path: str) -> bool:
     checksums.load()
     try:
         with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)) as connection:
+            connection.pragma("fullfsync", True)  # closing it may checkpoint the log
             return connection.execute("PRAGMA quick_check(1)").fetchall() == [("ok",)]
     except apsw.IOError as error:
         if is_mismatch(error):

@@ -32,7 +32,7 @@ from bleepstore.metadata.sqlite.connections import has_commit_log, open_reader, 
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.wal_check import open_without_log
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, syscalls
 from bleepstore.util.sqlite_files import file_size
 
 STEP_PAGES: Final = 1_024
@@ -314,7 +314,7 @@ def _auxiliary_files(path: str) -> list[str]:
 def _sync(path: str) -> None:
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        os.fsync(descriptor)
+        syscalls.fsync(descriptor)
     finally:
         os.close(descriptor)
 

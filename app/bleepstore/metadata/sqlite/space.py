@@ -11,7 +11,7 @@ import os
 from dataclasses import dataclass
 from typing import Final
 
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, syscalls
 
 MIB: Final = 1 << 20
 
@@ -126,7 +126,7 @@ class DiskSpace:
         except OSError:
             return False
         try:
-            os.posix_fallocate(file, 0, self.bounds.ballast_bytes)
+            syscalls.reserve(file, 0, self.bounds.ballast_bytes)
         except OSError:
             os.unlink(self._ballast)
             return False

@@ -14,7 +14,7 @@ import os
 from enum import IntEnum
 from typing import Any, Final
 
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, syscalls
 
 RECORD_BYTES: Final = 512
 
@@ -56,7 +56,7 @@ class StateFile:
             os.ftruncate(self.fd, 0)  # the disk is full: missing records are safer than outdated ones
 
     def sync(self) -> None:
-        os.fsync(self.fd)
+        syscalls.fsync(self.fd)
 
     def close(self) -> None:
         os.close(self.fd)

@@ -22,6 +22,8 @@ import threading
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from bleepstore.util import syscalls
+
 MAGIC: Final = b"BLEEPM01"
 FILE_MAX_BYTES: Final = 8 << 20  # address space only; memory is allocated as records are added
 ALLOCATION_STEP_BYTES: Final = 1 << 16
@@ -116,7 +118,7 @@ class MmapValues:
             return False
         while self._file >= 0 and self._allocated_bytes < size_bytes:
             try:
-                os.posix_fallocate(self._file, self._allocated_bytes, ALLOCATION_STEP_BYTES)
+                syscalls.reserve(self._file, self._allocated_bytes, ALLOCATION_STEP_BYTES)
             except OSError:
                 if not self._allocated_bytes:
                     raise

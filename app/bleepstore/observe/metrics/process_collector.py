@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore.observe.metrics.store_collector import collect_or_skip, gauge
-from bleepstore.observe.metrics.worker_files import LiveWorker, live_workers
+from bleepstore.observe.metrics.worker_files import MASTER_STARTED_S, LiveWorker, live_workers
+from bleepstore.util import syscalls
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
@@ -26,7 +27,9 @@ class Process(NamedTuple):
 
 
 def read_process(pid: int) -> Process | None:
-    """Return a process's resource usage, or None if the process has exited or cannot be read."""
+    """Return a process's resource usage, or None if it has exited or cannot be read. Without /proc, all of it is 0."""
+    if not syscalls.HAS_PROC:
+        return Process(0, 0, 0.0)
     try:
         fields = _stat(pid)
         open_fds = len(os.listdir(f"/proc/{pid}/fd"))
@@ -37,7 +40,9 @@ def read_process(pid: int) -> Process | None:
 
 
 def start_time_s(pid: int) -> float:
-    """Return a process's start time in seconds since the epoch. Raises: OSError."""
+    """Return the start time of the master process `pid`, in seconds since the epoch. Raises: OSError."""
+    if not syscalls.HAS_PROC:
+        return MASTER_STARTED_S
     with open("/proc/stat", encoding="ascii") as file:
         booted_s = next(int(line.split()[1]) for line in file if line.startswith("btime "))
     return booted_s + int(_stat(pid)[_START_TIME]) / TICKS_PER_S
@@ -70,13 +75,18 @@ class ProcessCollector:
             "process_resident_memory_bytes": ("Resident memory of a worker, including shared pages", "resident_bytes"),
             "process_open_fds": ("Files and sockets that a worker has open", "open_fds"),
         }
-        return [
+        of_server = [
             gauge("workers", "Live worker processes", {(): len(live)}),
             gauge(
                 "process_start_time_seconds",
                 "Server start time in seconds since the epoch",
                 {(): start_time_s(self._master())},
             ),
+        ]
+        if not syscalls.HAS_PROC:
+            return of_server
+        return [
+            *of_server,
             *(
                 gauge(
                     name, text, {(worker_index,): getattr(each, field) for worker_index, each in live.items()}, "worker"

@@ -19,14 +19,18 @@ import fcntl
 import os
 import shutil
 import tempfile
+import time
 from collections.abc import Iterator
 from typing import NamedTuple
+
+from bleepstore.util import syscalls
 
 DIRECTORY_VARIABLE = "_BLEEPSTORE_METRICS_DIR"  # workers inherit it
 DIRECTORY_PREFIX = "bleepstore-metrics-"
 WORKERS_MAX = 1_024
 OWNER_BYTES = 48
 CREATE_ATTEMPTS_MAX = 3
+MASTER_STARTED_S = time.time()  # the master imports this module as it starts, and the workers inherit the value
 
 
 class LiveWorker(NamedTuple):
@@ -81,9 +85,13 @@ def _owners(metrics_dir: str | None) -> Iterator[tuple[int, str]]:
 def _start_time(pid: str) -> str:
     """Return a process's start time as /proc reports it, or "" if the process has exited.
 
-    Process IDs are reused, so it takes both the ID and the start time to identify a process.
+    Process IDs are reused, so it takes both the ID and the start time to identify a process. Without /proc, the ID
+    has to suffice, and the start time of every process is "unknown".
     """
     try:
+        if not syscalls.HAS_PROC:
+            os.kill(int(pid), 0)
+            return "unknown"
         with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as file:
             fields = file.read().rpartition(")")[2].split()
     except OSError:
@@ -105,7 +113,7 @@ def setup(*, is_on: bool) -> None:
         return
     if _is_created_by_us(directory()):
         return  # a reload
-    parent = _parent_directory()
+    parent = syscalls.memory_directory()  # on a disk, the kernel would write the counters out every few seconds
     remove_left_over(parent)
     os.environ[DIRECTORY_VARIABLE] = _make_directory(parent)
 
@@ -130,15 +138,6 @@ def _is_created_by_us(metrics_dir: str | None) -> bool:
             return file.read(20) == b"%d" % os.getpid()
     except OSError:
         return False
-
-
-def _parent_directory() -> str:
-    """Return the directory in which to create the metrics directory. This is /dev/shm if it is writable.
-
-    /dev/shm is preferred because it is in memory. On a disk, the kernel would write the counter files out every few
-    seconds.
-    """
-    return "/dev/shm" if os.access("/dev/shm", os.W_OK | os.X_OK) else tempfile.gettempdir()  # noqa: S108  # by mkdtemp
 
 
 def remove_left_over(parent: str) -> None:
@@ -180,7 +179,7 @@ def claim_index(metrics_dir: str) -> Iterator[str]:
             try:
                 yield os.path.join(metrics_dir, f"slot-{number}.cells")
             finally:
-                owner = f"{os.getpid()} {_start_time('self')}"
+                owner = f"{os.getpid()} {_start_time(str(os.getpid()))}"
                 os.pwrite(held, owner.ljust(OWNER_BYTES).encode(), 0)  # replaces the previous owner in a single write
             return
         os.close(held)

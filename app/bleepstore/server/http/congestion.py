@@ -10,17 +10,18 @@ import contextlib
 import socket
 from typing import Any
 
-_OPTION = getattr(socket, "TCP_CONGESTION", None)  # Linux only
+from bleepstore.util.syscalls import TCP_CONGESTION
+
 _UNPACED = b"reno"  # built into every kernel, and needs no privilege
 _NAME_MAX_BYTES = 16
 
 
 def is_paced(listener: Any) -> bool:
     """Return whether a listener's connections use any version of BBR congestion control."""
-    if _OPTION is None:
+    if not TCP_CONGESTION:
         return False
     try:
-        return bytes(listener.getsockopt(socket.IPPROTO_TCP, _OPTION, _NAME_MAX_BYTES)).startswith(b"bbr")
+        return bytes(listener.getsockopt(socket.IPPROTO_TCP, TCP_CONGESTION, _NAME_MAX_BYTES)).startswith(b"bbr")
     except OSError:  # not a TCP socket
         return False
 
@@ -30,7 +31,7 @@ def disable_pacing_if_local(sock: Any, address: Any) -> None:
 
     The client is local if its IP address, in `address`, equals the socket's own IP address.
     """
-    if _OPTION is not None and isinstance(address, tuple):
+    if TCP_CONGESTION and isinstance(address, tuple):
         with contextlib.suppress(OSError):  # on failure the connection still works, only more slowly
             if sock.getsockname()[0] == address[0]:
-                sock.setsockopt(socket.IPPROTO_TCP, _OPTION, _UNPACED)
+                sock.setsockopt(socket.IPPROTO_TCP, TCP_CONGESTION, _UNPACED)

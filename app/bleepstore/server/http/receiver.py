@@ -6,7 +6,6 @@ cannot be mistaken for an application error.
 
 from __future__ import annotations
 
-import contextlib
 import fcntl
 import os
 import select
@@ -19,6 +18,7 @@ from typing import Any
 from gevent import socket
 
 from bleepstore.server.http.min_rate import MinTransferRate
+from bleepstore.util import syscalls
 
 RECEIVE_MAX_BYTES = 1 << 20  # the limit for one recv of a body; larger reads only cost memory
 # Large enough to receive a request head and an inline-sized body in one call.
@@ -202,8 +202,7 @@ class Receiver:
         """
         if least_bytes != self._low_water_bytes:
             self._low_water_bytes = least_bytes
-            with contextlib.suppress(OSError):  # without this option, the socket is readable from the first byte
-                self._sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, least_bytes)
+            syscalls.set_low_water(self._sock, least_bytes)
 
     def take_into(self, room: memoryview) -> int | None:
         """Copy input that has already arrived into the buffer `room`.
@@ -253,9 +252,7 @@ class Receiver:
 
         This works even with unread input or with TLS.
         """
-        poll = select.poll()
-        poll.register(self._fd, select.POLLRDHUP)
-        return bool(poll.poll(0))
+        return syscalls.has_hung_up(self._fd)
 
     def has_arrived(self) -> bool:
         """Return whether the socket has unread bytes in the kernel's receive buffer. Safe to call from any greenlet.

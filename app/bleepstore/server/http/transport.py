@@ -14,6 +14,7 @@ from bleepstore import runtime
 from bleepstore.server.http.min_rate import MinTransferRate
 from bleepstore.server.http.next_tick import NextTick
 from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, TLS_RECORD_BYTES, Disconnected, Receiver
+from bleepstore.util import syscalls
 
 SENDFILE_SLICE_BYTES = 1 << 20
 SOCKET_ROOM_BYTES = 1 << 14  # at least this much has been sent when a full socket becomes writable again
@@ -21,9 +22,10 @@ YIELD_AFTER_BYTES = 1 << 20  # a connection yields to the others after sending t
 
 _PROBE = (bytearray(1),)  # a buffer whose content is never used
 
-_NETWORK_ERRORS = frozenset(
-    {errno.EPIPE, errno.ECONNRESET, errno.ENOTCONN, errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH}
-)
+_NETWORK_ERRORS = frozenset({
+    errno.EPIPE, errno.ECONNRESET, errno.ENOTCONN, errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH,
+    errno.EPROTOTYPE,  # macOS reports this while it tears a connection down
+})  # fmt: skip
 
 
 class Transport(Receiver):
@@ -47,7 +49,7 @@ class Transport(Receiver):
         try:
             if tail:
                 return int(self._sock._sock.sendmsg((data, tail)))
-            return int(self._sock._sock.send(data, socket.MSG_MORE if more else 0))
+            return int(self._sock._sock.send(data, syscalls.MSG_MORE if more else 0))
         except (BlockingIOError, InterruptedError):
             return 0
         except OSError as error:
@@ -61,7 +63,7 @@ class Transport(Receiver):
 
         Raises: TooSlow, Disconnected.
         """
-        flags = socket.MSG_MORE if more and not self.is_secure else 0
+        flags = syscalls.MSG_MORE if more and not self.is_secure else 0
         view = memoryview(data)
         while view:
             began = monotonic()
@@ -104,7 +106,7 @@ class Transport(Receiver):
             if not is_warm(fd, offset, count):
                 return runtime.offload(_send_cold, self._fd, fd, offset, count)
             self._slice_left = count
-        sent = os.sendfile(self._fd, fd, offset, count)
+        sent = syscalls.sendfile(self._fd, fd, offset, count)
         self._slice_left = self._slice_left - sent if sent else 0
         return sent
 
@@ -181,17 +183,17 @@ def _send_cold(socket_fd: int, fd: int, offset: int, count: int) -> int:
     continues while the first bytes are sent.
     """
     os.preadv(fd, _PROBE, offset)
-    return os.sendfile(socket_fd, fd, offset, count)
+    return syscalls.sendfile(socket_fd, fd, offset, count)
 
 
 def is_warm(fd: int, offset: int, count: int) -> bool:
     """Return whether a range of a file appears to be in the page cache, judging by its first and last byte.
 
-    Return True if the system cannot tell.
+    Return True if the file system cannot tell, and False if this Python has no way to ask.
     """
     try:
         for position in (offset, offset + count - 1):
-            os.preadv(fd, _PROBE, position, os.RWF_NOWAIT)
+            syscalls.read_cached(fd, _PROBE, position)
     except BlockingIOError:
         return False
     except OSError:

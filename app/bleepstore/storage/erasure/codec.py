@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import ConfigError
 from bleepstore.storage.erasure.code import BLOCK_BYTES, Code
+from bleepstore.util import syscalls
 
 if TYPE_CHECKING:
     from pyeclib.ec_iface import ECDriver
@@ -103,6 +104,8 @@ def _driver(code: Code) -> ECDriver:
     except ImportError as error:
         from bleepstore.util import extras
 
+        if not syscalls.IS_LINUX:
+            raise ConfigError(f"storage.erasure: the code {code} needs Linux") from error
         raise ConfigError(extras.needs(f"storage.erasure: the code {code}", "erasure")) from error
     # glibc keeps freed memory for reuse only up to twice the size of the largest block that has been freed. Without
     # this, every stripe gets new pages from the kernel, and the page faults make encoding nine times slower.

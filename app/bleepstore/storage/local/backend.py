@@ -28,11 +28,11 @@ from bleepstore.domain.types import BlobRef, Body, FileSpan, Health
 from bleepstore.storage.base import MARK_MAX_BYTES, BlobInfo, BlobMissing, BlobWriter, ObjectStorage
 from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.local import files
-from bleepstore.storage.local.cached_open import open_cached
 from bleepstore.storage.local.directories import LocalDirectories
 from bleepstore.storage.local.files import as_s3_errors
 from bleepstore.storage.local.temp_dir import remove_dead
 from bleepstore.storage.local.writer import LocalWriter
+from bleepstore.util.syscalls import open_cached
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -4,22 +4,19 @@ from __future__ import annotations
 
 import errno
 import fcntl
-import functools
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, syscalls
 
 GIB = 1 << 30
 MIB = 1 << 20
 SPACE_EVERY_S = 1.0
-O_DIRECT = getattr(os, "O_DIRECT", 0)  # not available on every platform
 _FULL = frozenset({errno.ENOSPC, errno.EDQUOT})
 _OUT_OF_RESOURCES = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM})
 DIRECT_UNSUPPORTED = frozenset({errno.EINVAL, errno.EOPNOTSUPP})
-_ALLOCATE_UNSUPPORTED = frozenset({errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL})
 
 
 @contextmanager
@@ -89,7 +86,7 @@ def replace(path: str, content: bytes, temporary: str) -> None:
     with open(create(temporary), "wb") as file:
         file.write(content)
         file.flush()
-        os.fsync(file.fileno())
+        syscalls.fsync(file.fileno())
     os.rename(temporary, path)
     sync_directory(os.path.dirname(path))
 
@@ -102,13 +99,13 @@ def set_direct(fd: int, *, is_direct: bool) -> None:
     # Passing O_DIRECT to `open()` would be simpler, but on a file system that rejects the flag, `open()` creates the
     # file and then fails.
     flags = fcntl.fcntl(fd, fcntl.F_GETFL)
-    fcntl.fcntl(fd, fcntl.F_SETFL, flags | O_DIRECT if is_direct else flags & ~O_DIRECT)
+    fcntl.fcntl(fd, fcntl.F_SETFL, flags | syscalls.O_DIRECT if is_direct else flags & ~syscalls.O_DIRECT)
 
 
 def sync_directory(directory: str) -> None:
     fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        os.fsync(fd)
+        syscalls.fsync(fd)
     finally:
         os.close(fd)
 
@@ -121,7 +118,7 @@ def try_write(path: str, fd: int) -> None:
     try:
         try:
             os.write(fd, b".")
-            os.fsync(fd)
+            syscalls.fsync(fd)
         finally:
             os.close(fd)
     finally:
@@ -174,45 +171,3 @@ def default_reserve_bytes(total_bytes: int) -> int:
     the result is a quarter of its size instead.
     """
     return min(GIB, max(total_bytes // 20, min(128 * MIB, total_bytes // 4)))
-
-
-def allocate(fd: int, size_bytes: int) -> int:
-    """Preallocate disk space for a file. Return the number of bytes allocated, or 0 if the file system cannot do so.
-
-    The file's length does not change. The function does not use posix_fallocate, because that falls back to writing
-    every block on a file system without native support.
-    """
-    function = _fallocate()
-    if function is None:
-        return 0
-    error = function(fd, size_bytes)
-    if error in _ALLOCATE_UNSUPPORTED:
-        return 0
-    if error:
-        raise OSError(error, os.strerror(error))
-    return size_bytes
-
-
-@functools.cache
-def _fallocate() -> Callable[[int, int], int] | None:
-    """Return a function that calls fallocate(2) with FALLOC_FL_KEEP_SIZE and returns errno.
-
-    Returns None if the C library has no fallocate.
-    """
-    import ctypes  # imported late: it costs half a megabyte, and only large objects need it
-
-    library = ctypes.CDLL(None, use_errno=True)
-    call = getattr(library, "fallocate64", None) or getattr(library, "fallocate", None)
-    if call is None:
-        return None
-    call.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_int64, ctypes.c_int64)
-    keep_size = 1
-
-    def run(fd: int, size_bytes: int) -> int:
-        while call(fd, keep_size, 0, size_bytes):
-            error = ctypes.get_errno()
-            if error != errno.EINTR:
-                return error
-        return 0
-
-    return run

@@ -26,7 +26,7 @@ LOCK = "lock"
 _TRIES_MAX = 10
 _DIRECTORY = re.compile(r"[1-9][0-9]{0,9}-[0-9a-f]{16}", re.ASCII)
 _FILE = re.compile(r"[0-9a-f]{32}", re.ASCII)
-_NO_LOCKS = frozenset({errno.ENOLCK, errno.EOPNOTSUPP, errno.ENOSYS})
+_NO_LOCKS = frozenset({errno.ENOLCK, errno.EOPNOTSUPP, errno.ENOTSUP, errno.ENOSYS})
 
 
 class ProcessTempDir:

@@ -16,6 +16,7 @@ from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import RoomWriter
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
 from bleepstore.storage.local import files
+from bleepstore.util import syscalls
 
 ALLOCATE_MIN_BYTES = 4 << 20  # for smaller files, preallocating costs more than it saves
 PAGE_BYTES = 4_096
@@ -97,7 +98,7 @@ class LocalWriter(RoomWriter):
             self._write_rest(fd)
             if self._allocated_bytes > self._size_bytes:
                 os.ftruncate(fd, self._size_bytes)
-            os.fsync(fd)  # never retried: after a failed fsync, the kernel no longer knows which pages were dirty
+            syscalls.fsync(fd)  # never retried: after a failed fsync, the kernel no longer knows which pages were dirty
             self._close()
             self._storage.move_in(self._temporary, self._ref)
         self._is_done = True
@@ -184,7 +185,7 @@ class LocalWriter(RoomWriter):
 
     def _allocate(self, size_hint: int) -> None:
         try:
-            self._allocated_bytes = files.allocate(self._fd, size_hint)
+            self._allocated_bytes = syscalls.allocate(self._fd, size_hint)
         except BaseException:
             self.discard()
             raise

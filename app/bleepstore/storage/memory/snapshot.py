@@ -34,7 +34,7 @@ from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import MARK_MAX_BYTES, MARK_NAME, PlaceGone
 from bleepstore.storage.local.files import as_s3_errors, create, exists, files, sync_directory, unlink
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, syscalls
 
 MAGIC: Final = b"bleepstore memory 1\n"
 READ_BYTES: Final = 1 << 20
@@ -145,7 +145,7 @@ class Snapshot:
                 with open(create(temporary), "wb") as file:
                     write(file)
                     file.flush()
-                    os.fsync(file.fileno())
+                    syscalls.fsync(file.fileno())
                 os.rename(temporary, path)
             except BaseException:
                 with contextlib.suppress(OSError):

@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 
 from bleepstore.config.model import Config
 from bleepstore.storage.local import files
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, syscalls
 
 SERVER_NAME: Final = "bleepstore-node"  # the name in every node's certificate
 DERIVE_MAX_S: Final = 60
@@ -124,7 +124,7 @@ def _write(path: str, content: str) -> None:
             file_modes.inherit_owner(fd, directory)
             file.write(content)
             file.flush()
-            os.fsync(fd)
+            syscalls.fsync(fd)
         os.rename(temporary, path)
     finally:
         files.unlink(temporary)

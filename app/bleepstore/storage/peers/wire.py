@@ -24,6 +24,8 @@ from typing import Any, Final, NamedTuple
 
 from awscrt.checksums import crc32c
 
+from bleepstore.util import syscalls
+
 HEAD_MAX_BYTES: Final = 1 << 10
 FIELDS_MAX_BYTES: Final = 4 << 20
 DATA_MAX_BYTES: Final = 1 << 20
@@ -151,10 +153,8 @@ class Wire:
 def tune(connected: socket.socket) -> None:
     """Send small messages at once, and have the kernel end the connection a minute after the other host vanished."""
     connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    for name, value in (("TCP_KEEPIDLE", 30), ("TCP_KEEPINTVL", 10), ("TCP_KEEPCNT", 3)):
-        if hasattr(socket, name):
-            connected.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+    for option in syscalls.keepalive_options(idle_s=30, interval_s=10, probes=3):
+        connected.setsockopt(*option)
 
 
 def shut_down(connected: socket.socket, how: int = socket.SHUT_RDWR) -> None:

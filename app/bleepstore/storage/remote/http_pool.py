@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import socket
 from collections.abc import Iterator
 
 import requests
@@ -15,16 +14,12 @@ from urllib3.connection import HTTPConnection
 
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError, describe
 from bleepstore.storage.remote.upstream import CONNECTIONS_MAX, Download
+from bleepstore.util import syscalls
 
 HOSTS_MAX = 4  # the storage service, plus the hosts that issue credentials
 CHUNK_BYTES = 1 << 16
 # Firewalls and load balancers may drop an idle connection without notifying either side.
-KEEPALIVE = (
-    (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 60),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 15),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 4),
-)
+KEEPALIVE = syscalls.keepalive_options(idle_s=60, interval_s=15, probes=4)
 
 _SOCKET_OPTIONS = [*HTTPConnection.default_socket_options, *KEEPALIVE]
 _CONTENT_RANGE = re.compile(r"bytes (\d+)-\d+/(\d+)", re.ASCII)

@@ -335,7 +335,7 @@ class Database:
         # Never create the file here: if it is missing, it has disappeared since `open`.
         connection = apsw.Connection(self._path, flags=apsw.SQLITE_OPEN_READWRITE)
         connection.set_busy_timeout(BUSY_WAIT_MS)
-        for pragma in (f"cache_size = -{CACHE_KIB}", "mmap_size = 0", "trusted_schema = OFF"):
+        for pragma in (f"cache_size = -{CACHE_KIB}", "fullfsync = ON", "mmap_size = 0", "trusted_schema = OFF"):
             connection.execute(f"PRAGMA {pragma}")
         return connection
 

@@ -1,20 +1,29 @@
-"""The program that runs one query. Its standard input is a socket to the worker (see protocol.py)."""
+"""The program that runs one query. Its standard input is a socket to the worker (see protocol.py).
+
+Its optional argument is a scratch directory, which it removes in case the worker is no longer there to do so.
+"""
 
 from __future__ import annotations
 
 import os
 import pickle
-import select
+import shutil
 import signal
 import socket
+import sys
 import threading
+import time
 from contextlib import suppress
+from typing import Final
 
 from bleepstore.core.select.engine.execution import execute
 from bleepstore.core.select.formats.base import MEMORY_FILES_SHARE, Source
 from bleepstore.core.select.protocol import HEADER, MESSAGE_MAX_CHARS, PAYLOAD_MAX_BYTES, RANGE, Frame
 from bleepstore.domain.errors import S3Error
+from bleepstore.util import syscalls
 from bleepstore.util.child_python import confine
+
+WATCH_EVERY_S: Final = 0.1
 
 
 def main() -> None:
@@ -45,12 +54,18 @@ def main() -> None:
 
 
 def _exit_with_worker(connection: socket.socket) -> None:
-    poll = select.poll()
-    poll.register(connection, select.POLLHUP)
-    poll.poll()
+    while not syscalls.has_hung_up(connection.fileno()):  # on macOS, any input would end a poll that waits
+        time.sleep(WATCH_EVERY_S)
+    _remove_scratch()
     os._exit(1)
+
+
+def _remove_scratch() -> None:
+    for directory in sys.argv[1:]:
+        shutil.rmtree(directory, ignore_errors=True)
 
 
 if __name__ == "__main__":
     with suppress(ConnectionError, EOFError):  # the worker has ended
         main()
+    _remove_scratch()

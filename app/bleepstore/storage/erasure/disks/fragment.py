@@ -17,13 +17,13 @@ from __future__ import annotations
 import io
 import os
 import struct
-import sys
 from typing import Final
 
 from bleepstore.domain.digests import crc_function
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
 from bleepstore.storage.erasure.disk import DiskUnavailable, Fragment, FragmentDamaged
+from bleepstore.util import syscalls
 
 FORMAT: Final = 1
 MAGIC: Final = b"BSFR"
@@ -147,6 +147,6 @@ def _read_exactly(fd: int, start: int, length: int) -> bytes:
 def _read_cached(fd: int, start: int, length: int) -> bytes:
     content = io.BytesIO(bytes(length))  # unlike a bytearray, this yields its bytes without a copy
     with content.getbuffer() as buffer:
-        if sys.platform != "linux" or os.preadv(fd, [buffer], start, os.RWF_NOWAIT) != length:
+        if syscalls.read_cached(fd, [buffer], start) != length:
             raise BlockingIOError
     return content.getvalue()

@@ -39,9 +39,9 @@ from bleepstore.storage.erasure.disks.directory import locked, read_small
 from bleepstore.storage.erasure.disks.tree import DiskFiles, references
 from bleepstore.storage.erasure.layout import SETS, Layout, NewerLayout, UnreadableLayout
 from bleepstore.storage.local import files
-from bleepstore.storage.local.cached_open import open_cached
 from bleepstore.storage.local.temp_dir import remove_dead
 from bleepstore.storage.local.writer import LocalWriter
+from bleepstore.util.syscalls import open_cached
 
 HUNG_S: Final = 10.0  # a disk on which a call has taken this long counts as hung
 

@@ -28,6 +28,7 @@ from bleepstore.storage.erasure.disks.directory import (
 )
 from bleepstore.storage.local import files
 from bleepstore.storage.local.directories import LocalDirectories
+from bleepstore.util import syscalls
 
 _FOLDERS: Final = {COPY: "copies"} | {
     Code(data, parity): f"{data}+{parity}" for data in range(2, DATA_MAX + 1) for parity in range(PARITY_MAX + 1)
@@ -117,7 +118,7 @@ class DiskFiles(LocalDirectories):
             with open(fd, "wb") as file:
                 file.write(content)
                 file.flush()
-                os.fsync(fd)
+                syscalls.fsync(fd)
             self.move_in(temporary, path)
         except BaseException:
             with suppress(OSError):
