@@ -75,6 +75,8 @@ auth:
   identity_key_file: ""
   former_identity_key: ""  # previous identity_key or secret_key; set it for the first start after changing that key
   former_identity_key_file: ""
+  spare_identity_key_file: ""  # file with a random second passphrase, created if missing; with it, a change of
+                           #   identity_key or secret_key needs no former_identity_key
   users: []
   # users:
   #   - name: ann

@@ -237,8 +237,12 @@ def _identities(
         from bleepstore.observe.identity_log import identity_log
 
         auth = config.auth
-        text = auth.identity_key or auth.secret_key
-        key = IdentityKey(metadata, text, auth.former_identity_key, auth.literal_identity_keys)
+        text, spare = auth.identity_key or auth.secret_key, b""
+        if auth.spare_identity_key_file:
+            from bleepstore.bootstrap.identity_key import read_spare
+
+            spare = read_spare(auth.spare_identity_key_file)
+        key = IdentityKey(metadata, text, auth.former_identity_key, auth.literal_identity_keys, spare)
         configured = credentials(config)
         fixed = {known.principal.name: known for known in configured.values() if not known.principal.is_root}
         openid = OpenId(

@@ -257,7 +257,7 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -
     _add_server(add("server", server, "Run the server with MinIO's command line: server DIR --address :9000."))
     if "serve" in groups or "server" in groups:
         return parser
-    from bleepstore.cli import export_import
+    from bleepstore.cli import export_import, identity_key
     from bleepstore.cli.backup import command as backup
     from bleepstore.cli.migrate.options import add_options
 
@@ -341,6 +341,7 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -
     )
     backup.add_commands(add)
     export_import.add_commands(add)
+    identity_key.add_command(add)
     add_options(add("migrate", migrate, "Copy a running MinIO or another S3 service into a running BleepStore."))
     health = add(
         "healthcheck", healthcheck, "Check whether the configured server is ready. The exit code is 0 if it is."

@@ -90,6 +90,11 @@ class Auth:
     former_identity_key_file: str = setting("", FilePath(), "file to read former_identity_key from")
     # Not a setting. The identity and secret keys as written in the configuration file, before ${NAME} was expanded.
     literal_identity_keys: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    spare_identity_key_file: str = setting(
+        "",
+        FilePath(),
+        "file with a random second passphrase, created if missing; with it, a change needs no former_identity_key",
+    )
 
     @property
     def has_default_secret(self) -> bool:

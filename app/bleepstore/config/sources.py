@@ -58,6 +58,8 @@ OTHER_VARIABLES = frozenset(
         "BLEEPSTORE_RUN_AS",
     }
 )
+# The chart may be used with an older image, which would refuse to start with an unknown setting, but ignores this name.
+CHART_SPARE_VARIABLE = "CHART_SPARE_IDENTITY_KEY_FILE"
 TEST_VARIABLES = "BLEEPSTORE_TEST_"
 
 # Kubernetes and container links inject these variables to describe a service whose name starts with "bleepstore".
@@ -79,6 +81,8 @@ def gather(
     `file` is empty if there is no configuration file. `defaults` holds command-specific defaults. Raises: ConfigError.
     """
     given = {name: Given(value, "the command's default", DEFAULT) for name, value in defaults.items()}
+    if spare := environ.get(CHART_SPARE_VARIABLE):
+        given["auth.spare_identity_key_file"] = Given(spare, CHART_SPARE_VARIABLE, DEFAULT)
     given |= _from_file(settings, file) if file else {}
     referred = {name for entry in given.values() for name in names_in(entry.value)}
     given |= {

@@ -40,6 +40,7 @@ from bleepstore.domain.policy import identity as identity_policies
 from bleepstore.domain.policy.model import Policy
 from bleepstore.domain.principals import Origin, PolicyLimits, Principal
 from bleepstore.domain.types import Tags
+from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.observe.identity_log import IdentityLog, log_identity
 from bleepstore.runtime import paced
@@ -54,6 +55,7 @@ else:
 CACHED_MAX: Final = 16_384  # access keys and session tokens cached per process
 REFUSED_MAX: Final = 1_024  # unusable access keys cached per process
 READS_MAX: Final = 5  # attempts to read an identity whose records keep changing
+_NOT_DECRYPTED: Final = "set this key's secret again, or start once with the lost value in auth.former_identity_key"
 _TAG: Final = "aws:principaltag/"
 
 T = TypeVar("T")
@@ -138,7 +140,10 @@ class Identities(Records):
             limits=key.limits, packed_limits=sessions.packed(key), expires_ms=key.expires_ms, key_epoch=key.id
         )
         until_s = float("inf") if key.expires_ms is None else key.expires_ms / 1000
-        return Credential(access_key, self.secret_of(key), replace(principal, origin=origin)), until_s
+        if not (secret := self.secret_of(key)):
+            _log.warning("access_key.not_decrypted", extra={"access_key": access_key, "advice": _NOT_DECRYPTED})
+            return None
+        return Credential(access_key, secret, replace(principal, origin=origin)), until_s
 
     def session(self, access_key: str, token: str, now_s: float) -> Credential:
         """Return the credential for a session token. Raises: InvalidToken, ExpiredToken, SessionEnded."""
@@ -185,7 +190,11 @@ class Identities(Records):
         return self.configured.get(access_key) or self.credential(access_key, now_s)
 
     def secret_of(self, key: AccessKey) -> str:
-        return self.key.unseal(key.sealed, key.name)
+        """Return an access key's secret, or "" if it was encrypted with an identity key that has been lost."""
+        try:
+            return self.key.unseal(key.sealed, key.name)
+        except WrongKey:
+            return ""
 
     def _read_consistently(self, read: Callable[[], T]) -> T:
         """Return the result of the callback `read`, calling it again if any identity changed while it ran.

@@ -8,13 +8,20 @@ therefore re-encrypts only this key, not the secrets. The key is stored in the m
 The id is a hash of the key. It lets a process recognise a key that it already holds, even after another server has
 re-encrypted that key with a new passphrase. When the key is replaced, the old key is kept under "retired", because a
 server that was still running may have encrypted secrets with it.
+
+A key may have two more fields, which releases before 0.14 ignore:
+
+* "spares": the same key, encrypted with the spare passphrase of each server (`auth.spare_identity_key_file`).
+* "targets": the encrypted notification targets at the time when the key was given up as lost. They share one system
+  property, which the next declared target overwrites.
 """
 
 from __future__ import annotations
 
 import json
 import secrets
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from hashlib import pbkdf2_hmac, sha256
 from logging import getLogger
 from threading import Lock
@@ -33,7 +40,8 @@ EPOCHS_NOTE: Final = "configured_key_epochs"  # see stamps.py; copy it with the 
 TARGETS_NOTE: Final = "notification_targets"  # sealed with this key too
 KEY_BYTES: Final = 32
 ROUNDS: Final = 200_000  # PBKDF2 iterations; they take about 0.1 s per process and key
-RETIRED_MAX: Final = 3
+RETIRED_MAX: Final = 3  # applies only while no secrets are stored
+SPARES_MAX: Final = 128  # the oldest is dropped; a server that still has it adds it again when it starts
 
 _WAS_LITERAL: Final = (
     "the users' secret keys were encrypted with the literal ${NAME} from the configuration file, and are now encrypted "
@@ -51,7 +59,8 @@ class IdentityKeyUnknown(S3Error):
     default = (
         "The users' secret keys were encrypted with a different auth.identity_key (or auth.secret_key, if no identity "
         "key was set). Set auth.former_identity_key to the old value and restart. If other servers already use a new "
-        "value, configure that value on this server too."
+        "value, configure that value on this server too. If the old value is lost, run `bleepstore reset-identity-key`, "
+        "which keeps all objects, but gives up the stored secret keys until that value is found."
     )
 
 
@@ -66,6 +75,8 @@ class _Entry(NamedTuple):
     rounds: int
     sealed: str
     id: str
+    spares: tuple[str, ...] = ()
+    targets: str = ""
 
 
 class IdentityKey:
@@ -77,15 +88,24 @@ class IdentityKey:
      * `former`: the previous passphrase.
      * `literal`: passphrases as written in the configuration file, with their ${NAME} variables unexpanded. Earlier
        releases used them in that form.
+     * `spare`: a random passphrase that stays the same when the configured one changes.
 
     If only an older passphrase works, the key is encrypted again with the current one.
     """
 
-    def __init__(self, metadata: MetadataStore, configured: str, former: str = "", literal: Sequence[str] = ()) -> None:
+    def __init__(
+        self,
+        metadata: MetadataStore,
+        configured: str,
+        former: str = "",
+        literal: Sequence[str] = (),
+        spare: bytes = b"",
+    ) -> None:
         self._metadata = metadata
         self._configured = configured
         self._former = former
         self._literal = literal
+        self._spare = spare
         self._note: str | None = None  # the system property as last read
         self._key: bytes | None = None  # the current key, if this process can decrypt it
         self._known: dict[str, bytes] = {}  # every key that this process has decrypted, by id
@@ -93,7 +113,7 @@ class IdentityKey:
 
     def over(self, copy: MetadataStore) -> IdentityKey:
         """Return the key for a copy of the metadata. It knows the keys that this one has already decrypted."""
-        key = IdentityKey(copy, self._configured, self._former, self._literal)
+        key = IdentityKey(copy, self._configured, self._former, self._literal, self._spare)
         key._known = self._known
         return key
 
@@ -124,35 +144,52 @@ class IdentityKey:
     def check(self) -> None:
         """Check at server start-up that the identity key, which encrypts users' secrets, can be decrypted.
 
-        Do nothing if no identity key is stored. If the key cannot be decrypted:
+        Do nothing if no identity key is stored. If neither the configured passphrase nor a former one decrypts it:
 
-        * Raise IdentityKeyUnknown if any access keys or remote targets are stored, whose secrets that key encrypts.
-        * Otherwise, replace the identity key with a new one.
+        * If no secrets are stored, replace the key, which ends all sessions.
+        * Otherwise, decrypt it with the spare and encrypt it with the configured passphrase, or raise IdentityKeyUnknown.
         """
         for _ in attempts_at("the identity key"):
-            if self._metadata.note(NOTE) is None:
+            if (note := self._metadata.note(NOTE)) is None:
                 return
-            try:
-                self.open()
-                return
-            except IdentityKeyUnknown:
-                if self._has_secrets():
-                    raise
-            assert self._note is not None, "only a note can have an unknown key"
-            entries = [_wrapped(secrets.token_bytes(KEY_BYTES), self._configured), *_load(self._note)[:RETIRED_MAX]]
-            if self._metadata.put_note(NOTE, _dump(entries), self._note):
-                return
+            stored = _load(note)
+            has_secrets = self._has_secrets(stored)
+            opened = [self._recovered(each) if has_secrets else self._opened(each) for each in stored]
+            entries = [entry for entry, _ in opened]
+            if opened[0][1] is None:
+                if has_secrets:
+                    raise IdentityKeyUnknown
+                entries = [self._new_entry(), *(each._replace(spares=()) for each in entries[:RETIRED_MAX])]
+            if entries == stored or self._metadata.put_note(NOTE, _dump(entries), note):
+                self._learn(opened)
+                break
+        if any(each.targets for each in entries):
+            self._edit(self._without_targets)
+
+    def is_lost(self) -> bool:
+        """Return whether secrets are stored, but no passphrase unlocks the key that encrypts them. Nothing is written."""
+        return self._is_lost(self._metadata.note(NOTE))
 
     def require_decryptable(self) -> None:
-        """Raise IdentityKeyUnknown if access keys are stored, but no passphrase unlocks the key that encrypts them.
-
-        Unlike `check()`, this method never writes to the metadata.
-        """
-        note = self._metadata.note(NOTE)
-        if note is None or not self._has_secrets():
-            return
-        if self._opened(_load(note)[0])[1] is None:
+        """Raise IdentityKeyUnknown if `check()` would, but never write to the metadata."""
+        if self.is_lost():
             raise IdentityKeyUnknown
+
+    def reset(self) -> None:
+        """If the key is lost, retire it and create a new one, in one commit. All earlier keys and secrets are kept."""
+        for _ in attempts_at("the identity key"):
+            if (note := self._metadata.note(NOTE)) is None or not self._is_lost(note):
+                return
+            lost, *retired = _load(note)
+            lost = lost._replace(targets=self._metadata.note(TARGETS_NOTE) or "")
+            if self._metadata.put_note(NOTE, _dump([self._new_entry(), lost, *retired]), note):
+                return
+
+    def add_spare(self, spare: bytes) -> None:
+        """Let a spare passphrase open every key that this process can. Create the key if the store has none."""
+        self._spare = spare
+        self.open()
+        self._edit(lambda entry: _with_spare(*self._opened(entry), spare))
 
     def open(self) -> bytes:
         """Return the current identity key, which encrypts users' secrets. Create the key if the store has none.
@@ -169,10 +206,34 @@ class IdentityKey:
             raise IdentityKeyUnknown
         return key
 
-    def _has_secrets(self) -> bool:
+    def _is_lost(self, note: str | None) -> bool:
+        return note is not None and self._has_secrets(stored := _load(note)) and self._recovered(stored[0])[1] is None
+
+    def _has_secrets(self, stored: list[_Entry]) -> bool:
         metadata = self._metadata
         has_targets = metadata.configured(REMOTE_TARGETS, "", 1) or metadata.note(TARGETS_NOTE)
-        return bool(metadata.identities(Kind.KEY, "", 1) or has_targets)
+        return bool(metadata.identities(Kind.KEY, "", 1) or has_targets or any(each.targets for each in stored))
+
+    def _edit(self, edit: Callable[[_Entry], _Entry]) -> None:
+        for _ in attempts_at("the identity key"):
+            stored = _load(note := self._metadata.note(NOTE) or "")
+            entries = [edit(each) for each in stored]
+            if entries == stored or self._metadata.put_note(NOTE, _dump(entries), note):
+                return
+
+    def _without_targets(self, entry: _Entry) -> _Entry:
+        """Put back the notification targets of a lost key that has been found. Newer ones of the same name win."""
+        try:
+            targets = json.loads(self.unseal(entry.targets, TARGETS_NOTE))
+        except WrongKey:
+            return entry
+        for _ in attempts_at("the notification targets"):
+            note, newer = self._metadata.note(TARGETS_NOTE), {}
+            with suppress(WrongKey):  # there are none, or another lost key has a copy of them
+                newer = json.loads(self.unseal(note or "", TARGETS_NOTE))
+            if self._metadata.put_note(TARGETS_NOTE, self.seal(json.dumps(targets | newer), TARGETS_NOTE), note):
+                break
+        return entry._replace(targets="")
 
     def _unseal(self, sealed: str, purpose: str) -> bytes:
         for key in self._known.values():
@@ -190,18 +251,31 @@ class IdentityKey:
                     return
                 if text is None:
                     key = self._key or secrets.token_bytes(KEY_BYTES)
-                    opened: list[tuple[_Entry, bytes | None]] = [(_wrapped(key, self._configured), key)]
+                    opened: list[tuple[_Entry, bytes | None]] = [(self._new_entry(key), key)]
                     is_changed = True
                 else:
                     stored = _load(text)
-                    opened = [self._opened(entry) for entry in stored]
+                    # A worker's passphrase may be outdated, so it must not re-encrypt what only its spare opens.
+                    opened = [
+                        (each, found or _by_spare(each, self._spare)) for each, found in map(self._opened, stored)
+                    ]
                     is_changed = stored != [entry for entry, _ in opened]
                 new = _dump([entry for entry, _ in opened])
                 if not is_changed or self._metadata.put_note(NOTE, new, text):
-                    # Build a new dictionary, because `_unseal` may be iterating over the old one in another thread.
-                    self._known = {_id(each): each for _, each in opened if each is not None} | self._known
+                    self._learn(opened)
                     self._key = opened[0][1]
                     self._note = new if is_changed else text
+
+    def _learn(self, opened: list[tuple[_Entry, bytes | None]]) -> None:
+        # Build a new dictionary, because `_unseal` may be iterating over the old one in another thread.
+        self._known = {_id(each): each for _, each in opened if each is not None} | self._known
+
+    def _recovered(self, entry: _Entry) -> tuple[_Entry, bytes | None]:
+        """Like `_opened`, but treat the spare as one more earlier passphrase."""
+        entry, key = self._opened(entry)
+        if key is None and (key := _by_spare(entry, self._spare)):
+            return self._rewrapped(entry, key), key
+        return entry, key
 
     def _opened(self, entry: _Entry) -> tuple[_Entry, bytes | None]:
         """Decrypt a stored identity key, and return (entry to store, decrypted key).
@@ -217,8 +291,18 @@ class IdentityKey:
             if key is not None:
                 if text != self._former:
                     _log.warning("identity_key.was_literal", extra={"advice": _WAS_LITERAL})
-                return _wrapped(key, self._configured), key
+                return self._rewrapped(entry, key), key
         return entry, None
+
+    def _new_entry(self, key: bytes = b"") -> _Entry:
+        key = key or secrets.token_bytes(KEY_BYTES)
+        return _with_spare(_wrapped(key, self._configured), key, self._spare)
+
+    def _rewrapped(self, entry: _Entry, key: bytes) -> _Entry:
+        """Encrypt a key with the configured passphrase. A server that uses no spare revokes all spares in doing so."""
+        return _wrapped(key, self._configured)._replace(
+            spares=entry.spares if self._spare else (), targets=entry.targets
+        )
 
 
 def _load(note: str) -> list[_Entry]:
@@ -226,7 +310,14 @@ def _load(note: str) -> list[_Entry]:
     try:
         found = json.loads(note)
         return [
-            _Entry(each["salt"], each["rounds"], each["sealed"], each.get("id", ""))
+            _Entry(
+                each["salt"],
+                each["rounds"],
+                each["sealed"],
+                each.get("id", ""),
+                tuple(each.get("spares", ())),
+                each.get("targets", ""),
+            )
             for each in (found, *found.get("retired", ()))
         ]
     except (ValueError, KeyError, TypeError, AttributeError):
@@ -247,6 +338,19 @@ def _unwrapped(entry: _Entry, text: str) -> bytes | None:
         return unseal(_derived(text, entry.salt, entry.rounds), entry.sealed, NOTE.encode())
     except WrongKey:
         return None
+
+
+def _with_spare(entry: _Entry, key: bytes | None, spare: bytes) -> _Entry:
+    if key is None or not spare or _by_spare(entry, spare):
+        return entry
+    return entry._replace(spares=(seal(sha256(spare).digest(), key, NOTE.encode()), *entry.spares)[:SPARES_MAX])
+
+
+def _by_spare(entry: _Entry, spare: bytes) -> bytes | None:
+    for sealed in entry.spares if spare else ():
+        with suppress(WrongKey):
+            return unseal(sha256(spare).digest(), sealed, NOTE.encode())
+    return None
 
 
 def _id(key: bytes) -> str:

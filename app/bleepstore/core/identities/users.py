@@ -27,7 +27,6 @@ from bleepstore.domain.identities import (
 from bleepstore.domain.identity_errors import DeleteConflict, LimitExceeded, NoSuchEntity, ValidationError
 from bleepstore.domain.principals import PolicyLimits
 from bleepstore.domain.types import Tags
-from bleepstore.keys.sealing import WrongKey
 
 KEYS_MAX: Final = 40  # per user; AWS allows 2, and MinIO has no limit
 GROUPS_MAX: Final = 100  # per user; AWS allows 10, and MinIO has no limit
@@ -274,10 +273,7 @@ def replace_key(txn: IdentityTransaction, before: AccessKey, after: AccessKey, b
 
 def _have_same_secret(identities: Identities, before: AccessKey, after: AccessKey) -> bool:
     """State files and provisioning scripts set the same secret again and again, which must end nothing."""
-    try:
-        return before.sealed == after.sealed or identities.secret_of(before) == identities.secret_of(after)
-    except WrongKey:  # a new secret also repairs a key whose old one cannot be decrypted
-        return False
+    return before.sealed == after.sealed or identities.secret_of(before) == identities.secret_of(after)
 
 
 def _checked_limits(limits: PolicyLimits) -> PolicyLimits:

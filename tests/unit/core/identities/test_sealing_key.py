@@ -7,7 +7,7 @@ import json
 import pytest
 
 from bleepstore.core.identities import sealing_key
-from bleepstore.core.identities.sealing_key import NOTE, RETIRED_MAX, IdentityKey, IdentityKeyUnknown
+from bleepstore.core.identities.sealing_key import NOTE, RETIRED_MAX, TARGETS_NOTE, IdentityKey, IdentityKeyUnknown
 from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
@@ -19,10 +19,10 @@ def shared(monkeypatch: pytest.MonkeyPatch) -> MetadataStore:
     return MemoryStore()
 
 
-def started(metadata: MetadataStore, secret: str, former: str = "") -> IdentityKey:
+def started(metadata: MetadataStore, secret: str, former: str = "", spare: bytes = b"") -> IdentityKey:
     """Return the identity key as a worker sees it after the server's start-up recovery."""
-    IdentityKey(metadata, secret, former).check()
-    return IdentityKey(metadata, secret, former)
+    IdentityKey(metadata, secret, former, spare=spare).check()
+    return IdentityKey(metadata, secret, former, spare=spare)
 
 
 def test_with_the_former_secret_old_and_new_servers_decrypt_each_others_data(shared: MetadataStore) -> None:
@@ -63,3 +63,43 @@ def test_retired_keys_are_bounded(shared: MetadataStore) -> None:
     for number in range(RETIRED_MAX + 3):
         started(shared, str(number)).open()
     assert len(json.loads(shared.note(NOTE) or "")["retired"]) == RETIRED_MAX
+
+
+def declare(metadata: MetadataStore, key: IdentityKey, **targets: str) -> None:
+    """Store notification targets, which are the simplest kind of stored secret."""
+    metadata.put_note(TARGETS_NOTE, key.seal(json.dumps(targets), TARGETS_NOTE), metadata.note(TARGETS_NOTE))
+
+
+def declared(metadata: MetadataStore, key: IdentityKey) -> dict[str, str]:
+    return dict(json.loads(key.unseal(metadata.note(TARGETS_NOTE) or "", TARGETS_NOTE)))
+
+
+def test_the_spare_of_any_node_stands_in_for_the_former_secret(shared: MetadataStore) -> None:
+    declare(shared, started(shared, "first", spare=b"a"), hook="1")
+    started(shared, "first").add_spare(b"b")
+    started(shared, "second", spare=b"a")
+    started(shared, "third", spare=b"b")
+    assert declared(shared, IdentityKey(shared, "second", spare=b"a")) == {"hook": "1"}  # a new worker of node a
+    assert IdentityKey(shared, "second", spare=b"c").is_lost()
+    assert declared(shared, started(shared, "third")) == {"hook": "1"}  # a backup on another volume, or an old release
+    started(shared, "fourth", former="third")
+    assert IdentityKey(shared, "fifth", spare=b"a").is_lost()
+
+
+def test_a_spare_does_not_keep_sessions_alive_in_a_store_without_secrets(shared: MetadataStore) -> None:
+    session = started(shared, "leaked", spare=b"a").seal("session", "")
+    with pytest.raises(WrongKey):
+        started(shared, "new", spare=b"a").unseal(session, "")
+
+
+def test_resets_destroy_nothing_that_the_lost_secret_opens(shared: MetadataStore) -> None:
+    declare(shared, started(shared, "lost"), kept="old", replaced="old")
+    for secret in (*map(str, range(RETIRED_MAX + 1)), "new"):
+        IdentityKey(shared, secret).reset()
+    note = shared.note(NOTE)
+    IdentityKey(shared, "new").reset()
+    assert shared.note(NOTE) == note
+    declare(shared, started(shared, "new"), replaced="new")
+    assert declared(shared, started(shared, "new", former="lost")) == {"kept": "old", "replaced": "new"}
+    declare(shared, started(shared, "new"), last="new")
+    assert declared(shared, started(shared, "new", former="lost")) == {"last": "new"}

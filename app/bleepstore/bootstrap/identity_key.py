@@ -1,0 +1,61 @@
+"""Prepares the identity key at startup, together with the spare passphrase in `auth.spare_identity_key_file`."""
+
+from __future__ import annotations
+
+import os
+import secrets
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from bleepstore.domain.errors import S3Error
+from bleepstore.util.file_modes import open_file
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+    from bleepstore.core.store import Store
+
+SPARE_MIN_BYTES: Final = 32  # unlike other passphrases, a spare is not stretched
+SPARE_MAX_BYTES: Final = 4_096
+
+
+def prepare_identity_key(config: Config, store: Store, warn: Callable[[str], object]) -> None:
+    """Check the identity key, and let the spare passphrase open it. Raises: IdentityKeyUnknown.
+
+    A spare that cannot be saved, as on a full disk, only causes a warning.
+    """
+    if not store.metadata.keeps_identities:
+        return
+    has_key, path = store.metadata.note("identity_key") is not None, config.auth.spare_identity_key_file
+    if has_key:
+        store.identities().key.check()
+    if not path:
+        return
+    try:
+        if not os.path.lexists(path):
+            _create_spare(path)
+        if not (spare := read_spare(path)):
+            raise ValueError(f"{path} is unreadable, or has fewer than {SPARE_MIN_BYTES} characters")
+        # Each node has its own spare, which could not open a key that another node creates later.
+        if has_key or config.is_cluster:
+            store.identities().key.add_spare(spare)
+    except (OSError, S3Error, ValueError) as error:
+        warn(f"there is no spare identity key, so a new secret key for root needs auth.former_identity_key: {error}")
+
+
+def read_spare(path: str) -> bytes:
+    """Return the spare passphrase, or b"" if there is no usable one."""
+    with suppress(OSError), open(path, "rb") as file:
+        if len(spare := file.read(SPARE_MAX_BYTES).strip()) >= SPARE_MIN_BYTES:
+            return spare
+    return b""
+
+
+def _create_spare(path: str) -> None:
+    from bleepstore.storage.local.files import sync_directory
+
+    temporary = f"{path}.new"
+    with open(open_file(temporary, os.O_WRONLY | os.O_TRUNC | os.O_SYNC), "wb") as file:
+        file.write(secrets.token_hex(SPARE_MIN_BYTES).encode())
+    os.rename(temporary, path)
+    sync_directory(os.path.dirname(os.path.abspath(path)))

@@ -1,0 +1,76 @@
+"""`bleepstore reset-identity-key`: brings a store back into service when the passphrase of its identity key is lost."""
+
+from __future__ import annotations
+
+import argparse
+import os
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from typing import TYPE_CHECKING, Final
+
+from bleepstore.cli.invocation import OK, Invocation
+from bleepstore.config import ConfigError
+
+if TYPE_CHECKING:
+    from bleepstore.core.store import Store
+
+LOCK_WAIT_MS: Final = 10_000  # a server that is restarted again and again holds the lock during each attempt
+_HELP: Final = "Let the server start without the secret that encrypted the users' keys. Those keys stop working."
+_KEPT: Final = (
+    "Objects, buckets, users and policies stay, and nothing is deleted. If you find the old secret, start once with it "
+    "in auth.former_identity_key, and everything that you have not replaced works again."
+)
+
+
+def add_command(add: Callable[..., argparse.ArgumentParser]) -> None:
+    add("reset-identity-key", reset, _HELP).add_argument(
+        "--dry-run", action="store_true", dest="dry_run", help="only show what would stop working"
+    )
+
+
+def reset(invocation: Invocation) -> int:
+    from bleepstore.bootstrap.store_factory import build_store
+    from bleepstore.cli.failures import print_error, reason_in
+    from bleepstore.cli.terminal import printable_lines
+    from bleepstore.domain.errors import S3Error
+    from bleepstore.server.locks import DataLock, DataLocked
+
+    config, is_dry = invocation.config, invocation.options.dry_run
+    if config.metadata.path and not os.path.exists(config.metadata.path):
+        raise ConfigError(f"{config.metadata.path} does not exist; specify the data directory with --data-dir")
+    store = build_store(config)
+    try:
+        with ExitStack() as stack:
+            store.metadata.open()
+            stack.callback(store.metadata.close)
+            if not (store.metadata.keeps_identities and store.identities().key.is_lost()):
+                print("Nothing was changed, because the identity key does not keep this configuration from starting.")
+                return OK
+            losses = list(_losses(store))
+            if not is_dry:
+                if config.data_dir is not None:  # a server that runs has the right secret, so this command has not
+                    stack.enter_context(DataLock(config.data_dir).exclusive(LOCK_WAIT_MS))
+                store.identities().key.reset()
+    except S3Error as error:
+        raise ConfigError(reason_in(config, error)) from error
+    except (DataLocked, OSError) as error:
+        return print_error(error)
+    print("These would stop working:" if is_dry else "The server can start now. These have stopped working:")
+    print(*(printable_lines(f"  {each}") for each in losses), _KEPT, sep="\n")
+    return OK
+
+
+def _losses(store: Store) -> Iterator[str]:
+    from bleepstore.core.identities.sealing_key import TARGETS_NOTE
+    from bleepstore.core.iterate import bucket_names
+    from bleepstore.domain.config.names import REMOTE_TARGETS
+    from bleepstore.domain.identities import AccessKey
+
+    yield "temporary credentials, and the console's logins and shared links"
+    for key in store.identities().all(AccessKey):
+        yield f"the access key {key.name} of {key.user}: set its secret again, unless a state file does so"
+    for name in bucket_names(store.metadata):
+        if store.metadata.bucket(name).documents.get(REMOTE_TARGETS):
+            yield f"the replication targets of the bucket {name}: register them again"
+    if store.metadata.note(TARGETS_NOTE):
+        yield "stored notification targets: apply the state file, or run `mc admin config set`, again"
