@@ -145,6 +145,7 @@ class Store:
     why_read_only: Callable[[], str] = str  # returns "" unless the store is fenced or has `server.read_only`
     are_nodes_upgraded: Callable[[], bool] = lambda: True  # false during a cluster's rolling upgrade
     refills_replicas: bool = True
+    form_clock_s: Callable[[], float] = time.time  # signed POST forms expire by this clock
 
     def require_writable(self) -> None:
         """Call this before a request changes anything, here or elsewhere (I13). Raises: ServiceUnavailable."""
