@@ -99,13 +99,14 @@ def test_boto3_works_with_v2_header_signatures(old: RunningServer, style: str, m
     assert len(s3.list_object_versions(Bucket=bucket)["DeleteMarkers"]) == 1
 
 
-def test_s3cmd(old: RunningServer, tmp_path: Path) -> None:
-    program = require("s3cmd")
+@pytest.mark.parametrize("takes_v2", [True, False])
+def test_s3cmd_uses_v2_or_changes_to_v4(request: pytest.FixtureRequest, tmp_path: Path, takes_v2: bool) -> None:
+    program, server = require("s3cmd"), request.getfixturevalue("old" if takes_v2 else "server")
     file = tmp_path / "file.txt"
     file.write_bytes(b"from s3cmd")
     flags = [
-        "--no-ssl", f"--host=127.0.0.1:{old.port}", "--host-bucket=", f"--access_key={old.access_key}", "--signature-v2",
-        f"--secret_key={old.secret_key}", "--config=/dev/null",
+        "--no-ssl", f"--host=127.0.0.1:{server.port}", "--host-bucket=", f"--access_key={server.access_key}",
+        "--signature-v2", f"--secret_key={server.secret_key}", "--config=/dev/null",
     ]  # fmt: skip
 
     def s3cmd(*arguments: str) -> str:
@@ -116,8 +117,12 @@ def test_s3cmd(old: RunningServer, tmp_path: Path) -> None:
     s3cmd("mb", "s3://by-s3cmd")
     s3cmd("put", str(file), "s3://by-s3cmd/dir/file.txt")
     assert "dir/file.txt" in s3cmd("ls", "-r", "s3://by-s3cmd")
-    s3cmd("get", "s3://by-s3cmd/dir/file.txt", str(tmp_path / "back.txt"))
-    assert (tmp_path / "back.txt").read_bytes() == b"from s3cmd"
+    file.unlink()
+    if takes_v2:  # this begins with HEAD, whose rejection has no message
+        s3cmd("get", "s3://by-s3cmd/dir/file.txt", str(file))
+    else:
+        s3cmd("sync", "s3://by-s3cmd/dir/", f"{tmp_path}/")
+    assert file.read_bytes() == b"from s3cmd"
 
 
 @pytest.mark.ci
@@ -147,8 +152,9 @@ def test_v2_urls_and_forms_work_with_default_client_and_server_settings(
 
 @pytest.mark.ci
 def test_v2_header_signatures_are_rejected_by_default_with_advice(server: RunningServer) -> None:
-    with pytest.raises(ClientError, match="AWS4-HMAC-SHA256.*allow_v2: true"):
+    with pytest.raises(ClientError, match=r"Please use AWS4-HMAC-SHA256\.$") as caught:
         client(server, signature_version="s3").list_buckets()
+    assert "allow_v2: true" in caught.value.response["Error"]["Advice"]
 
 
 @pytest.mark.ci

@@ -136,9 +136,10 @@ def _other_scheme(scheme: str) -> S3Error:
 
 
 def signature_v2() -> S3Error:
+    """Return the rejection of Version 2. s3cmd changes to Version 4 only if the message is exactly AWS's."""
     return InvalidRequest(
-        f"The authorization mechanism you have provided is not supported. Please use {ALGORITHM}. To accept Signature "
-        "Version 2, add `auth: {allow_v2: true}` to the server's configuration."
+        f"The authorization mechanism you have provided is not supported. Please use {ALGORITHM}.",
+        Advice="To accept Signature Version 2, add `auth: {allow_v2: true}` to the server's configuration.",
     )
 
 
