@@ -13,6 +13,7 @@ import math
 import secrets
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from copy import copy
 from functools import lru_cache
 
 from bleepstore.auth import payload_mode
@@ -117,6 +118,12 @@ class Authenticator:
         self._signing_key = lru_cache(maxsize=SIGNING_KEYS_MAX)(_derive)
         self._report_stage: ReportStage | None = None
         self._timing_interval = self._until_timed = 1
+
+    def at(self, now_s: float) -> Authenticator:
+        """Return a copy whose clock stands at `now_s`."""
+        stopped = copy(self)
+        stopped._now_s = lambda: now_s
+        return stopped
 
     def report_stages(self, report: ReportStage, one_of: int) -> None:
         """Measure how long each stage of authentication takes, for a sample of the requests.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore import runtime
+from bleepstore.auth.sigv4 import Authenticator
 from bleepstore.bootstrap.store_factory import ensure_default_buckets, root
 from bleepstore.config import Config
 from bleepstore.core import iterate
@@ -20,6 +21,7 @@ from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Removal
 from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.testing.faults import FaultyPipeline, Injection
+from bleepstore.testing.signatures import AnyDateAuthenticator
 
 if TYPE_CHECKING:
     from bleepstore.config.state.file import StateFile
@@ -32,7 +34,7 @@ END_OF_TIME_MS: Final = 1 << 60
 
 
 class MovableClock(LocalClock):
-    """The time of objects and locks. Signatures, sessions and background tasks keep the real time."""
+    """The time of objects and locks. It does not affect signatures, sessions or background tasks."""
 
     def __init__(self) -> None:
         super().__init__(runtime.now_ms, is_trusted=True)
@@ -58,8 +60,10 @@ class Controls:
         self._declared: set[str] = set()
         self._before: list[tuple[set[str], dict[tuple[str, str], str], int, list[Injection]]] = []
 
-    def make_pipeline(self, *arguments: Any) -> FaultyPipeline:
-        self._pipeline = FaultyPipeline(*arguments)
+    def make_pipeline(self, router: object, authenticator: object, *arguments: Any) -> FaultyPipeline:
+        if isinstance(authenticator, Authenticator):
+            authenticator = AnyDateAuthenticator(authenticator, self._store.form_clock_s)
+        self._pipeline = FaultyPipeline(router, authenticator, *arguments)
         return self._pipeline
 
     def restore(self) -> None:

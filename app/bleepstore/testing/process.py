@@ -1,4 +1,4 @@
-"""The process behind `Server`. Its arguments are the descriptors of the listening socket and of the control socket.
+"""The process behind `Server`. Its arguments are the descriptors of the listening, control and clock sockets.
 
 The control socket carries lines of JSON: first the settings, and then calls of `Controls`. When it closes, the server
 ends, so it never outlives the tests.
@@ -26,6 +26,7 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.observe.metrics.registry import for_config
 from bleepstore.server.run import run_gunicorn
 from bleepstore.server.settings import gunicorn_settings
+from bleepstore.testing.client_clock import ClientClock
 from bleepstore.testing.controls import Controls, MovableClock
 
 WAIT_S: Final = 3_600.0
@@ -35,12 +36,14 @@ _FIXED: Final = {"metadata.engine": "memory", "storage.backend": "memory", "serv
 _REFUSED: Final = ("metadata.", "storage.", "cluster.", "server.workers", "server.host", "server.port", "server.tls.")
 
 
-def main(listener_fd: int, control: socket.socket) -> None:
+def main(listener_fd: int, control: socket.socket, client_clock: ClientClock) -> None:
     messages = _messages(control)
     config = _config(next(messages))
     path, config = config.server.state_file, fill(config, {"server.state_file": ""})
     counters, clock = for_config(config), MovableClock()
-    store = replace(build_store(config, counters), now_ms=clock.stamp_ms, local_clock=clock)
+    store = replace(
+        build_store(config, counters), now_ms=clock.stamp_ms, local_clock=clock, form_clock_s=client_clock.now_s
+    )
     controls = Controls(config, store, clock, path)
     application = assemble_app(config, store, counters, controls.make_pipeline)
     settings = gunicorn_settings(config)
@@ -97,7 +100,8 @@ def _obey(messages: Iterator[Any], control: socket.socket, controls: Controls) -
 
 
 if __name__ == "__main__":
+    listener_fd, control_fd, clock_fd = map(int, sys.argv[1:])
     try:  # the original descriptor stays open until the exit, so the other side then finds the whole log
-        main(int(sys.argv[1]), socket.socket(fileno=os.dup(int(sys.argv[2]))))
+        main(listener_fd, socket.socket(fileno=os.dup(control_fd)), ClientClock(socket.socket(fileno=clock_fd)))
     except ConfigError as problem:
         sys.exit(str(problem))

@@ -18,6 +18,7 @@ from functools import cached_property
 from tempfile import TemporaryFile
 from typing import Any, Final, Self
 
+from bleepstore.testing.client_clock import reporting_time
 from bleepstore.util.child_python import start_module
 
 ANSWER_MAX_S: Final = 300.0
@@ -180,7 +181,7 @@ class Server:
         self._answers = enter(self._control.makefile("rb"))
         with theirs, socket.create_server(("127.0.0.1", 0)) as listener:
             self.endpoint = f"http://127.0.0.1:{listener.getsockname()[1]}"
-            passed = listener.fileno(), theirs.fileno()
+            passed = listener.fileno(), theirs.fileno(), enter(reporting_time()).fileno()
             process = start_module(
                 "bleepstore.testing.process",
                 *map(str, passed),
