@@ -69,6 +69,7 @@ class RqliteStore(RemoteSqlStore):
     shared = True
     is_remote = True
     backup_advice = "Use rqlite's own backups."
+    _commits_groups = True
 
     def __init__(
         self,

@@ -40,6 +40,7 @@ from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Mutation, Outc
 from bleepstore.metadata.sql.operations import Done, Refused, Statement
 from bleepstore.metadata.sql.params import Named
 from bleepstore.metadata.sql.store import SqlStore
+from bleepstore.metadata.sql.triggers import View
 from bleepstore.metadata.threads import THREADS_MAX, WAIT_MAX_S
 
 # These methods of `MetadataStore` wait for a batch, and so need no thread of their own.
@@ -96,7 +97,11 @@ class RemoteSqlStore(SqlStore):
 
     Each committed write gets a sequence number in the `operations` table. The attribute `newest` is the sequence number
     of this process's latest write. A subclass can use `newest` to detect a replica that does not have that write yet.
+
+    A group of writes has many result rows, so writes are grouped only once `transact` has returned a list of rows.
     """
+
+    _commits_groups = False
 
     def __init__(self) -> None:
         self.newest = 0
@@ -133,6 +138,8 @@ class RemoteSqlStore(SqlStore):
     def transact(self, statements: Sequence[Statement]) -> Sequence[Any]:
         """Run the statements in one transaction, and return the rows that the last statement produces.
 
+        An engine may instead always return just the first row. Each write then has a transaction of its own.
+
         Raises:
 
         * Refused if a CHECK constraint rejected the transaction.
@@ -150,7 +157,7 @@ class RemoteSqlStore(SqlStore):
         if shortage := self._shortage(request):
             raise shortage
         request.op_id = request.op_id or secrets.token_hex(16)
-        view = self._writer.view_of(request)
+        view = self._view_of(request)
         try:
             if view is None:
                 return self._explained(request, self._threads.offload(self.commit_alone, request))
@@ -160,7 +167,7 @@ class RemoteSqlStore(SqlStore):
 
     def submit_all(self, requests: Sequence[Request]) -> Sequence[Any]:
         results: list[Outcome | S3Error] = []
-        for view, same in groupby(requests, self._writer.view_of):
+        for view, same in groupby(requests, self._view_of):
             run = list(same)
             if view is None or self._shortage(run[0]):
                 results += [attempt(self.submit, request) for request in run]
@@ -176,7 +183,7 @@ class RemoteSqlStore(SqlStore):
     def commit_alone(self, request: Request) -> Outcome:
         """Run a write request in a transaction of its own. If it is rejected, the outcome has only the reason."""
         try:
-            ((found, result, number),) = self.transact(list(self._statements(request)))
+            found, result, number = self._only_row(self.transact(list(self._statements(request))))
         except Refused as refused:
             return Outcome(None, (), refused.name)
         except Done:
@@ -189,6 +196,14 @@ class RemoteSqlStore(SqlStore):
     def note_commit(self, number: int) -> None:
         with self._newest_lock:
             self.newest = max(self.newest, number)
+
+    def _view_of(self, request: Request) -> View | None:
+        return self._writer.view_of(request) if self._commits_groups else None
+
+    def _only_row(self, returned: Sequence[Any]) -> Any:
+        """Return the row of _TELL from either result of `transact`: a list of one row, or that row's three columns."""
+        self._commits_groups = len(returned) == 1
+        return returned[0] if self._commits_groups else returned
 
     def _shortage(self, request: Request) -> S3Error | None:
         """Return the error for a request that needs room which the server does not have."""
@@ -282,3 +297,6 @@ def _width(sql: str) -> int:
         for statement in migration:
             connection.execute(statement)
     return len(apsw.ext.query_info(connection, sql).description)
+
+
+__all__ = ["BATCHED", "SCHEMA", "Done", "Refused", "RemoteReader", "RemoteSqlStore", "Statement"]

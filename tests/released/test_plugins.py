@@ -1,0 +1,69 @@
+"""Plug-ins that were written for earlier releases serve requests. plugins/ has one for each public base class."""
+
+from __future__ import annotations
+
+import random
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from botocore.exceptions import ClientError
+
+from tests import ROOT
+from tests.support.servers import GUARD
+
+PAIRS = [
+    ("frozen_store:Minimal", "frozen_backends:Plain"),
+    ("frozen_keyspace:Embedded", "frozen_backends:Buffered"),
+    ("frozen_keyspace:OnServer", "frozen_backends:Remote"),
+    ("frozen_sql:OneRow", "frozen_backends:Plain"),
+    ("frozen_sql:AllRows", "frozen_backends:Plain"),
+]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("engine", "backend"), PAIRS)
+def test_frozen_plugins_serve_requests(start_server, tmp_path, engine, backend):
+    site = shutil.copytree(Path(__file__).with_name("plugins"), tmp_path / "site")
+    (package := site / "frozen-1.dist-info").mkdir()
+    (package / "entry_points.txt").write_text(
+        f"[bleepstore.metadata]\nfrozen = {engine}\n[bleepstore.storage]\nfrozen = {backend}"
+    )
+    environ = {"PYTHONPATH": f"{ROOT}/app:{GUARD}:{site}", "FROZEN_DATABASE": str(tmp_path / "frozen.db")}
+    server = start_server("--metadata.engine", "frozen", "--storage.backend", "frozen", environ=environ)
+    use_objects(server.client())
+    use_uploads_and_versions(server.client())
+    assert server.terminate() == 0
+    assert "Traceback" not in server.log()
+
+
+def use_objects(s3):
+    s3.create_bucket(Bucket="objects")
+    bodies = {f"k{size}": random.Random(size).randbytes(size) for size in (*range(8), 100_000, 9 << 20)}
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda key: s3.put_object(Bucket="objects", Key=key, Body=bodies[key]), bodies))
+    with pytest.raises(ClientError, match="PreconditionFailed"):
+        s3.put_object(Bucket="objects", Key="k1", IfNoneMatch="*")
+    assert [each["Key"] for each in s3.list_objects_v2(Bucket="objects")["Contents"]] == sorted(bodies)
+    for key, body in bodies.items():
+        s3.copy_object(Bucket="objects", Key="copy", CopySource=f"objects/{key}")
+        assert s3.get_object(Bucket="objects", Key="copy")["Body"].read() == body
+    assert s3.get_object(Bucket="objects", Key="copy", Range="bytes=5-9")["Body"].read() == body[5:10]
+    keys = [{"Key": key} for key in (*bodies, "copy", "missing")]
+    assert "Errors" not in s3.delete_objects(Bucket="objects", Delete={"Objects": keys})
+    s3.delete_bucket(Bucket="objects")
+
+
+def use_uploads_and_versions(s3):
+    s3.create_bucket(Bucket="versions")
+    s3.put_bucket_versioning(Bucket="versions", VersioningConfiguration={"Status": "Enabled"})
+    key, tags = {"Bucket": "versions", "Key": "k"}, [{"Key": "a", "Value": "b"}]
+    upload = key | {"UploadId": s3.create_multipart_upload(**key)["UploadId"]}
+    parts = [{"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=b"part")["ETag"]}]
+    version = key | {"VersionId": s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})["VersionId"]}
+    s3.put_object_tagging(**key, Tagging={"TagSet": tags})
+    s3.delete_object(**key)
+    assert len(s3.list_object_versions(Bucket="versions")["DeleteMarkers"]) == 1
+    assert s3.get_object(**version)["Body"].read() == b"part"
+    assert s3.get_object_tagging(**version)["TagSet"] == tags
