@@ -18,7 +18,7 @@ import os
 import sys
 import warnings
 from collections.abc import Callable, Sequence
-from functools import cache
+from functools import cache, wraps
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
@@ -108,9 +108,32 @@ def _moved_module(name: str) -> ModuleType | None:
     module = import_module(f"{PACKAGE}.{legacy_paths()[old]}")
     for old_path, current_path in legacy_paths().items():
         if old_path.startswith(f"{old}:"):
-            home, _, member = current_path.partition(":")
-            vars(module).setdefault(old_path.partition(":")[2], getattr(import_module(f"{PACKAGE}.{home}"), member))
+            _add_alias(module, old_path.partition(":")[2], current_path)
     return module
+
+
+@cache  # each alias is added once
+def _add_alias(module: ModuleType, old: str, current_path: str) -> None:
+    """Make a module's old `name`, `Class.method` or `Class(keyword)` work."""
+    import re  # every command imports this module, and few need an alias
+
+    home, _, current = current_path.partition(":")
+    name, *inner = re.findall(r"\w+", current)
+    member, old_name = getattr(import_module(f"{PACKAGE}.{home}"), name), re.findall(r"\w+", old)[-1]
+    if not inner:
+        vars(module).setdefault(old_name, member)
+    elif "(" in old:
+        member.__init__ = _accepting_keyword(member.__init__, old_name, inner[0])
+    else:
+        setattr(member, old_name, getattr(member, inner[0]))
+
+
+def _accepting_keyword(function: Callable[..., object], old: str, current: str) -> Callable[..., object]:
+    @wraps(function)
+    def renaming(*args: object, **named: object) -> object:
+        return function(*args, **{current if name == old else name: value for name, value in named.items()})
+
+    return renaming
 
 
 def _module_under_former_name(name: str) -> ModuleType | None:

@@ -33,13 +33,14 @@ def test_every_legacy_path_maps_to_a_module_and_has_no_stub_file() -> None:
 def test_every_old_path_can_be_imported() -> None:
     run(
         "import importlib, warnings\n"
+        "from operator import attrgetter\n"
         "warnings.simplefilter('ignore')\n"
         "from bleepstore.util.legacy_imports import legacy_paths\n"
         "for old, current in legacy_paths().items():\n"
         "    (old, _, old_name), (current, _, name) = old.partition(':'), current.partition(':')\n"
         "    was, now = (importlib.import_module(f'bleepstore.{each}') for each in (old, current))\n"
         "    if old_name:\n"
-        "        assert getattr(was, old_name) is getattr(now, name), (old, old_name)\n"
+        "        assert attrgetter(old_name.split('(')[0])(was) is attrgetter(name.split('(')[0])(now), (old, old_name)\n"
         "    else:\n"
         "        assert was is now or hasattr(was, '__path__') and hasattr(was, '__getattr__'), old\n"
     )
@@ -69,6 +70,14 @@ def test_each_form_of_import_gives_the_current_module(package: str) -> None:
 )
 def test_a_path_that_never_existed_is_an_import_error(statement: str) -> None:
     assert run(f"try:\n    {statement}\nexcept ImportError as error:\n    print('othing' in str(error))") == "True"
+
+
+def test_a_constructor_accepts_the_old_names_of_its_parameters() -> None:
+    run(
+        "from bleepstore.metadata.sql.checkpoint import WalKeeper\n"
+        "old = WalKeeper('path', None, None, beside=1, note_complete=2)\n"
+        "assert vars(old) == vars(WalKeeper('path', None, None, background=1, record_content=2))"
+    )
 
 
 def test_the_server_never_loads_the_table_of_legacy_paths() -> None:
