@@ -15,6 +15,7 @@ import pytest
 from bleepstore.config.targets import parse_target
 from bleepstore.core.targets.base import Message, Refused, Target, TargetError, Unreachable
 from bleepstore.core.targets.factory import build_target
+from tests.server.certificates import self_signed
 from tests.support.brokers import PASSWORD, Entry
 from tests.support.waiting import NEVER_S, PATIENCE_S, attempts, eventually, takes_at_least, wait_until
 
@@ -109,9 +110,15 @@ class TargetContract:
         """Return the options that make a target use the broker's TLS port."""
         return {"url": broker.url.replace("://", "s://").replace(f":{broker.port}", f":{broker.tls_port}")}
 
-    def test_tls_needs_a_trusted_certificate(self, open_target: Open, broker: Any, name: str) -> None:
+    def test_tls_needs_a_trusted_certificate(
+        self, open_target: Open, broker: Any, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         with pytest.raises(Unreachable, match="certificate verify failed"):
             open_target(**self.with_tls(broker)).send(numbered(1))
+        with monkeypatch.context() as patch:  # `ca_file` replaces the system's authorities
+            patch.setenv("SSL_CERT_FILE", str(broker.certificate))
+            with pytest.raises(Unreachable, match="certificate verify failed"):
+                open_target(**self.with_tls(broker), ca_file=self_signed(tmp_path)).send(numbered(1))
         send_all(open_target(**self.with_tls(broker), ca_file=broker.certificate), numbered(2))
         assert broker.received(name) == bodies(numbered(2))
 

@@ -29,6 +29,10 @@ class TestKafka(TargetContract):
         assert len({(record.key(), record.partition()) for record in records}) == 10
         assert dict(records[0].headers()).keys() == {"id", "type"}
 
+    def test_the_first_message_waits_for_a_new_topic(self, open_target: Open, broker: Any, name: str) -> None:
+        open_target(topic=f"{name}-new").send(numbered(1))
+        assert broker.received(f"{name}-new") == bodies(numbered(1))
+
     def test_the_key_can_name_the_object(self, open_target: Open, broker: Any, name: str) -> None:
         open_target(message_key="object").send(numbered(1))
         assert [record.key().decode() for record in broker.records(name)] == ["photos/é"]

@@ -11,7 +11,7 @@ from bleepstore.core.targets.base import Refused, Unreachable
 from tests.contract.targets.contract import Open, TargetContract, bodies, numbered, padded, send_all
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.support.brokers import Nats
-from tests.support.waiting import PATIENCE_S
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually
 
 pytestmark = pytest.mark.full
 
@@ -27,6 +27,35 @@ class TestJetStream(TargetContract):
     def test_a_subject_without_a_stream_is_reported(self, open_target: Open) -> None:
         with pytest.raises(Unreachable, match="no JetStream stream stores the subject nowhere"):
             open_target(subject="nowhere").send(numbered(1))
+
+    @pytest.mark.parametrize("reply", [b'{"ok": false}', b'{"error": "mine"}', b"[]", b"\xff"])
+    def test_only_a_stream_can_confirm(self, open_target: Open, broker: Any, name: str, reply: bytes) -> None:
+        stored, unstored = open_target(), open_target(subject="unstored", timeout_s=1)
+
+        async def answer(message: Any) -> None:
+            await message.respond(reply)
+
+        async def subscribed(client: Any) -> None:
+            await client.subscribe("*", cb=answer)
+            await client.flush()
+            await client.flush()
+            await asyncio.to_thread(send_all, stored, numbered(20))
+            with pytest.raises(Unreachable):
+                await asyncio.to_thread(unstored.send, numbered(1))
+
+        broker.run(subscribed)
+        assert broker.received(name) == bodies(numbered(20))
+
+    @pytest.mark.parametrize("jetstream", [True, False])
+    def test_a_dropped_idle_connection_is_replaced(self, open_target: Open, tmp_path: Path, jetstream: bool) -> None:
+        with contextlib.closing(Nats(tmp_path)) as impatient:
+            impatient.settings |= {"ping_interval": "1s", "debug": True}
+            impatient.start()
+            target = open_target(**impatient.target("idle"), jetstream=jetstream, timeout_s=NEVER_S)
+            target.send(numbered(1))
+            assert eventually(lambda: "closed: Stale Connection" in (impatient.folder / "log").read_text())
+            target.send(numbered(1, first=1))
+            assert eventually(lambda: impatient.received("idle") == bodies(numbered(2)))
 
     def test_the_limits_of_a_stream_are_reported(self, open_target: Open, broker: Any, name: str) -> None:
         target = open_target(**broker.target(f"{name}-small", max_msg_size=500, max_msgs=1, discard="new"))

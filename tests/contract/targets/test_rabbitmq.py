@@ -34,6 +34,18 @@ class TestRabbitMq(TargetContract):
         assert method.routing_key == ""
         assert (properties.message_id, properties.type, properties.delivery_mode) == ("id-0", "object.created", 2)
 
+    @pytest.mark.parametrize("kind", ["direct", "fanout", "topic", "headers"])
+    @pytest.mark.parametrize("exists", [False, True])
+    def test_the_queue_gets_every_event_once_from_any_exchange(
+        self, open_target: Open, broker: Any, name: str, kind: str, exists: bool
+    ) -> None:
+        if exists:
+            with broker.channel() as channel:
+                channel.exchange_declare(name, kind)
+        messages = [each._replace(topic=f"s3:Event{n % 2}") for n, each in enumerate(numbered(4))]
+        send_all(open_target(exchange_type=None if exists else kind, batch_max=3), messages)
+        assert broker.received(name) == bodies(messages)
+
     def test_without_an_exchange_messages_go_to_the_queue(self, open_target: Open, broker: Any, name: str) -> None:
         target = open_target(exchange=None, exchange_type=None, batch_max=50)
         target.check()

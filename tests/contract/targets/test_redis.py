@@ -46,6 +46,15 @@ class TestRedis(TargetContract):
             {b"id": each.id.encode(), b"body": each.body, b"type": b"object.created"} for each in (first, second)
         ]
 
+    @pytest.mark.parametrize("rights", ["+@read +@write +@connection", "+@all -exec"])
+    def test_a_user_without_transactions_adds_each_message_once(
+        self, open_target: Open, broker: Any, name: str, rights: str
+    ) -> None:
+        with broker.client() as client:
+            client.execute_command("ACL", "SETUSER", name, "on", ">narrow", "~*", *rights.split())
+        send_all(open_target(username=name, password="narrow"), numbered(5))
+        assert broker.received(name) == bodies(numbered(5))
+
     def test_maxlen_trims_the_oldest_entries(self, open_target: Open, broker: Any, name: str) -> None:
         send_all(open_target(maxlen=100), numbered(1_000))
         kept = broker.received(name)

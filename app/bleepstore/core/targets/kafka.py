@@ -120,9 +120,12 @@ class KafkaTarget(Driver[Producer]):
         return count
 
     def _probe(self, connection: Producer) -> None:
-        """Ask for the topic's partitions. The waits are short at first, so that a definite failure is seen early."""
+        """Ask for the topic's partitions. The waits are short at first, so that a definite failure is seen early.
+
+        The question makes a broker create a missing topic, if it may. Until then it calls the topic unknown.
+        """
         self._errors.clear()
-        until_s, wait_s = time.monotonic() + self._timeout_s, _FIRST_WAIT_S
+        until_s, wait_s, error = time.monotonic() + self._timeout_s, _FIRST_WAIT_S, None
         while (left_s := until_s - time.monotonic()) > 0:
             try:
                 error = connection.list_topics(self._topic, min(wait_s, left_s)).topics[self._topic].error
@@ -132,10 +135,12 @@ class KafkaTarget(Driver[Producer]):
                     break
                 wait_s *= 2
                 continue
-            if error is not None and error.code() != KafkaError.LEADER_NOT_AVAILABLE:  # that topic is being created
-                raise self._failure(error)
-            return
-        raise self._failure(None)
+            if error is None or error.code() == KafkaError.LEADER_NOT_AVAILABLE:  # the producer waits for a leader
+                return
+            if error.code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
+                break
+            connection.poll(min(_FIRST_WAIT_S, left_s))
+        raise self._failure(error)
 
     def _disconnect(self, connection: Producer) -> None:
         connection.purge()  # `close` would wait for unsent messages without a time limit

@@ -11,13 +11,15 @@ from typing import Any, Final, TypeVar
 from urllib.parse import unquote, urlsplit
 
 from nats import errors
-from nats.aio.client import Client
+from nats.aio.client import NO_RESPONDERS_STATUS, Client
+from nats.aio.msg import Msg
 
 from bleepstore.core.targets.base import Message, Refused, Unreachable
 from bleepstore.core.targets.driver import DENIED, FAILED, REFUSED, TIMEOUT_S, Driver
 from bleepstore.util.tls_client import tls_context
 
 CLOSE_MAX_S: Final = 1
+CLOSED_POLL_S: Final = 0.05
 CORE_BATCH_MAX: Final = 500
 
 _TOO_LARGE: Final = 10_054  # JetStream's error code for a message above the stream's limit
@@ -33,29 +35,22 @@ class _Link:
         self.client = Client()
         self.error: Exception | None = None  # NATS reports errors apart from the command that caused them
         self._loop = asyncio.new_event_loop()
-        self._task: asyncio.Task[Any] | None = None
 
     def run(self, work: Coroutine[Any, Any, T], timeout_s: float) -> T:
         """Return the result of `work`. Raises: TimeoutError, or the first error that the client has reported."""
-        self._task = task = self._loop.create_task(asyncio.wait_for(work, timeout_s))
-        try:
-            result = self._loop.run_until_complete(task)
-        except asyncio.CancelledError:
-            raise self.error or self.client.last_error or errors.ConnectionClosedError() from None
-        if self.error is not None:
-            raise self.error
-        return result
+        task = self._loop.create_task(asyncio.wait_for(work, timeout_s))
+        # nats-py does not always wake its callers, or call back, when the server has closed the connection.
+        while not (task.done() or self.error or self.client.is_closed):
+            self._loop.run_until_complete(asyncio.wait([task], timeout=CLOSED_POLL_S))
+        failure = task.exception() if task.done() else self.client.last_error or errors.ConnectionClosedError()
+        if error := self.error or failure:
+            raise error
+        return task.result()
 
     async def on_error(self, error: Exception) -> None:
         self.error = self.error or error
-        await self.on_closed()
-
-    async def on_closed(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
 
     def close(self) -> None:
-        self._task = None
         with suppress(Exception):
             self._loop.run_until_complete(asyncio.wait_for(self.client.close(), CLOSE_MAX_S))
         if tasks := asyncio.all_tasks(self._loop):
@@ -103,7 +98,7 @@ class NatsTarget(Driver[_Link]):
         if self._url.startswith("tls:"):
             options["tls"] = tls_context(*self._tls_files)
         link = _Link()
-        options |= {"error_cb": link.on_error, "closed_cb": link.on_closed, "connect_timeout": self._timeout_s}
+        options |= {"error_cb": link.on_error, "connect_timeout": self._timeout_s}
         try:
             link.run(link.client.connect(self._url, **options), self._timeout_s)
         except BaseException:
@@ -112,8 +107,13 @@ class NatsTarget(Driver[_Link]):
         return link
 
     def _publish(self, connection: _Link, batch: Sequence[Message]) -> int:
-        publish = self._store if self._jetstream else self._broadcast
-        return connection.run(publish(connection.client, batch), self._timeout_s)
+        if not self._jetstream:
+            return connection.run(self._broadcast(connection.client, batch), self._timeout_s)
+        try:
+            return connection.run(self._store(connection.client, batch), self._timeout_s)
+        except TimeoutError:  # the server reports a missing stream only if nobody subscribes to the subject
+            summary = f"the target did not answer within {self._timeout_s} s"
+            raise Unreachable(summary, f"it is slow, or {_NO_STREAM} {self._subject}") from None
 
     def _probe(self, connection: _Link) -> None:
         connection.run(self._flush(connection.client), self._timeout_s)
@@ -133,27 +133,26 @@ class NatsTarget(Driver[_Link]):
         return ConnectionError(str(error))
 
     async def _store(self, client: Client, batch: Sequence[Message]) -> int:
-        async def store(message: Message) -> None:
+        """Publish the batch, and wait for a stream's verdict on each message. Other subscribers may reply first."""
+        inbox = client.new_inbox()
+        replies = await client.subscribe(f"{inbox}.*")
+        outcomes: dict[str, Exception | None] = {}
+        addresses = [f"{inbox}.{index}" for index in range(len(batch))]
+        _check_sizes(client, batch)
+        for message, address in zip(batch, addresses, strict=True):
             # A stream drops duplicates across all of its subjects, and two targets may receive the same event.
-            headers = {"Nats-Msg-Id": f"{self._subject}:{message.id}"}
-            reply = json.loads(
-                (await client.request(self._subject, message.body, self._timeout_s, headers=headers)).data
-            )
-            if error := reply.get("error"):
-                is_refusal = error.get("err_code") == _TOO_LARGE
-                raise (
-                    Refused(REFUSED, error["description"]) if is_refusal else Unreachable(FAILED, error["description"])
-                )
-
-        outcomes = await asyncio.gather(*map(store, batch), return_exceptions=True)
-        if outcomes[0] is not None:
-            raise outcomes[0]
-        return next((index for index, outcome in enumerate(outcomes) if outcome is not None), len(batch))
+            await client.publish(self._subject, message.body, address, {"Nats-Msg-Id": f"{self._subject}:{message.id}"})
+        while len(outcomes) < len(batch):
+            reply = await replies.next_msg(None)
+            with suppress(ValueError):
+                outcomes[reply.subject] = _failure_in(reply)
+        await replies.unsubscribe()
+        if failure := outcomes[addresses[0]]:
+            raise failure
+        return next((index for index, address in enumerate(addresses) if outcomes[address]), len(batch))
 
     async def _broadcast(self, client: Client, batch: Sequence[Message]) -> int:
-        for message in batch:
-            if len(message.body) > client.max_payload:  # before any of the batch is sent
-                raise errors.MaxPayloadError
+        _check_sizes(client, batch)
         for message in batch:
             await client.publish(self._subject, message.body)
         await self._flush(client)  # nats-py writes this PING ahead of the messages in its buffer
@@ -164,3 +163,21 @@ class NatsTarget(Driver[_Link]):
         await client.flush(math.ceil(self._timeout_s))
         if not client.is_connected:
             raise errors.ConnectionClosedError
+
+
+def _check_sizes(client: Client, batch: Sequence[Message]) -> None:
+    """Refuse a message that is too large before any of its batch is sent."""
+    if any(len(message.body) > client.max_payload for message in batch):
+        raise errors.MaxPayloadError
+
+
+def _failure_in(reply: Msg) -> Exception | None:
+    """Return None if a stream has stored the message. Raises: ValueError if the reply is not JetStream's."""
+    if (reply.headers or {}).get("Status") == NO_RESPONDERS_STATUS:
+        return errors.NoRespondersError()
+    match json.loads(reply.data):
+        case {"error": {"code": int(), "description": str(text)} as error}:
+            return Refused(REFUSED, text) if error.get("err_code") == _TOO_LARGE else Unreachable(FAILED, text)
+        case {"stream": str(), "seq": int(sequence)} if sequence > 0:
+            return None
+    raise ValueError("not an acknowledgement")

@@ -34,6 +34,7 @@ class _Link:
         self.unconfirmed: dict[int, str] = {}  # message ids by delivery tag
         self.rejected: dict[str, Exception] = {}  # by message id
         self.last_tag = 0
+        self.bound_topics: set[str] = set()
         self.connection: Any = pika.SelectConnection(parameters, None, self._on_closed, self._on_closed)
         self.connection.ioloop.activate_poller()
         self.connection.add_on_connection_blocked_callback(self._on_blocked)
@@ -131,7 +132,11 @@ class RabbitMqTarget(Driver[_Link]):
         self._url, self._tls_files = url, (ca_file, cert_file, key_file)
         self._exchange, self._exchange_type, self._queue, self._durable = exchange, exchange_type, queue, durable
         self._routing_key = routing_key if exchange else routing_key or queue
-        self._binding_keys = binding_keys or ("#" if routing_key is None else routing_key,)
+        # A direct exchange has no wildcards, and AMQP cannot ask for the type of an existing exchange.
+        wants_all = bool(exchange and queue) and routing_key is None and not binding_keys
+        self._binds_each_topic = wants_all and exchange_type in ("", "direct")
+        wildcards = () if exchange_type == "direct" else ("#",)
+        self._binding_keys = binding_keys or (wildcards if routing_key is None else (routing_key,))
 
     def _connect(self) -> _Link:
         link = _Link(self._parameters(), self._timeout_s)
@@ -152,6 +157,10 @@ class RabbitMqTarget(Driver[_Link]):
 
     def _publish(self, connection: _Link, batch: Sequence[Message]) -> int:
         connection.rejected.clear()
+        if self._binds_each_topic:
+            for topic in {message.topic for message in batch} - connection.bound_topics:
+                connection.call("queue_bind", self._queue, self._exchange, topic)
+                connection.bound_topics.add(topic)
         for message in batch:
             properties = pika.BasicProperties(
                 "application/json", delivery_mode=_PERSISTENT, message_id=message.id, type=message.topic or None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import socket
 from collections.abc import Sequence
 from typing import Any, Final
 from urllib.parse import unquote_plus
@@ -14,13 +15,25 @@ from redis.retry import Retry
 
 from bleepstore.core.targets.base import Message, Unreachable
 from bleepstore.core.targets.driver import DENIED, FAILED, TIMEOUT_S, Driver
+from bleepstore.util.tls_client import tls_context
 
 _KEY_TYPES: Final = {"stream": b"stream", "namespace": b"hash", "access": b"list"}
 _DELETIONS: Final = ("ObjectRemoved:Delete", "LifecycleExpiration:Delete")
 
 
+class _PrivateTlsConnection(redis.SSLConnection):
+    """Trusts only the given authorities. redis-py would trust the system's as well."""
+
+    def _wrap_socket_with_ssl(self, sock: socket.socket) -> socket.socket:
+        context = tls_context(self.ca_certs, self.certfile, self.keyfile)
+        context.check_hostname, context.verify_mode = self.check_hostname, self.cert_reqs  # options of the URL
+        return context.wrap_socket(sock, server_hostname=self.host)
+
+
 class RedisTarget(Driver[redis.Redis]):
-    """Each batch is one transaction. A stream entry has the fields `id`, `body` and, if there is a topic, `type`.
+    """Each batch is one transaction. If the user may not begin transactions, messages are sent one at a time.
+
+    A stream entry has the fields `id`, `body` and, if there is a topic, `type`.
 
     `maxlen` trims the stream to about that many entries, read or not. `consumer_group` is created if it is missing, and
     starts at the beginning of the stream.
@@ -44,9 +57,11 @@ class RedisTarget(Driver[redis.Redis]):
     ) -> None:
         super().__init__(timeout_s, batch_max)
         self._url, self._key, self._format, self._maxlen, self._group = url, key, format, maxlen, consumer_group
-        options = {"username": username, "password": password}
+        self._has_transactions = False
+        options: dict[str, object] = {"username": username, "password": password}
         if url.startswith("rediss:"):
             options |= {"ssl_ca_certs": ca_file, "ssl_certfile": cert_file, "ssl_keyfile": key_file}
+            options["connection_class"] = _PrivateTlsConnection if ca_file else None
         self._options = {name: value for name, value in options.items() if value}
 
     def _connect(self) -> redis.Redis:
@@ -54,6 +69,7 @@ class RedisTarget(Driver[redis.Redis]):
         options |= {"socket_timeout": self._timeout_s, "socket_connect_timeout": self._timeout_s}
         client = redis.Redis.from_pool(redis.ConnectionPool(retry=Retry(NoBackoff(), 0), **options))
         try:
+            self._has_transactions = _allows_transactions(client)
             if self._group:
                 client.xgroup_create(self._key, self._group, id="0", mkstream=True)
         except redis.RedisError as error:
@@ -63,7 +79,8 @@ class RedisTarget(Driver[redis.Redis]):
         return client
 
     def _publish(self, connection: redis.Redis, batch: Sequence[Message]) -> int:
-        pipeline = connection.pipeline(transaction=True)
+        pipeline = connection.pipeline(transaction=self._has_transactions)
+        batch = batch if self._has_transactions else batch[:1]
         for message in batch:
             if self._format == "stream":
                 fields: dict[Any, Any] = {"id": message.id, "body": message.body}
@@ -107,6 +124,16 @@ class RedisTarget(Driver[redis.Redis]):
             case redis.RedisError():
                 return Unreachable(FAILED, detail)
         return error
+
+
+def _allows_transactions(client: redis.Redis) -> bool:
+    """Try an empty transaction. After a refused MULTI, Redis runs a batch's commands although it reports an error."""
+    try:
+        client.pipeline(transaction=False).execute_command("MULTI").execute_command("EXEC").execute()
+    except redis.ResponseError:
+        client.connection_pool.disconnect()  # the transaction may still be open
+        return False
+    return True
 
 
 def _compact(value: object) -> str:
