@@ -1,28 +1,31 @@
-# BleepStore with all its storage backends. Build it with `docker build -t bleepstore .`
+# BleepStore with all its optional packages. Build it with `docker build -t bleepstore .`
 #
 #   docker run -p 9000:9000 -p 9001:9001 -v bleepstore:/data -e BLEEPSTORE_AUTH_ACCESS_KEY=admin -e BLEEPSTORE_AUTH_SECRET_KEY=… bleepstore
 #
-# The target `cluster` adds rqlited, which a cluster's node and a store on several disks need:
+# Choose another image with `--target`:
 #
-#   docker build --target cluster -t bleepstore:cluster .
+#   server    The default.
+#   cluster   Adds rqlited, which a cluster's node and a store on several disks need.
+#   slim      Omits the extras grpc, kafka, parquet, rocksdb and select. `--build-arg EXTRAS=kafka,parquet` adds some.
 #
-# Large optional packages are left out unless they are named: `--build-arg EXTRAS=kafka,parquet`.
+# Docker's legacy builder runs every stage above its target, so the stages are ordered from the smallest image to the
+# largest. In each image the packages come before the application, so that a change of source does not touch them.
 
 ARG PYTHON_IMAGE=python:3.12-slim
 
-FROM ${PYTHON_IMAGE} AS build
+# The packages that every image has. The stages that derive from this one install only their additions, under /out.
+FROM ${PYTHON_IMAGE} AS packages
 WORKDIR /src
-ENV PYTHONDONTWRITEBYTECODE=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_ROOT_USER_ACTION=ignore
-COPY requirements-image.lock ./
+ENV PYTHONDONTWRITEBYTECODE=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_ROOT_USER_ACTION=ignore \
+    PIP="python -m pip --python /opt/bleepstore/bin/python" \
+    COMPILE="python -m compileall -q -j 0 --invalidation-mode unchecked-hash"
+COPY requirements-slim.lock ./
 RUN python -m venv --without-pip /opt/bleepstore \
- && python -m pip --python /opt/bleepstore/bin/python install --require-hashes --no-compile -r requirements-image.lock
-COPY . .
-ARG EXTRAS=""
-RUN python -m pip --python /opt/bleepstore/bin/python install --no-compile ".${EXTRAS:+[$EXTRAS]}" \
- && rm -rf /opt/bleepstore/include
+ && $PIP install --require-hashes --no-compile -r requirements-slim.lock
 # Remove unused files: botocore's models for all but a few AWS services, alternative async and event loop
 # implementations, build-only packages, symbols, C sources and tests. Bundled libraries may not load once stripped.
 RUN apt-get update -q && apt-get install -q -y --no-install-recommends binutils \
+ && rm -rf /opt/bleepstore/include \
  && cd /opt/bleepstore/lib/python3*/site-packages \
  && find botocore/data -mindepth 1 -maxdepth 1 -type d ! -name s3 ! -name dynamodb ! -name kms ! -name sns ! -name sqs ! -name sts ! -name sso ! -name sso-oidc ! -name signin -exec rm -rf {} + \
  && find apsw/sqlite_extra_binaries -type f ! -name 'cksumvfs.*' -delete \
@@ -34,21 +37,36 @@ RUN apt-get update -q && apt-get install -q -y --no-install-recommends binutils 
  && find botocore/data -name 'examples-*' -delete \
  && find pyasn1_modules -name 'rfc*' ! -name 'rfc2251.py' ! -name 'rfc2459.py' ! -name 'rfc5208.py' -delete \
  && find . -name '*.pyi' -delete \
- && find . -name '*.so*' ! -path './pyeclib*' ! -path './confluent_kafka*' ! -path './arro3*' -exec strip --strip-unneeded {} + \
- && /opt/bleepstore/bin/python -m compileall -q --invalidation-mode unchecked-hash . \
+ && find . -name '*.so*' ! -path './pyeclib*' -exec strip --strip-unneeded {} + \
+ && $COMPILE .
+# The build backend goes into the base image's Python. Keeping the bytecode of this run speeds up the later ones.
+RUN env -u PYTHONDONTWRITEBYTECODE python -m pip install hatchling
+
+FROM packages AS application
+COPY . .
+RUN python -m hatchling build --target wheel \
+ && $PIP install --no-compile --no-index --no-warn-script-location --root /out dist/*.whl \
+ && $COMPILE /out
+# Check that the application needs none of the removed files.
+RUN cd /out/opt/bleepstore/lib/python3*/site-packages \
  && /opt/bleepstore/bin/python -c "import apsw, argon2, cryptography.hazmat.primitives.ciphers.aead, joserfc.jwt, lxml.etree, bleepstore.server.worker, bleepstore.storage.aws.backend, bleepstore.storage.gcp.backend, bleepstore.storage.azure.backend, boto3, requests, bleepstore.metadata.engines.postgres, bleepstore.metadata.engines.cosmos; boto3.client('kms', region_name='eu-west-1')" \
  && /opt/bleepstore/bin/python -c "import botocore.session; from bleepstore.core.targets import aws, nats, rabbitmq, redis; [botocore.session.Session().get_service_model(name) for name in ('sqs', 'sns')]" \
  && /opt/bleepstore/bin/python -c "from bleepstore.storage.erasure import code, codec; codec.encode(code.Code(2, 2), b'data')"
 
-FROM ${PYTHON_IMAGE} AS server
-ARG VERSION=dev
-ARG REVISION=unknown
+# Adds the extras named in EXTRAS, at their locked versions. pip cannot check hashes for a part of a lock file.
+FROM application AS extras
+ARG EXTRAS=""
+RUN if [ -n "$EXTRAS" ]; then \
+      grep -o '^[a-z][^\\]*' requirements-image.lock > versions.txt \
+   && $PIP install --no-compile --root /out --constraint versions.txt "$(echo dist/*.whl)[$EXTRAS]" \
+   && $COMPILE /out; fi
+
+FROM ${PYTHON_IMAGE} AS base
+COPY --from=packages /opt/bleepstore /opt/bleepstore
+# The licences are those that BleepStore, its bundled assets, the Python packages and rqlited declare.
 LABEL org.opencontainers.image.title="BleepStore" \
       org.opencontainers.image.description="An S3-compatible object store that starts with one command and loses nothing" \
-      org.opencontainers.image.licenses="MIT" \
-      org.opencontainers.image.version="${VERSION}" \
-      org.opencontainers.image.revision="${REVISION}"
-COPY --from=build /opt/bleepstore /opt/bleepstore
+      org.opencontainers.image.licenses="MIT AND 0BSD AND Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause AND ISC AND LGPL-3.0-only AND MIT-0 AND MPL-2.0 AND OFL-1.1 AND PSF-2.0 AND ZPL-2.1"
 # Stand-ins for the programs that entrypoints and health checks written for MinIO's image call. They are last on PATH.
 COPY app/bleepstore/container /opt/bleepstore/container
 # /data is writable by any uid, because a new volume inherits these permissions.
@@ -70,6 +88,24 @@ HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["ble
 ENTRYPOINT ["bleepstore"]
 CMD ["serve"]
 
+FROM base AS slim
+COPY --from=extras /out /
+ARG VERSION=dev
+ARG REVISION=unknown
+LABEL org.opencontainers.image.version="${VERSION}" org.opencontainers.image.revision="${REVISION}"
+
+FROM packages AS large-packages
+COPY requirements-image.lock ./
+RUN $PIP install --require-hashes --no-compile --root /out -r requirements-image.lock \
+ && $COMPILE /out
+
+FROM base AS server
+COPY --from=large-packages /out /
+COPY --from=application /out /
+ARG VERSION=dev
+ARG REVISION=unknown
+LABEL org.opencontainers.image.version="${VERSION}" org.opencontainers.image.revision="${REVISION}"
+
 # rqlited links to the C library, so it is built on the base image in which it will run.
 FROM ${PYTHON_IMAGE} AS rqlite
 ARG GO_VERSION=1.26.8
@@ -88,7 +124,6 @@ COPY rqlite/notices.sh ./
 RUN sh notices.sh /out/share/doc/rqlited
 
 FROM server AS cluster
-LABEL org.opencontainers.image.licenses="MIT AND Apache-2.0 AND BSD-3-Clause AND MPL-2.0"
 COPY --from=rqlite /out /usr/local
 EXPOSE 9300 9301 9302
 # A node is not ready while it waits for the other nodes or for an operator, and a restart would not help. Some

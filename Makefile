@@ -130,23 +130,26 @@ version: ## Copy the version in app/bleepstore/version.py into the chart, the sc
 	sed -E -i 's/((version|appVersion): "?|bleepstore[-:])[0-9]+\.[0-9]+\.[0-9]+/\1'"$$number/g" \
 		helm/bleepstore/Chart.yaml helm/bleepstore/README.md docs/install.md docs/kubernetes.md schemas/*.openapi.yaml
 
+UPGRADE ?= --upgrade
+COMPILE = uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
+	--custom-compile-command "make lock" pyproject.toml
+
 .PHONY: lock
-lock: ## Upgrade the dependencies and regenerate the lock files
-	@uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --upgrade \
-		--custom-compile-command "make lock" --output-file requirements.lock pyproject.toml
-	@uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --upgrade \
-		--custom-compile-command "make lock" --constraint requirements.lock --extra dev \
-		--output-file requirements-dev.lock pyproject.toml
-	@uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
-		--custom-compile-command "make lock" --constraint requirements-dev.lock --extra all \
-		--output-file requirements-image.lock pyproject.toml
-	@uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
-		--custom-compile-command "make lock" --constraint requirements-dev.lock --extra test \
-		--output-file requirements-test.lock pyproject.toml
+lock: ## Upgrade the dependencies and regenerate the lock files; with UPGRADE= the pinned versions stay
+	@$(COMPILE) $(UPGRADE) --output-file requirements.lock
+	@$(COMPILE) $(UPGRADE) --constraint requirements.lock --extra dev --output-file requirements-dev.lock
+	@$(COMPILE) --constraint requirements-dev.lock --extra test --output-file requirements-test.lock
+	@$(COMPILE) --constraint requirements-dev.lock --extra standard --output-file requirements-run.lock
+	@$(COMPILE) --constraint requirements-dev.lock --extra all --output-file requirements-slim.lock
+	@$(COMPILE) --constraint requirements-dev.lock --extra all --extra standard --output-file requirements-image.lock
 
 .PHONY: sbom
 sbom: $(VENV)/.run ## Write sbom.json, the bill of materials (CycloneDX) of the image's Python packages
 	@$(BIN)/python -m tests.support.sbom requirements-image.lock > sbom.json
+
+.PHONY: sbom-slim
+sbom-slim: $(VENV)/.run ## Write sbom.json for the image's target slim
+	@$(BIN)/python -m tests.support.sbom requirements-slim.lock > sbom.json
 
 .PHONY: sbom-cluster
 sbom-cluster: $(VENV)/.run ## Write sbom.json for the image's target cluster, with rqlited's Go modules (needs Go)
@@ -168,14 +171,18 @@ $(VENV)/.run: requirements.lock | $(VENV)/bin/python
 	$(call install,requirements.lock)
 	@touch $@
 
-# The bleepstore command, as an editable install of this checkout. Extras can be added with `.venv/bin/pip install
-# 'bleepstore[aws]'`.
-$(BIN)/bleepstore: requirements.lock app/bleepstore/version.py app/_bleepstore_former_name.py | $(VENV)/.run
+$(VENV)/.standard: requirements-run.lock | $(VENV)/bin/python
+	@echo "Installing the server and its usual extras. With MINIMAL=1, make leaves the extras out …"
+	$(call install,requirements-run.lock)
+	@touch $(VENV)/.run $@
+
+# The bleepstore command, as an editable install of this checkout. Add extras with `.venv/bin/pip install -e '.[gcp]'`.
+$(BIN)/bleepstore: pyproject.toml app/bleepstore/version.py app/_bleepstore_former_name.py | $(VENV)/$(if $(MINIMAL),.run,.standard)
 	@if [ -n "$(UV)" ]; then $(UV) pip install --quiet --python $(BIN)/python --no-deps --editable .; \
 	else $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --editable .; fi
 	@touch $@
 
-# Each set of packages includes the previous one, at the same versions.
+# All lock files agree on versions, so each set of packages also marks the sets that it includes as installed.
 $(VENV)/.test: requirements-test.lock | $(VENV)/bin/python
 	@echo "Installing what make test needs …"
 	$(call install,requirements-test.lock)
@@ -184,7 +191,7 @@ $(VENV)/.test: requirements-test.lock | $(VENV)/bin/python
 $(VENV)/.dev: requirements-dev.lock | $(VENV)/bin/python
 	@echo "Installing what development needs …"
 	$(call install,requirements-dev.lock)
-	@touch $(VENV)/.run $(VENV)/.test $@
+	@touch $(VENV)/.run $(VENV)/.standard $(VENV)/.test $@
 
 # The installers are not quiet, so that a first run shows its progress.
 define install

@@ -18,7 +18,7 @@ SNAPSHOT = "..2026_01_01"  # the kubelet's directory for one snapshot of a volum
 
 def image_environment() -> dict[str, str]:
     """Return the variables from the image's ENV lines, except PATH and those that apply only to root."""
-    text = (ROOT / "Dockerfile").read_text().replace("\\\n", " ").partition(" AS server\n")[2].partition("\nFROM ")[0]
+    text = (ROOT / "Dockerfile").read_text().replace("\\\n", " ").partition(" AS base\n")[2].partition("\nFROM ")[0]
     pairs = [pair for line in re.findall(r"^ENV (.*)$", text, re.MULTILINE) for pair in line.split()]
     return {
         name: value

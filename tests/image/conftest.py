@@ -41,6 +41,8 @@ class Container:
     id: str
     port: int
     environ: dict[str, str] = field(default_factory=dict)
+    access_key = ACCESS_KEY
+    secret_key = SECRET_KEY
 
     @property
     def endpoint(self) -> str:
@@ -67,6 +69,12 @@ def image() -> str:
 
 
 @pytest.fixture(scope="session")
+def slim_image() -> str:
+    """Build the image without the large extras, and return its tag."""
+    return build("slim", f"{TAG}-slim")
+
+
+@pytest.fixture(scope="session")
 def cluster_image() -> str:
     """Build the image that has rqlited, and return its tag."""
     return build("cluster", f"{TAG}-cluster")
@@ -80,26 +88,36 @@ def build(target: str, tag: str, *more: str) -> str:
 
 @pytest.fixture
 def run(image: str) -> Iterator[Run]:
+    with containers_of(image) as start:
+        yield start
+
+
+@contextlib.contextmanager
+def containers_of(image: str) -> Iterator[Run]:
     """Yield a function that starts a container: `run("--read-only", command=("serve",), VARIABLE="value")`.
 
-    All containers are removed when the test ends.
+    All containers are removed when the block ends.
     """
     started: list[str] = []
 
-    def start(*options: str, command: tuple[str, ...] = (), tag: str = image, **environ: str) -> Container:
+    def start(
+        *options: str, command: tuple[str, ...] = (), tag: str = image, network: str = "host", **environ: str
+    ) -> Container:
         port = free_port()
         variables = {
             "BLEEPSTORE_SERVER_PORT": str(port), "BLEEPSTORE_AUTH_ACCESS_KEY": ACCESS_KEY,
             "BLEEPSTORE_AUTH_SECRET_KEY": SECRET_KEY, **environ,
         }  # fmt: skip
         flags = [flag for name, value in variables.items() if value for flag in ("-e", f"{name}={value}")]
-        made = docker("run", "-d", "--network=host", *flags, *options, tag, *command)
+        made = docker("run", "-d", f"--network={network}", *flags, *options, tag, *command)
         started.append(made)
         return Container(made, port, variables)
 
-    yield start
-    for each in started:
-        docker("rm", "-f", "-v", each, check=False)
+    try:
+        yield start
+    finally:
+        for each in started:
+            docker("rm", "-f", "-v", each, check=False)
 
 
 def wait_until_answered(container: Container) -> None:

@@ -9,7 +9,9 @@ import urllib.request
 from pathlib import Path
 
 import pytest
+from packaging.utils import canonicalize_name
 
+from tests import ROOT
 from tests.image.conftest import (
     ACCESS_KEY,
     BODY,
@@ -22,6 +24,7 @@ from tests.image.conftest import (
     wait_until_healthy,
     writable_by_all,
 )
+from tests.support import sbom
 from tests.support.components import require_engine
 from tests.support.ports import free_port
 from tests.support.waiting import NEVER_S, PATIENCE_S
@@ -38,11 +41,23 @@ def test_image_declares_labels_port_stop_signal_and_health_check(image: str) -> 
     config = found["Config"]
     assert config["Labels"]["org.opencontainers.image.title"] == "BleepStore"
     assert config["Labels"]["org.opencontainers.image.version"] == "1.2.3"
-    assert config["Labels"]["org.opencontainers.image.licenses"] == "MIT"
     assert "BLEEPSTORE_RUN_AS=10001:0" in config["Env"]
     assert config["StopSignal"] == "SIGTERM"
     assert "9000/tcp" in config["ExposedPorts"]
     assert config["Healthcheck"]["Test"] == ["CMD", "bleepstore", "healthcheck"]
+
+
+def test_the_licence_label_and_the_bill_of_materials_cover_the_installed_packages(image: str) -> None:
+    code = (
+        "import importlib.metadata as m, json;"
+        "print(json.dumps([(d.name, d.version, d.metadata.get('License-Expression', '')) for d in m.distributions()]))"
+    )
+    installed = json.loads(docker("run", "--rm", "--network=none", "--entrypoint=python", image, "-c", code))
+    label = docker("inspect", "--format", '{{index .Config.Labels "org.opencontainers.image.licenses"}}', image)
+    assert {word for _, _, licence in installed for word in licence.split()} <= {*label.split(), "OR"}
+    bill = sbom.bill_of_materials((ROOT / "requirements-image.lock").read_text())
+    listed = {(each["name"], each["version"]) for each in (bill["metadata"]["component"], *bill["components"])}
+    assert {(canonicalize_name(name), version) for name, version, _ in installed} <= listed
 
 
 def test_image_contains_no_build_tools(run: Run) -> None:

@@ -12,15 +12,21 @@ from tests.limits.conftest import Figure
 
 pytestmark = [pytest.mark.image, pytest.mark.timeout(1_500)]  # the first test builds the image
 
-image, cluster_image, run = containers.image, containers.cluster_image, containers.run  # fixtures
+# Fixtures.
+image, slim_image, cluster_image = containers.image, containers.slim_image, containers.cluster_image
+run = containers.run
 
 
-def test_layers_added_to_the_base_image_are_small(image: str, figure: Figure) -> None:
+@pytest.mark.parametrize(("name", "limit_mb"), [("slim", 125), ("default", 290)])
+def test_layers_added_to_the_base_image_are_small(
+    slim_image: str, image: str, figure: Figure, name: str, limit_mb: int
+) -> None:
     """Only the layers that the Dockerfile adds are counted. The oldest layer belongs to the base image."""
-    sizes = docker("history", "--no-trunc", "--human=false", "--format", "{{.Size}} {{.CreatedBy}}", image)
+    tag = slim_image if name == "slim" else image
+    sizes = docker("history", "--no-trunc", "--human=false", "--format", "{{.Size}} {{.CreatedBy}}", tag)
     own_bytes = sum(int(line.split()[0]) for line in sizes.splitlines()[:-1])
     assert own_bytes > 1_000_000, sizes
-    figure("size of the image without its base image", own_bytes / 1_000_000, "MB", at_most=125)
+    figure(f"size of the {name} image without its base image", own_bytes / 1_000_000, "MB", at_most=limit_mb)
 
 
 def test_rqlited_adds_little(image: str, cluster_image: str, figure: Figure) -> None:

@@ -38,7 +38,7 @@ def test_every_locked_package_is_pinned_with_hashes(name: str) -> None:
 def test_installations_check_the_hashes() -> None:
     """S-30: The test covers every place that installs from a lock file."""
     for name in ("Makefile", "Dockerfile"):
-        commands = re.findall(r"pip\S* .*install .*-r .*", (ROOT / name).read_text())
+        commands = re.findall(r"(?i)pip\S* .*install .*-r .*", (ROOT / name).read_text())
         assert commands
         assert all("--require-hashes" in command for command in commands), name
 
@@ -46,8 +46,9 @@ def test_installations_check_the_hashes() -> None:
 def test_image_is_configured_to_run_as_a_non_root_user() -> None:
     """S-30: tests/image/test_privileges.py checks the running processes."""
     text = (ROOT / "Dockerfile").read_text()
-    server = text.partition(" AS server\n")[2].partition("\nFROM ")[0]
-    assert "\nENV BLEEPSTORE_RUN_AS=" in server
+    base = text.partition(" AS base\n")[2].partition("\nFROM ")[0]
+    assert "\nENV BLEEPSTORE_RUN_AS=" in base
+    assert {"FROM base AS slim", "FROM base AS server", "FROM server AS cluster"} <= set(text.splitlines())
     assert text.endswith("\nFROM server\n"), "the default target"
     assert not {"0", "root"} & set(re.findall(r"BLEEPSTORE_RUN_AS=(\w+)", text))
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import tomllib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from functools import cache
 from importlib.metadata import distribution
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from packaging.markers import Marker
 from packaging.requirements import Requirement
@@ -13,7 +14,15 @@ from packaging.utils import canonicalize_name
 
 from tests import ROOT
 
-NAMES = ("requirements.lock", "requirements-test.lock", "requirements-dev.lock", "requirements-image.lock")
+EXTRAS = {
+    "requirements.lock": (),
+    "requirements-test.lock": ("test",),
+    "requirements-dev.lock": ("dev",),
+    "requirements-run.lock": ("standard",),
+    "requirements-slim.lock": ("all",),
+    "requirements-image.lock": ("all", "standard"),
+}
+NAMES = tuple(EXTRAS)
 
 
 class Pin(NamedTuple):
@@ -60,16 +69,23 @@ def unpinned(locked: list[Pin], wanted: list[Requirement]) -> Iterator[str]:
 
 def wanted_by(lock: str) -> list[Requirement]:
     """Return the requirements in pyproject.toml that a lock file must satisfy."""
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    extras = project["optional-dependencies"]
-    further = {
-        "requirements.lock": (),
-        "requirements-test.lock": ("test",),
-        "requirements-dev.lock": ("test", "dev"),
-        "requirements-image.lock": ("aws", "gcp", "azure", "traces"),
-    }
-    texts = project["dependencies"] + [text for extra in further[lock] for text in extras[extra]]
-    return [Requirement(text) for text in texts if not text.startswith("bleepstore[")]
+    return [*map(Requirement, project()["dependencies"]), *wanted_by_extras(EXTRAS[lock])]
+
+
+def wanted_by_extras(extras: Iterable[str]) -> Iterator[Requirement]:
+    """Yield what these extras require on this machine, including through the other extras that they name."""
+    for extra in extras:
+        for each in map(Requirement, project()["optional-dependencies"][extra]):
+            if each.name == "bleepstore":
+                yield from wanted_by_extras(each.extras)
+            elif _is_asked(each, extra):
+                yield each
+
+
+@cache
+def project() -> Any:
+    """Return the table [project] of pyproject.toml."""
+    return tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 
 
 def _is_asked(requirement: Requirement, extra: str) -> bool:
