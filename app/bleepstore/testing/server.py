@@ -224,6 +224,6 @@ class Server:
 
 
 def _kill(process: subprocess.Popen[bytes]) -> None:
-    with suppress(ProcessLookupError):
+    with suppress(ProcessLookupError, PermissionError):  # macOS gives EPERM if only zombies are left
         os.killpg(process.pid, signal.SIGKILL)
     process.wait()

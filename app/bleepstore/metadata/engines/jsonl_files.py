@@ -36,7 +36,7 @@ from zlib import crc32
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines.group_commit import Commit
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, syscalls
 
 _PREFIX: Final = "commits-"
 _SUFFIX: Final = ".jsonl"
@@ -152,11 +152,11 @@ class CommitFiles:
         except OSError as error:
             os.ftruncate(self._file, self._size_bytes)
             # Sync the truncation. Otherwise a line that lacks only its newline could count as valid after a power cut.
-            os.fdatasync(self._file)
+            syscalls.fdatasync(self._file)
             if error.errno in (errno.ENOSPC, errno.EDQUOT):
                 raise SlowDown("The disk is full. Delete something or add space.") from error
             raise MetadataUnavailable(f"{self.root} cannot be written: {error.strerror}") from error
-        os.fdatasync(self._file)
+        syscalls.fdatasync(self._file)
         self._size_bytes += len(data)
         self.log_bytes += len(data)
         self.newest = commits[-1].number
@@ -176,7 +176,7 @@ class CommitFiles:
                 file.write(_COMPACTED + b"\n")
                 file.writelines(map(dump, groups))
                 file.flush()
-                os.fsync(descriptor)
+                syscalls.fsync(descriptor)
                 size_bytes = os.fstat(descriptor).st_size
             os.rename(path + _UNFINISHED, path)
         except OSError:
@@ -235,7 +235,7 @@ class CommitFiles:
     def _sync_directory(self) -> None:
         directory = os.open(self.root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            os.fsync(directory)
+            syscalls.fsync(directory)
         finally:
             os.close(directory)
 
@@ -254,7 +254,7 @@ class CommitFiles:
                                 f"{path}, line {row}, is damaged: {error}. Restore the directory from a backup."
                             ) from None
                         file.truncate(at)
-                        os.fsync(file.fileno())
+                        syscalls.fsync(file.fileno())
                         return
                     yield from commits
                 at += len(line)

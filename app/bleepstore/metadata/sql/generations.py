@@ -20,7 +20,7 @@ from typing import Final
 from zlib import crc32
 
 from bleepstore.metadata.sql.mutation import Mutation, Params
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, syscalls
 
 COUNTERS: Final = 65_536  # the counters at the start of the file, indexed by the hash of a key or bucket
 OTHER_COUNTERS: Final = 512  # one further memory page of counters, for data other than keys and buckets
@@ -97,7 +97,7 @@ def _map(path: str) -> mmap.mmap:
         found = os.fstat(fd)
         if found.st_size < size_bytes or found.st_blocks * 512 < size_bytes:
             # Writing to a mapped page for which the disk has no space would cause SIGBUS, so allocate them all now.
-            os.posix_fallocate(fd, 0, size_bytes)
+            syscalls.reserve(fd, 0, size_bytes)
         return mmap.mmap(fd, size_bytes)
     finally:
         os.close(fd)
