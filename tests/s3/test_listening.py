@@ -118,6 +118,21 @@ def test_listening_needs_its_own_permission_which_a_prefix_can_narrow(server: Ru
     assert [status(server, bucket, keys=narrow, prefix=each) for each in ("", "home/")] == [403, 200]
 
 
+def test_a_wildcard_does_not_widen_the_prefix_that_a_policy_allows(server: RunningServer, bucket: str) -> None:
+    condition = {"StringLike": {"s3:prefix": "team?/*"}}
+    _, keys = user(service(server, "iam"), Action=LISTEN, Resource="*", Condition=condition)
+    assert [status(server, bucket, keys=keys, prefix=each) for each in ("team*/", "team1/*/in")] == [403, 200]
+
+
+def test_a_listener_sees_only_the_locks_that_it_may_read(server: RunningServer, s3: Any) -> None:
+    s3.create_bucket(Bucket=(bucket := fresh_name()), ObjectLockEnabledForBucket=True)
+    _, keys = user(service(server, "iam"), Action=[LISTEN, "s3:GetObject"], Resource="*")
+    with listening(server, bucket, suffix="*") as root, listening(server, bucket, keys=keys) as reader:
+        lock = {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": "2100-01-01"}
+        s3.put_object(Bucket=bucket, Key="k", ObjectLockLegalHoldStatus="OFF", **lock)
+        assert [str(next(heard(each))).count("x-amz-object-lock-") for each in (root, reader)] == [3, 0]
+
+
 @pytest.mark.parametrize("revoked", ["policy", "key", "session", "bucket policy"])
 def test_the_response_ends_when_the_rights_are_revoked(
     server: RunningServer, s3: Any, bucket: str, revoked: str

@@ -169,9 +169,27 @@ def test_a_new_aws_rule_sends_the_test_event_once(s3: Any, bucket: str, receiver
     ]
 
 
-@pytest.mark.parametrize("arn", [QUEUE_ARN, MINIO_ARN])
-def test_a_target_that_is_down_is_rejected_without_showing_its_address(s3: Any, bucket: str, arn: str) -> None:
-    down = rule(arn=arn.replace("primary", "down"))
+def test_a_rule_of_minio_needs_no_receiver_yet_and_cannot_be_added_twice(s3: Any, bucket: str) -> None:
+    down = rule(arn=MINIO_ARN.replace("primary", "down"))
+    configure(s3, bucket, down | {"Id": "a"}, down | {"Id": "b"})
+    with pytest.raises(ClientError, match="has this rule already"):
+        configure(s3, bucket, down | {"Id": "a"}, down)
+
+
+def test_only_filters_of_minio_have_wildcards(s3: Any, bucket: str, receiver: Receiver) -> None:
+    filters = {"prefix": "up/*/in?/", "suffix": "*.jpg"}
+    configure(s3, bucket, rule(arn=MINIO_ARN, **filters), rule(**filters))
+    for key in ("up/in1/a.jpg", "up/7/in/a.jpg", "up/7/in1/a.png", "up/7/8/in1/a.jpg", "up/*/in?/*.jpg"):
+        put(s3, bucket, key)
+    keys = [body.get("Key", "of AWS").removeprefix(bucket) for body in messages(receiver, bucket, 3)]
+    assert keys == ["/up/7/8/in1/a.jpg", "/up/*/in?/*.jpg", "of AWS"]
+    for prefix in ("a*" * 9, "*" + "a" * 128):
+        with pytest.raises(ClientError, match="8 wildcards"):
+            configure(s3, bucket, rule(arn=MINIO_ARN, prefix=prefix))
+
+
+def test_a_target_that_is_down_is_rejected_without_showing_its_address(s3: Any, bucket: str) -> None:
+    down = rule(arn=QUEUE_ARN.replace("primary", "down"))
     with pytest.raises(ClientError, match="cannot be reached") as raised:
         configure(s3, bucket, down)
     assert raised.value.response["Error"]["Code"] == "InvalidArgument"
@@ -364,10 +382,11 @@ def test_an_event_never_has_the_metadata_of_a_later_upload(s3: Any, bucket: str,
     put(s3, bucket, "earlier")
     wait_until(is_busy.is_set, "the first event")
     for job in "ab":
-        s3.put_object(Bucket=bucket, Key="ready", Metadata={"job": job})
+        s3.put_object(Bucket=bucket, Key="ready", Metadata={"job": job, "Mm-Source-Mtime": job})
     may_answer.set()
     objects = [each["Records"][0]["s3"]["object"] for each in messages(second, bucket, 3)]
     assert [each.get("userMetadata", {}).get("X-Amz-Meta-Job") for each in objects] == [None, None, "b"]
+    assert objects[1]["userMetadata"] == {"X-Amz-Meta-Mm-Source-Mtime": "a"}  # or a mirror would copy it back
 
 
 @pytest.mark.full

@@ -8,8 +8,13 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from bleepstore.domain.config.names import LIFECYCLE
+from bleepstore.domain.policy.globs import Glob
 
 DOCUMENTS_CACHED_MAX: Final = 256
+FILTERS_CACHED_MAX: Final = 1_024
+WILDCARDS_MAX: Final = 8  # in a prefix and a suffix together
+PATTERN_MAX_CHARS: Final = 128  # likewise, if they have a wildcard; every write pays for the matching
+MIRROR_MARK: Final = "mm-source-mtime"  # the user metadata by which `mc mirror --active-active` knows its own uploads
 
 _CREATED_BY: Final = {"CopyObject": "Copy", "RenameObject": "Copy", "PostObject": "Post"}
 _ANNOTATED: Final = {"put_annotation": "ObjectAnnotation:Put", "delete_annotation": "ObjectAnnotation:Delete"}
@@ -35,7 +40,9 @@ class EventRule(NamedTuple):
     is_minio: bool = False  # the rule names its target by an ARN of MinIO's, and gets MinIO's format
 
     def covers(self, key: str) -> bool:
-        return key.startswith(self.prefix) and key.endswith(self.suffix)
+        if key.startswith(self.prefix) and key.endswith(self.suffix):
+            return True
+        return self.is_minio and (pattern := _pattern(self.prefix, self.suffix)) is not None and pattern.matches(key)
 
     @classmethod
     def of(cls, fields: Sequence[object]) -> EventRule:
@@ -77,6 +84,8 @@ class Event(NamedTuple):
     is_replica: bool = False  # written by another server's replication
     rules: tuple[EventRule, ...] = ()  # the rules that covered the key when it was written, for any kind of event
     attributes_crc: int | None = None  # tells apart two uploads of the same bytes that both have the id "null"
+    user_agent: str = ""  # this and the next are recorded only for MinIO's rules and for listeners
+    mirror_mark: str = ""  # the value of MIRROR_MARK
 
     @property
     def name(self) -> str:
@@ -96,3 +105,15 @@ class Event(NamedTuple):
 def load_rules(document: str) -> tuple[EventRule, ...]:
     """Parse the bucket document NOTIFICATION, which is a JSON array with an array for each rule."""
     return tuple(EventRule.of(fields) for fields in json.loads(document))
+
+
+def is_too_complex(prefix: str, suffix: str) -> bool:
+    wildcards = sum(map((prefix + suffix).count, "*?"))
+    return wildcards > WILDCARDS_MAX or (wildcards > 0 and len(prefix + suffix) > PATTERN_MAX_CHARS)
+
+
+@lru_cache(FILTERS_CACHED_MAX)
+def _pattern(prefix: str, suffix: str) -> Glob | None:
+    """Return None for a literal filter. One of an earlier release also stays literal if it is too complex."""
+    is_literal = {"*", "?"}.isdisjoint(prefix + suffix) or is_too_complex(prefix, suffix)
+    return None if is_literal else Glob([(f"{prefix}*{suffix}", True)])

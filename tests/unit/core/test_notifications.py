@@ -7,7 +7,9 @@ from dataclasses import replace
 
 import pytest
 
+from bleepstore.config.model import Server
 from bleepstore.core.feed.consumer import DeliveryFailed
+from bleepstore.core.notifications import origin, targets
 from bleepstore.core.notifications.config import consumer_name, send_test
 from bleepstore.core.notifications.notifier import REFUSALS_MAX, Notifier
 from bleepstore.core.queue import dead_letters
@@ -47,6 +49,31 @@ def test_a_refused_event_waits_until_there_is_room_for_its_dead_letter(store, ho
         monkeypatch.setattr(dead_letters, "DEAD_LETTERS_MAX", 1)
         assert notifier.deliver([event]) == 1
     assert dead_letters.find(store.metadata, event.position, consumer_name(TARGET))
+
+
+def test_an_event_waits_while_its_target_is_moved_and_removed(store, hook):
+    hook.answer = lambda request: 422 if b"poison" in request.body or "new" in request.path else 200
+    rules = (EventRule("moved:webhook", "all", ("ObjectCreated:*",)),)
+    event = Event(1, "id", "publish", "abc", "poison", "null", 0, "PutObject", rules=rules)
+    with closing(Notifier(store, "moved:webhook")) as notifier:
+        for url in [hook.url] * REFUSALS_MAX + [f"{hook.url}/new"]:
+            targets.declare(store, "moved:webhook", {"name": "moved", "type": "webhook", "url": url})
+            with pytest.raises(DeliveryFailed):
+                notifier.deliver([event])
+        hook.answer = 200
+        targets.declare(store, "moved:webhook", None)
+        with pytest.raises(DeliveryFailed):
+            notifier.deliver([event])
+        targets.declare(store, "moved:webhook", {"name": "moved", "type": "webhook", "url": hook.url})
+        assert notifier.deliver([event]) == 1
+
+
+@pytest.mark.parametrize(
+    ("server", "url"),
+    [(Server(host="::1"), "http://[::1]:9000"), (Server(public_url="https://s3.example/"), "https://s3.example")],
+)
+def test_the_origin_comes_from_the_configuration(server, url):
+    assert origin.endpoint(server) == url
 
 
 def test_a_read_only_store_sends_no_test_event(store, hook):

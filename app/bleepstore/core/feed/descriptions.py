@@ -4,7 +4,8 @@ Every engine stores a write's operation id in the change, in the same commit. Th
 
     0f3c…9a["PutObject","","9F2A…","ann","10.0.0.7","4a02…",1024,"d41d…","",null,false,[RULE,…],3141592653]
 
-32 random digits are followed by a JSON array with the fields of `Event`, from `operation` on (decision 0058).
+32 random digits are followed by a JSON array with the fields of `Event`, from `operation` on (decision 0058). The
+fields after the rules are optional, and a reader ignores those that it does not know, so releases can share a feed.
 """
 
 from __future__ import annotations
@@ -15,11 +16,12 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 from zlib import crc32
 
+from bleepstore import runtime
 from bleepstore.core.feed import subscriptions
 from bleepstore.domain.config import replication
 from bleepstore.domain.config.names import NOTIFICATION, REPLICATION
 from bleepstore.domain.errors import NoSuchBucket
-from bleepstore.domain.events import Event, EventRule, load_rules
+from bleepstore.domain.events import MIRROR_MARK, Event, EventRule, load_rules
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import NULL_VERSION, Attributes, Bucket, Change, NewBucket
 
@@ -27,7 +29,11 @@ if TYPE_CHECKING:
     from bleepstore.core.feed.state import Request
     from bleepstore.core.store import Store
 
+USER_AGENT_MAX_CHARS: Final = 512
+MIRROR_MARK_MAX_CHARS: Final = 64
+
 _RANDOM_DIGITS: Final = 32
+_FIELD_COUNT: Final = len(Event._fields) - Event._fields.index("operation")
 _RULES_AT: Final = Event._fields.index("rules") - Event._fields.index("operation")
 _encode: Final = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
@@ -61,7 +67,17 @@ def described_op_id(
         operation = operation or request.operation_name
         caller, is_replica = (request.request_id, request.requester, request.remote_address), request.is_replica
     crc = None if attributes is None else attributes_crc(attributes)
-    return new_op_id() + _encode((operation, subject, *caller, bucket.owner_id, *facts, is_replica, rules, crc))
+    fields = [operation, subject, *caller, bucket.owner_id, *facts, is_replica, rules, crc]
+    if request is not None and _needs_minio_fields(store, rules):
+        mark = "" if attributes is None else dict(attributes.user_metadata).get(MIRROR_MARK, "")
+        fields += request.user_agent[:USER_AGENT_MAX_CHARS], mark[:MIRROR_MARK_MAX_CHARS]
+    return new_op_id() + _encode(fields)
+
+
+def _needs_minio_fields(store: Store, rules: Sequence[EventRule]) -> bool:
+    """A user agent can double the size of a change, so it is stored only if somebody will read it."""
+    until_ms = store.feed.listened_until_ms
+    return bool((rules and any(rule.is_minio for rule in rules)) or (until_ms and runtime.now_ms() < until_ms))
 
 
 def attributes_crc(attributes: Attributes) -> int:
@@ -80,9 +96,8 @@ def event_of(change: Change) -> Event:
     if op_id[_RANDOM_DIGITS : _RANDOM_DIGITS + 1] != "[":
         return Event(*committed)
     fields = json.loads(op_id[_RANDOM_DIGITS:])
-    rules = tuple(rule for rule in map(EventRule.of, fields[_RULES_AT]) if rule.covers(change.key))
-    crc = fields[_RULES_AT + 1] if len(fields) > _RULES_AT + 1 else None  # releases before 0.13 wrote none
-    event = Event._make((*committed, *fields[:_RULES_AT], rules, crc))
+    fields[_RULES_AT] = tuple(rule for rule in map(EventRule.of, fields[_RULES_AT]) if rule.covers(change.key))
+    event = Event(*committed, *fields[:_FIELD_COUNT])
     if kind == "remove":
         # The delete also added a marker if versioning was enabled between the request's start and its commit.
         is_marker = not event.subject and event.version_id not in (NULL_VERSION, "")

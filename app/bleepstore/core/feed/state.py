@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from bleepstore.domain.types import Lookup
+
+if TYPE_CHECKING:
+    from bleepstore.config.model import Server
 
 
 class Request(Protocol):
@@ -20,6 +23,8 @@ class Request(Protocol):
     def operation_name(self) -> str: ...
     @property
     def requester(self) -> str: ...
+    @property
+    def user_agent(self) -> str: ...
 
 
 class FeedState:
@@ -28,9 +33,19 @@ class FeedState:
     The consumers in `required` follow from the configuration. They are registered before the first write.
     """
 
-    __slots__ = ("backlog_max", "is_on", "is_stopping", "keep_ms", "known", "listeners", "on_stop", "required")
+    __slots__ = (
+        "backlog_max", "is_on", "is_stopping", "keep_ms", "known", "listened_until_ms", "listeners", "on_stop",
+        "required", "server",
+    )  # fmt: skip
 
-    def __init__(self, keep_ms: int = 86_400_000, backlog_max: int = 10_000_000, required: Sequence[str] = ()) -> None:
+    def __init__(
+        self,
+        keep_ms: int = 86_400_000,
+        backlog_max: int = 10_000_000,
+        required: Sequence[str] = (),
+        server: Server | None = None,
+    ) -> None:
+        self.server = server  # its address appears in MinIO's records
         self.keep_ms = keep_ms
         self.backlog_max = backlog_max
         self.required = required
@@ -38,4 +53,5 @@ class FeedState:
         self.is_on = bool(required)
         self.on_stop: Callable[[], object] | None = None  # set while this worker runs consumers
         self.listeners: Any = None  # the `Listeners` of core/notifications, created for the first listener
+        self.listened_until_ms = 0  # until then, some worker may have a listener
         self.is_stopping = False  # the worker is finishing its last requests, so listeners must end

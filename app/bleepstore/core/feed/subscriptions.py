@@ -5,6 +5,7 @@ from __future__ import annotations
 import secrets
 from typing import TYPE_CHECKING, Final
 
+from bleepstore import runtime
 from bleepstore.core import tasks
 from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.metadata.base import MetadataStore, attempts_at
@@ -14,6 +15,8 @@ if TYPE_CHECKING:
 
 HISTORY: Final = "history"  # the consumer that keeps recent changes for replays and listeners
 RENEW_EVERY_S: Final = 20.0  # how often a caller who only reads the feed must subscribe to HISTORY
+LISTENED_NOTE: Final = "feed.listened"
+LISTENED_FOR_MS: Final = 300_000  # after a renewal; this allows for clocks that disagree
 
 
 def subscribe(store: Store, *names: str) -> None:
@@ -46,6 +49,19 @@ def require(store: Store, name: str) -> None:
     """Subscribe, unless this process already knows that the consumer is registered."""
     if name not in store.feed.known:
         subscribe(store, name)
+
+
+def listen(store: Store) -> None:
+    """Subscribe to HISTORY, and have all workers record what MinIO's records need. Repeat this every RENEW_EVERY_S."""
+    subscribe(store, HISTORY)
+    until_ms = store.feed.listened_until_ms = runtime.now_ms() + LISTENED_FOR_MS
+    store.metadata.put_note(LISTENED_NOTE, str(until_ms), store.metadata.note(LISTENED_NOTE))
+
+
+def notice_listeners(store: Store) -> None:
+    """Learn whether another worker has called `listen`."""
+    until_ms = int(store.metadata.note(LISTENED_NOTE) or 0)
+    store.feed.listened_until_ms = max(store.feed.listened_until_ms, until_ms)
 
 
 def last_subscription(store: Store, name: str) -> str | None:

@@ -57,6 +57,8 @@ class Supervisor:
         registered = frozenset(self._store.metadata.feed_positions().consumers)
         feed.known = registered | (feed.known - before)  # a request may have subscribed during the read
         feed.is_on = bool(feed.known or feed.required)
+        if feed.is_on:
+            subscriptions.notice_listeners(self._store)
         for name in self._runners.keys() - feed.known:
             self._runners.pop(name).stop()
         for name in sorted(feed.known):

@@ -36,20 +36,23 @@ def configuration(bucket: Bucket) -> list[Rule]:
 def put_configuration(store: Store, bucket: Bucket, rules: Sequence[Rule], request_id: str, *, validates: bool) -> None:
     """Replace the bucket's rules. If `validates` is set, the target of each new or changed rule must answer first.
 
+    Rules with MinIO's ARNs are exempt, because set-up scripts add them before the receiver has started.
+
     A rule that the bucket already has is kept without any check, so a target that is down or no longer configured does
     not prevent changes to other rules.
 
     Raises: InvalidArgument, SlowDown, NoSuchBucket.
     """
-    old = {_meaning(rule): rule.target for rule in configuration(bucket)}
+    old = {rule.meaning: rule.target for rule in configuration(bucket)}
     stored: list[Rule] = []
     unchecked: dict[tuple[str, bool], tuple[Rule, TargetSettings]] = {}
     for rule in rules:
-        target_id = old.get(_meaning(rule))
+        target_id = old.get(rule.meaning)
         if target_id is None:
             target = _target_of(store, rule)
             target_id = target.id
-            unchecked[target_id, _gets_test_event(rule)] = rule, target
+            if not rule.is_minio:
+                unchecked[target_id, _gets_test_event(rule)] = rule, target
         stored.append(rule._replace(target=target_id, id=rule.id or str(uuid.uuid4())))
     if validates:
         test_event = records.test_event(bucket.name, request_id, store.now_ms())
@@ -74,10 +77,6 @@ def consumer_name(target_id: str) -> str:
     return f"notify:{target_id}"
 
 
-def _meaning(rule: Rule) -> tuple[object, ...]:
-    return rule.arn, frozenset(rule.events), rule.prefix, rule.suffix
-
-
 def _target_of(store: Store, rule: Rule) -> TargetSettings:
     """Return the operator's target that a rule's ARN names. No other address can ever be called (S-20)."""
     name, kind = (part.lower() for part in destination_of(rule.element, rule.arn))
@@ -94,8 +93,8 @@ def _target_of(store: Store, rule: Rule) -> TargetSettings:
 
 
 def _gets_test_event(rule: Rule) -> bool:
-    """MinIO sends no test event, and AWS sends none to a function. Their receivers expect "Records" in every message."""
-    return not rule.is_minio and rule.element != FUNCTION
+    """AWS sends no test event to a function, which expects "Records" in every message."""
+    return rule.element != FUNCTION
 
 
 def _validate(rule: Rule, settings: TargetSettings, test_event: Message | None) -> None:

@@ -64,5 +64,5 @@ class Listeners:
         return self._tail.read(after, BATCH_MAX, self.poll_s)
 
     def _subscribe(self) -> None:
-        subscriptions.subscribe(self._store, subscriptions.HISTORY)
+        subscriptions.listen(self._store)
         self._renewal_due_s = self._store.monotonic() + subscriptions.RENEW_EVERY_S

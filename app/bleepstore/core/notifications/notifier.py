@@ -75,14 +75,17 @@ class Notifier(Consumer):
             self._thread.offload(self._target.close)
 
     def _follow_declaration(self) -> None:
-        """Adopt the latest settings of a target that comes from a state file."""
+        """Adopt the latest settings of a declared target."""
         if self._is_configured:
             return
         revision = targets.revision(self._store)
         if revision != self._revision or self._settings is None:
-            self._settings = next((each for each in targets.available(self._store) if each.id == self._target_id), None)
-            self.close()
-            self._target, self._revision = None, revision
+            settings = next((each for each in targets.available(self._store) if each.id == self._target_id), None)
+            if settings != self._settings:
+                self.close()
+                # What the former receiver accepted or refused says nothing about the new one.
+                self._target, self._accepted, self._refused_id = None, None, ""
+            self._settings, self._revision = settings, revision
 
     def _messages(self, event: Event) -> Iterator[Message]:
         """Yield the event once in each format that a rule asks for, even if several rules match."""

@@ -14,18 +14,21 @@ from typing import Any, Final
 from urllib.parse import quote_plus
 
 from bleepstore.core.feed.descriptions import attributes_crc
+from bleepstore.core.notifications import origin
 from bleepstore.core.store import Store
 from bleepstore.core.targets.base import Message
 from bleepstore.domain.config.names import LIFECYCLE
 from bleepstore.domain.config.notifications import covers
+from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import NoSuchBucket
-from bleepstore.domain.events import Event, EventRule
+from bleepstore.domain.events import MIRROR_MARK, Event, EventRule
 from bleepstore.domain.names import HOST_ID
 from bleepstore.domain.types import NULL_VERSION, Version
 
 SERVER: Final = "s3.amazonaws.com"  # the principal and the address that AWS shows for its own actions
 
 Record = dict[str, Any]
+Permits = Callable[[str, Version], bool]  # whether the receiver may perform an action on a version
 
 _MINIO_NAMES: Final = {
     "LifecycleExpiration:Delete": "ObjectRemoved:Delete",
@@ -82,20 +85,46 @@ def encoded(body: Record) -> bytes:
 
 
 def minio_record(
-    store: Store, event: Event, name: str, key: str, rule_id: str, may_read: Callable[[Version], bool] | None = None
+    store: Store, event: Event, name: str, key: str, rule_id: str, permits: Permits = lambda *_: True
 ) -> Record:
-    """`may_read` decides whether the receiver gets the object's metadata. Without it, the receiver always does."""
+    """The receiver gets as much of the object's metadata as `permits` lets it read."""
     record = _record(store, event, f"s3:{name}", key, rule_id)
     record["eventVersion"], record["eventSource"] = "2.0", "minio:s3"
     record["requestParameters"] |= {"principalId": record["userIdentity"]["principalId"], "region": store.region}
-    record["source"] = {"host": event.source_ip, "port": "", "userAgent": ""}
-    if name.startswith("ObjectCreated:") and (version := _version(store, event)) is not None:
-        record["s3"]["object"] |= {"size": version.size_bytes, "eTag": version.etag}
-        if may_read is None or may_read(version):
-            metadata = {header.lower(): value for header, value in version.attributes.headers}
-            metadata |= {f"x-amz-meta-{header}".title(): value for header, value in version.attributes.user_metadata}
-            record["s3"]["object"] |= {"contentType": metadata.get("content-type", ""), "userMetadata": metadata}
+    record["source"] = {"host": event.source_ip, "port": "", "userAgent": event.user_agent}
+    if store.feed.server is not None:
+        record["responseElements"]["x-minio-origin-endpoint"] = origin.endpoint(store.feed.server)
+    if not name.startswith("ObjectCreated:"):
+        return record
+    stored = record["s3"]["object"]
+    if event.mirror_mark:
+        # This outlives the version. Without it, a mirror would copy its own upload back over a newer object.
+        stored["userMetadata"] = {_metadata_name(MIRROR_MARK): event.mirror_mark}
+    if (version := _version(store, event)) is not None:
+        stored |= {"size": version.size_bytes, "eTag": version.etag}
+        if permits("s3:GetObject" if version.is_current else "s3:GetObjectVersion", version):
+            metadata = _metadata(version, permits)
+            stored |= {"contentType": metadata.get("content-type", ""), "userMetadata": metadata}
     return record
+
+
+def _metadata(version: Version, permits: Permits) -> dict[str, str]:
+    metadata = {header.lower(): value for header, value in version.attributes.headers}
+    metadata |= {_metadata_name(name): value for name, value in version.attributes.user_metadata}
+    if version.storage_class != "STANDARD":
+        metadata["x-amz-storage-class"] = version.storage_class
+    if (lock := version.lock) is not None:
+        if lock.mode is not None and lock.until_ms is not None and permits("s3:GetObjectRetention", version):
+            metadata["x-amz-object-lock-mode"] = lock.mode
+            metadata["x-amz-object-lock-retain-until-date"] = iso_date(lock.until_ms)
+        if lock.legal_hold is not None and permits("s3:GetObjectLegalHold", version):
+            metadata["x-amz-object-lock-legal-hold"] = "ON" if lock.legal_hold else "OFF"
+    return metadata
+
+
+def _metadata_name(name: str) -> str:
+    """Spell a header as Go does, with a capital letter only after each hyphen."""
+    return "X-Amz-Meta-" + "-".join(map(str.capitalize, name.split("-")))
 
 
 def _aws_record(store: Store, event: Event, name: str, key: str, rule_id: str) -> Record:

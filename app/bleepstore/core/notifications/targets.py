@@ -1,4 +1,4 @@
-"""The notification targets that a state file has declared. Only the root user can declare one (S-20).
+"""The notification targets that an administrator has declared, with a state file or with `mc admin config` (S-20).
 
 They are one system property: a JSON object of entries by name, which the identity key encrypts. It is empty if there
 are none.
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.core.identities.sealing_key import TARGETS_NOTE as NOTE
@@ -50,9 +50,15 @@ def declared(store: Store) -> dict[str, dict[str, Any]]:
 
 def declare(store: Store, name: str, entry: Mapping[str, Any] | None) -> None:
     """Add or replace a target, or remove it if `entry` is None. Raises: LimitExceeded."""
+    edit(store, name, lambda _: entry)
+
+
+def edit(store: Store, name: str, change: Callable[[dict[str, Any] | None], Mapping[str, Any] | None]) -> None:
+    """Replace a target with the result of `change`, atomically. None stands for no target. Raises: LimitExceeded."""
     for _ in attempts_at("the notification targets"):
         old = revision(store)
-        entries = {key: each for key, each in {**_opened(store, old), name: entry}.items() if each}
+        before = _opened(store, old)
+        entries = {key: each for key, each in {**before, name: change(before.get(name))}.items() if each}
         if len(text := json.dumps(entries)) > TEXT_MAX_CHARS:
             raise LimitExceeded(f"The declared targets have at most {TEXT_MAX_CHARS} characters together.")
         if store.metadata.put_note(NOTE, store.identities().key.seal(text, NOTE) if entries else "", old):
@@ -63,6 +69,6 @@ def _opened(store: Store, note: str | None) -> dict[str, dict[str, Any]]:
     try:
         return json.loads(store.identities().key.unseal(note, NOTE)) if note else {}
     except WrongKey:  # an import has replaced the identity key
-        reason = "the declared targets cannot be decrypted; apply the state file again"
+        reason = "the declared targets cannot be decrypted; declare them again"
         _log.warning("notification.target_invalid", extra={"target": "", "reason": reason})
         return {}

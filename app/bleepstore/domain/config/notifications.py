@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from urllib.parse import unquote_plus
 
 from bleepstore.domain.errors import InvalidArgument, S3NotImplemented
+from bleepstore.domain.events import PATTERN_MAX_CHARS, WILDCARDS_MAX, is_too_complex
 
 RULES_MAX: Final = 100
 ID_MAX: Final = 255
@@ -50,6 +51,11 @@ MINIO_EVENTS: Final = AWS_EVENTS | READ_EVENTS | frozenset(
     )
 )  # fmt: skip
 
+# `mc event add --ignore-existing` looks for these words.
+_REPEATED: Final = (
+    "The bucket has this rule already. An object key name filtering rule defined with overlapping prefixes, "
+    "overlapping suffixes, or overlapping combinations of prefixes and suffixes for the same event types."
+)
 _MINIO_ARN = re.compile(r"arn:minio:sqs:[\w-]*:(?P<name>[\w.-]+):(?P<kind>\w+)", re.ASCII)
 _AWS_ARNS = {
     element: re.compile(rf"arn:aws[a-z-]*:{service}:[\w-]*:\d*:{resource}(?P<name>[\w.-]+)", re.ASCII)
@@ -79,6 +85,11 @@ class Rule(NamedTuple):
     element: str
     arn: str
     filters: tuple[tuple[str, str], ...]
+
+    @property
+    def meaning(self) -> tuple[object, ...]:
+        """A value that is equal for rules that send the same events to the same ARN."""
+        return self.arn, frozenset(self.events), self.prefix, self.suffix
 
 
 def dump(rules: Sequence[Rule]) -> str:
@@ -121,7 +132,18 @@ def new_rule(element: str, arn: str, rule_id: str, events: Sequence[str], filter
             raise _invalid_filter(message, "Value", value)
         values[kind] = value if is_minio else unquote_plus(value)
     prefix, suffix = values.get("prefix", ""), values.get("suffix", "")
+    if is_minio:
+        check_pattern(prefix, suffix)
     return Rule("", rule_id, names, prefix, suffix, is_minio, element, arn, tuple(filters))
+
+
+def check_pattern(prefix: str, suffix: str) -> None:
+    """Bound the cost of a filter with MinIO's wildcards. Raises: InvalidArgument."""
+    if is_too_complex(prefix, suffix) or max(len(prefix), len(suffix)) > FILTER_MAX_BYTES:
+        raise InvalidArgument(
+            f"A prefix and a suffix have at most {FILTER_MAX_BYTES} characters each. With * or ?, they have at most "
+            f"{PATTERN_MAX_CHARS} characters and {WILDCARDS_MAX} wildcards together."
+        )
 
 
 def event_names(events: Sequence[str], known: Collection[str]) -> tuple[str, ...]:
@@ -147,7 +169,10 @@ def check_rules(rules: Sequence[Rule]) -> None:
     if repeated := next((each for each in ids if ids.count(each) > 1), None):
         message = "Same ID used for multiple configurations. IDs must be unique."
         raise InvalidArgument(message, ArgumentName="Id", ArgumentValue=repeated)
-    # MinIO lets its rules overlap.
+    # MinIO lets its rules overlap, and they may even be equal if the client tells them apart by their ids.
+    meanings = [rule.meaning for rule in rules]
+    if any(rule.is_minio and not rule.id and meanings.count(rule.meaning) > 1 for rule in rules):
+        raise InvalidArgument(_REPEATED)
     for one, other in combinations([rule for rule in rules if not rule.is_minio], 2):
         if _share_keys(one, other) and (shared := _shared_event(one, other) or _shared_event(other, one)):
             message = (

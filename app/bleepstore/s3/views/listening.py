@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -14,7 +15,7 @@ from bleepstore.core.notifications import records
 from bleepstore.core.notifications.listeners import Listeners
 from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.core.objects.read import Chunks
-from bleepstore.domain.config.notifications import MINIO_EVENTS, event_names
+from bleepstore.domain.config.notifications import MINIO_EVENTS, check_pattern, event_names
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, NoSuchBucket, S3Error
 from bleepstore.domain.events import Event, EventRule
@@ -22,7 +23,7 @@ from bleepstore.domain.types import Bucket, Version
 from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.access.long_requests import Caller
 from bleepstore.s3.parsing.body import require_client
-from bleepstore.s3.request import S3Request, S3Response
+from bleepstore.s3.request import Query, S3Request, S3Response
 from bleepstore.s3.routing.subresources import EVENTS
 from bleepstore.s3.routing.target import query_items
 
@@ -40,7 +41,13 @@ def respond(request: S3Request) -> S3Response:
     """Raises: AccessDenied, InvalidArgument, S3NotImplemented, SlowDown."""
     query = request.query
     asked = [value for name, value in query_items(request.target.raw_query) if name == EVENTS]
-    rule = EventRule("", "Config", event_names(asked, MINIO_EVENTS), query.get("prefix", ""), query.get("suffix", ""))
+    prefix, suffix = query.get("prefix", ""), query.get("suffix", "")
+    check_pattern(prefix, suffix)
+    rule = EventRule("", "Config", event_names(asked, MINIO_EVENTS), prefix, suffix, is_minio=True)
+    if wildcard := re.search(r"[*?]", prefix):
+        # A policy reads s3:prefix literally, so it must allow the part that all matching keys begin with.
+        items = [("prefix", prefix[: wildcard.start()]), *query_items(request.target.raw_query)]
+        request = replace(request, query=Query(items))
     ping = query.get("ping") or str(PING_S)
     if not (ping.isascii() and ping.isdigit() and len(ping) < 10 and int(ping) > 0):
         raise InvalidArgument("ping must be a positive number of seconds.", ArgumentName="ping", ArgumentValue=ping)
@@ -129,12 +136,11 @@ class _Rights:
             self._decided[key] = self._permits(_ON_BUCKET, bucket)
         return self._decided[key]
 
-    def may_read(self, version: Version) -> bool:
-        """Return whether HeadObject would show the version's metadata to the listener, who has no customer key."""
+    def may_read(self, action: str, version: Version) -> bool:
+        """Return whether HeadObject would show what `action` protects to the listener, who has no customer key."""
         if version.encryption is not None and version.encryption.kind == SSE_C:
             return False
         request, bucket = self._request, self._look_up(version.bucket)
-        action = "s3:GetObject" if version.is_current else "s3:GetObjectVersion"
         return not request.enforces_access or access.permits(
             request.principal, action, bucket, version, version.key, PolicyContext(request)
         )

@@ -1,13 +1,17 @@
 """What a write records in the change feed."""
 
 import json
+from contextvars import copy_context
+from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from bleepstore.core.buckets import crud
 from bleepstore.core.feed import descriptions
-from bleepstore.core.feed.describe import op_id
-from bleepstore.core.feed.subscriptions import subscribe
+from bleepstore.core.feed.describe import REQUEST, op_id
+from bleepstore.core.feed.state import FeedState
+from bleepstore.core.feed.subscriptions import listen, notice_listeners, subscribe
 from bleepstore.core.objects import renames, versions, write
 from bleepstore.domain.payload import BytesPayload
 from bleepstore.domain.types import Versioning
@@ -34,6 +38,30 @@ def test_a_write_is_not_described_while_the_feed_is_off(world):
     assert len(op_id(world.store, BUCKET, "key")) == 32
     put(world, "key")
     assert world.metadata.feed_positions().consumers == {}
+
+
+def test_the_user_agent_is_stored_only_while_some_worker_has_a_listener(world):
+    request = SimpleNamespace(
+        request_id="", remote_address="", looked_up=None, is_replica=False, operation_name="", requester="",
+        user_agent="a" * 1_000,
+    )  # fmt: skip
+    context = copy_context()
+    context.run(REQUEST.set, request)
+    subscribe(world.store, "test")
+    context.run(put, world, "before")
+    listen(replace(world.store, feed=FeedState()))
+    notice_listeners(world.store)
+    context.run(put, world, "after")
+    assert [len(event.user_agent) for event in named_events(world)] == [0, descriptions.USER_AGENT_MAX_CHARS]
+
+
+@pytest.mark.parametrize(("last", "read"), [("", (None, "")), (",7", (7, "")), (',7,"mc","","unknown"', (7, "mc"))])
+def test_descriptions_of_earlier_and_later_releases_are_read(world, last, read):
+    subscribe(world.store, "test")
+    described = f'{"0" * 32}["PutBucketCors","","R","ann","::1","o",null,"","",null,false,[]{last}]'
+    world.metadata.put_document(BUCKET, "cors", "[]", described)
+    (event,) = descriptions.read(world.store, 0, 100)
+    assert (event.principal, event.attributes_crc, event.user_agent) == ("ann", *read)
 
 
 def test_an_event_keeps_its_facts_and_rules_after_its_object_and_bucket_are_gone(world):

@@ -1,0 +1,35 @@
+"""The URL at which receivers of MinIO's records can reach this server.
+
+It never comes from a request's Host header. A writer could otherwise direct receivers to any address.
+"""
+
+from __future__ import annotations
+
+import socket
+from contextlib import suppress
+from functools import lru_cache
+from typing import TYPE_CHECKING, Final
+
+from bleepstore import runtime
+
+if TYPE_CHECKING:
+    from bleepstore.config.model import Server
+
+_ALL_INTERFACES: Final = ("", "0.0.0.0", "::")  # noqa: S104 - nothing is bound here
+
+
+def endpoint(server: Server) -> str:
+    if server.public_url:
+        return server.public_url.rstrip("/")
+    host = _own_address() if server.host in _ALL_INTERFACES else server.host
+    return f"{'https' if server.tls.cert_file else 'http'}://{f'[{host}]' if ':' in host else host}:{server.port}"
+
+
+@lru_cache(maxsize=1)
+def _own_address() -> str:
+    """Prefer the address to the name, because other pods cannot resolve the name of a pod."""
+    name = socket.gethostname()
+    with suppress(OSError, UnicodeError):
+        if not (address := runtime.offload(socket.gethostbyname, name)).startswith("127."):
+            return address
+    return name
