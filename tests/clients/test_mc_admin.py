@@ -322,7 +322,9 @@ def scraped(configuration: str) -> bytes:
 @pytest.mark.parametrize(
     ("command", "said"),
     [
-        ("admin service restart b", "does not restart itself. Use what started it"),
+        ("admin service unfreeze b", "does not have the service action"),
+        ("admin config set b notify_mqtt:1 topic=t", "notify_mqtt"),
+        ("admin accesskey ls b --temp-only", "Temporary credentials are not stored"),
         ("admin service stop b", "docker stop"),
         ("admin config get b", "help-config-kv of MinIO's admin API. Settings are in its configuration file"),
         ("admin heal b", "bleepstore fsck"),

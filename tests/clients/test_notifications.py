@@ -8,12 +8,14 @@ import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.clients.mc import Mc
+from tests.conftest import StartServer
 from tests.s3.notified import messages
 from tests.support.components import require_mc, require_python
 from tests.support.servers import RunningServer
@@ -68,6 +70,8 @@ def test_mc_adds_lists_and_removes_rules(mc: Mc, s3: Any, receiver: Receiver) ->
     bucket = mc.bucket()
     mc("event", "add", f"b/{bucket}", ARN, "--suffix", ".jpg")
     mc("event", "add", f"b/{bucket}", ARN, "--event", "put,ilm,replica,scanner", "--prefix", "logs/")
+    mc("event", "add", f"b/{bucket}", ARN, "--suffix", ".jpg", expect=1)
+    mc("event", "add", f"b/{bucket}", ARN, "--suffix", ".jpg", "--ignore-existing")
     listed = [json.loads(line) for line in mc("event", "ls", "--json", f"b/{bucket}").splitlines()]
     assert [(each["arn"], each["prefix"], each["suffix"]) for each in listed] == [(ARN, "", ".jpg"), (ARN, "logs/", "")]
     mc("event", "add", f"b/{bucket}", ARN.replace("PRIMARY", "OTHER"), "--event", "delete", expect=1)
@@ -113,6 +117,80 @@ def test_mc_mirrors_changes_as_they_happen(mc: Mc, s3: Any) -> None:
         s3.delete_object(Bucket=source, Key="old")
         wait_until(lambda: copied() == ["new/a b"], "the changes")
     assert output.read_text().count("ERROR") == 0  # after an error, mc would compare the buckets again
+
+
+def test_mirrors_in_both_directions_come_to_rest(mc: Mc, start_server: StartServer) -> None:
+    server = start_server()
+    alias = replace(mc, server=server).by(server.access_key, server.secret_key).environ["MC_HOST_b"]
+    mc, s3 = replace(mc, environ={"MC_HOST_x": alias, "MC_HOST_y": alias}), server.client()
+    mc("mb", "--with-versioning", "x/one", "y/two")
+
+    def round_trip(name: str) -> None:
+        for source, copy in (("one", "two"), ("two", "one")):
+            for _ in attempts(pause_s=0.2):
+                s3.put_object(Bucket=source, Key=f"{name}-{source}")
+                if s3.list_objects_v2(Bucket=copy, Prefix=f"{name}-{source}")["KeyCount"]:
+                    break
+
+    def markers() -> list[int]:
+        return [len(s3.list_object_versions(Bucket=each).get("DeleteMarkers", ())) for each in ("one", "two")]
+
+    mirror = ("mirror", "--active-active")
+    with in_background(mc, *mirror, "x/one", "y/two"), in_background(mc, *mirror, "y/two", "x/one"):
+        round_trip("listed")
+        round_trip("heard")
+        s3.delete_object(Bucket="one", Key="listed-one")
+        wait_until(lambda: all(markers()), "the delete")
+        round_trip("later")  # an echo of the delete would come before this
+        assert markers() == [1, 1]
+
+
+def test_a_script_sets_up_and_changes_a_target(mc: Mc, start_server: StartServer) -> None:
+    server = start_server(workers=2)
+    mc, s3 = replace(mc, server=server).by(server.access_key, server.secret_key), server.client()
+    bucket, target = mc.bucket(), ("b", "notify_webhook:Hook")
+    with Receiver() as first, Receiver() as second:
+        first.answer = 503
+        keys = (f"endpoint={first.url}", 'queue_dir=""', "comment='a b=c'", "auth_token=Basic s3cret==", "enable=on")
+        assert "restart" not in mc("admin", "config", "set", *target, *keys)
+        mc("admin", "service", "restart", "b", "--wait", "--json")
+        (arn,) = json.loads(mc("admin", "info", "--json", "b"))["info"]["sqsARN"]
+        mc("event", "add", f"b/{bucket}", arn)
+        s3.put_object(Bucket=bucket, Key="waits")
+        server.kill9()
+        first.requests.clear()
+        server.start()
+        wait_until(lambda: first.requests, "an attempt")
+        assert first.requests[0].headers["authorization"] == "Basic s3cret=="
+        (shown,) = json.loads(mc("admin", "config", "get", "--json", *target))["config"]
+        assert shown["kv"] == [{"key": key, "value": "********"} for key in ("endpoint", "auth_token")]
+
+        mc("admin", "config", "set", *target, f"endpoint={second.url}", "auth_token=")
+        assert messages(second, bucket, 1)[0]["Key"] == f"{bucket}/waits"
+        assert "authorization" not in second.accepted[0].headers
+        for _ in range(2):
+            mc("admin", "config", "reset", *target)
+        mc("admin", "config", "get", *target, expect=1)
+    assert "s3cret" not in server.log()
+
+
+def test_mc_cannot_change_a_target_of_the_configuration(mc: Mc, receiver: Receiver) -> None:
+    target = ("b", "notify_webhook:primary")
+    mc("admin", "config", "set", *target, f"endpoint={receiver.url}")
+    for command in (("set", *target, f"endpoint={receiver.url}/other"), ("reset", *target)):
+        assert "configuration defines" in mc("--json", "admin", "config", *command, expect=1)
+
+
+def test_setting_a_target_needs_the_permission_to_name_addresses(mc: Mc, receiver: Receiver) -> None:
+    """S-20."""
+    policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": ["admin:ConfigUpdate"]}]}
+    (mc.home / "policy").write_text(json.dumps(policy))
+    mc("admin", "policy", "create", "b", "settings", "policy")
+    mc("admin", "user", "add", "b", "ann", "ann-secret")
+    for name, status in (("settings", 1), ("consoleAdmin", 0)):
+        mc("admin", "policy", "attach", "b", name, "--user", "ann")
+        ann = mc.by("ann", "ann-secret")
+        ann("admin", "config", "set", "b", "notify_webhook", f"endpoint={receiver.url}", expect=status)
 
 
 def test_minio_py_listens(service: RunningServer, s3: Any) -> None:

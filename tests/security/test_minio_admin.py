@@ -65,7 +65,7 @@ def promotion(ann: Key) -> bytes:
     return minio_sealing.seal(b'{"user":"ann","policies":["consoleAdmin"]}', ann.secret)
 
 
-@pytest.mark.parametrize("path", [*OPERATIONS, "set-config-kv", "no-such-operation", ""])
+@pytest.mark.parametrize("path", [*OPERATIONS, "help-config-kv", "no-such-operation", ""])
 def test_user_with_only_s3_permissions_is_denied_every_admin_operation(
     server: RunningServer, ann: Key, promotion: bytes, path: str
 ) -> None:
@@ -114,6 +114,29 @@ def test_invalid_body_is_rejected_with_the_reason(
     status, error = ask(server, root, "PUT", "add-user?accessKey=odd", sent)
     assert status == 400
     assert said in error["Message"] or (body is None and "cannot be read" in error["Message"])
+
+
+REMOTE = {"type": "replication", "credentials": {}}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("path", "fields", "said"),
+    [
+        ("add-user?accessKey=odd", {"secretKey": "long-enough", "policy": "readonly"}, "policy"),
+        ("update-group-members", {"group": "odd", "groupStatus": "disabled"}, "groupStatus"),
+        ("set-remote-target?bucket=b&proxy=true&update=true", REMOTE, "proxy"),
+        ("set-remote-target?bucket=b", REMOTE | {"insecureTLS": True}, "insecureTLS"),
+        ("set-remote-target?bucket=b", REMOTE | {"credentials": {"sessionToken": "t"}}, "sessionToken"),
+    ],
+)
+def test_a_field_that_cannot_be_honoured_is_refused(
+    server: RunningServer, root: Key, path: str, fields: dict[str, Any], said: str
+) -> None:
+    body = json.dumps(fields).encode()
+    status, error = ask(server, root, "PUT", path, body if "group" in path else minio_sealing.seal(body, root.secret))
+    assert status == 501
+    assert said in error["Message"]
 
 
 def test_oversized_body_is_rejected(server: RunningServer, root: Key) -> None:

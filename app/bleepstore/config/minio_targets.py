@@ -1,4 +1,4 @@
-"""Translates MinIO's MINIO_NOTIFY_ variables into notification targets. Imported only if one of them is set.
+"""Translates MinIO's MINIO_NOTIFY_ variables into notification targets. Imported only when it is needed.
 
 MINIO_NOTIFY_KIND_ENABLE[_ID] creates a target, and MINIO_NOTIFY_KIND_OPTION[_ID] sets its options. A target that cannot
 be used is left out with a warning, because earlier releases ignored these variables and started. Source: "Bucket
@@ -35,11 +35,7 @@ class _Variables:
         return self._environ.get(name, "")
 
     def is_on(self, option: str) -> bool:
-        text = self.text(option).lower() or "off"
-        try:
-            return Flag().parse({"enabled": "on", "disabled": "off"}.get(text, text))
-        except ValueError:
-            raise ValueError(f"{option}: expected on or off") from None
+        return is_on(option, self.text(option))
 
     def given(self, **options: str) -> Entry:
         """Return the options that are set. Each keyword is our name of an option, and its value is MinIO's."""
@@ -70,6 +66,21 @@ def with_minio_targets(config: Config, environ: Mapping[str, str]) -> Config:
         notifications=replace(config.notifications, targets=tuple(targets.values()), ignored=tuple(problems)),
         ignored_variables=tuple(name for name in config.ignored_variables if name not in used),
     )
+
+
+def entry_of(kind: str, options: Mapping[str, str]) -> Entry:
+    """Translate one target, whose kind and options have the names of the variables in any case. Raises: ValueError."""
+    environ = {f"MINIO_NOTIFY_{kind}_{option}".upper(): value for option, value in options.items()}
+    return _KINDS[kind.upper()](_Variables(environ, kind.upper(), ""))
+
+
+def is_on(option: str, value: str) -> bool:
+    """Parse a switch of MinIO's, which is off if it is empty. Raises: ValueError."""
+    text = value.lower() or "off"
+    try:
+        return Flag().parse({"enabled": "on", "disabled": "off"}.get(text, text))
+    except ValueError:
+        raise ValueError(f"{option}: expected on or off") from None
 
 
 def _webhook(variables: _Variables) -> Entry:

@@ -119,7 +119,11 @@ class Call:
         return Fields.read(self.text())
 
     def sealed_fields(self) -> Fields:
-        """Decrypt the body with the caller's secret key, and return the JSON object in it. Raises: BadRequest."""
+        """Return the JSON object in an encrypted body. Raises: BadRequest."""
+        return Fields.read(self.unsealed_text())
+
+    def unsealed_text(self) -> str:
+        """Decrypt the body with the caller's secret key. Raises: BadRequest."""
         body = read_all(self.request.payload, BODY_MAX_BYTES)
         credential = self._credential()
         try:
@@ -128,7 +132,7 @@ class Call:
             raise BadRequest(
                 f"The body is not encrypted with the secret key of {credential.access_key}, or it is damaged."
             ) from None
-        return Fields.read(_text(text))
+        return _text(text)
 
     def _credential(self) -> Credential:
         caller, now_s = self.request.principal, self.now_ms / 1000
@@ -142,7 +146,10 @@ class Call:
 
     def sealed(self, value: object) -> S3Response:
         """Return a JSON response that is encrypted with the caller's secret key."""
-        body = encryption.seal(json.dumps(value).encode(), self._credential().secret_key)
+        return self.sealed_text(json.dumps(value))
+
+    def sealed_text(self, text: str) -> S3Response:
+        body = encryption.seal(text.encode(), self._credential().secret_key)
         return S3Response(200, [("Content-Type", "application/octet-stream")], body)
 
 
@@ -184,6 +191,11 @@ class Fields:
         if not isinstance(found, list) or not all(isinstance(each, str) for each in found):
             raise BadRequest(f"{name} is not a list of strings.")
         return list(dict.fromkeys(found))
+
+    def refuse(self, *names: str) -> None:
+        """Check that fields which the server cannot honour are absent or empty. Raises: NoSuchOperation."""
+        for name in filter(self.values.get, names):
+            raise NoSuchOperation(f"BleepStore does not support the field {name} in this request.")
 
     def number(self, name: str) -> int:
         """Return a non-negative integer field, or 0 if it is absent. Raises: BadRequest."""

@@ -19,6 +19,8 @@ def update(call: Call) -> S3Response:
     fields = call.fields()
     name, members = fields.text("group"), fields.texts("members")
     if not fields.values.get("isRemove"):
+        if fields.text("groupStatus") != "enabled":
+            fields.refuse("groupStatus")
         call.permissions.require("admin:AddUserToGroup")
         if call.identities.find(Group, name) is None:
             call.permissions.as_iam("CreateGroup", Group, name)

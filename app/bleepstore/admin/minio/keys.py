@@ -10,7 +10,16 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from bleepstore import runtime
-from bleepstore.admin.minio.call import NO_KEY, BadRequest, Call, Fields, MinioError, no_content, read_status
+from bleepstore.admin.minio.call import (
+    NO_KEY,
+    BadRequest,
+    Call,
+    Fields,
+    MinioError,
+    NoSuchOperation,
+    no_content,
+    read_status,
+)
 from bleepstore.admin.minio.policies import to_identity_policy
 from bleepstore.core.identities import users
 from bleepstore.domain.dates import iso_date
@@ -117,13 +126,15 @@ def list_all(call: Call) -> S3Response:
 
     Temporary credentials are not stored, so they are not listed.
     """
+    if call.get("listType") not in ("", "all", "svcacc-only", "users-only"):
+        raise NoSuchOperation("This listType is not supported. Temporary credentials are not stored.")
     owners = [call.user_name(name) for name in call.all("users")]
     if call.get("all") == "true":
         call.permissions.as_iam("ListAccessKeys", User)
         stored = [user.name for user in runtime.paced(call.identities.all(User)) if user.name != ROOT]
         everybody = runtime.paced([ROOT, *call.identities.fixed, *stored])
         owners = [name for name in everybody if not call.permissions.is_denied("ListAccessKeys", User, name)]
-    lists_keys = call.get("listType") in ("", "all", "svcacc-only")
+    lists_keys = call.get("listType") != "users-only"
     return call.sealed(
         {
             call.shown_name(owner): {

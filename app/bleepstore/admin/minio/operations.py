@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from bleepstore.admin.minio import groups, keys, policies, quotas, replication, server, users
+from bleepstore.admin.minio import groups, keys, policies, quotas, replication, server, targets, users
 from bleepstore.admin.minio.call import NO_GROUP, NO_KEY, NO_POLICY, NO_USER, Call
 from bleepstore.s3.request import S3Response
 
@@ -81,12 +81,15 @@ OPERATIONS: Final[Mapping[str, Operation]] = _all(
     ("list-remote-targets", "GET", replication.list_all, NO_USER, ("GetBucketTarget",)),
     ("remove-remote-target", "DELETE", replication.remove, NO_USER, ("SetBucketTarget",)),
     ("info", "GET", server.info, NO_USER, ("ServerInfo",)),
-    ("service", "POST", server.refuse_service, NO_USER, ("ServiceRestart", "ServiceStop")),
+    ("set-config-kv", "PUT", targets.put, NO_USER, ("ConfigUpdate",)),
+    ("get-config-kv", "GET", targets.info, NO_USER, ("ConfigUpdate",)),
+    ("del-config-kv", "DELETE", targets.reset, NO_USER, ("ConfigUpdate",)),
+    ("service", "POST", server.service, NO_USER, ("ServiceRestart", "ServiceStop")),
 )
 
 _ADVICE: Final = (
-    (("config", "set-config", "get-config", "del-config", "help-config", "list-config", "restore-config"),
-     "Settings are in its configuration file and in environment variables."),
+    (("config", "help-config", "list-config", "restore-config"),
+     "Settings are in its configuration file and in environment variables. For notify_KIND, see docs/targets.md."),
     (("heal", "background-heal"), "To check the stored data, run: bleepstore fsck"),
     (("update",), "Install a newer package or image instead."),
     (("trace", "log"), "Its requests and errors are in its log."),

@@ -24,12 +24,18 @@ def put(call: Call) -> S3Response:
         raise BadRequest("A remote target needs the type replication, and credentials.")
     if fields.values.get("replicationSync") or fields.number("bandwidthlimit") or fields.text("path") == "off":
         raise NoSuchOperation("Replication has neither a synchronous mode, a bandwidth limit nor virtual hosts.")
+    if call.get("proxy") == "true" and not fields.values.get("disableProxy"):
+        raise NoSuchOperation("BleepStore does not proxy reads to a remote target.")
+    fields.refuse("storageclass", "insecureTLS", "edge", "edgeSyncBeforeExpiry")
     keys = Fields(credentials)
+    keys.refuse("sessionToken")
     endpoint = f"{'https' if fields.values.get('secure') else 'http'}://{fields.text('endpoint')}"
     new = targets.Target(endpoint, fields.text("targetbucket"), fields.text("region"), keys.text("accessKey"))
     if call.get("update") == "true":
         old = targets.find(lookup.bucket(store, bucket), fields.text("arn"))
         if not keys.text("secretKey"):
+            if call.get("creds") == "true":
+                raise BadRequest("A new address or access key needs the secret key too.")
             return json_response(old.arn)  # only options that have no effect here have changed
         if new.bucket != old.bucket:
             raise BadRequest("A target's bucket cannot change. Add a rule for the new bucket instead.")
@@ -58,6 +64,7 @@ def list_all(call: Call) -> S3Response:
                 "isOnline": target.id not in offline,
             }
             for target in targets.of_bucket(bucket).values()
+            if call.get("type") in ("", "replication")
         ]
     )
 

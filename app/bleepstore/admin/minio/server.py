@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import time
 from collections.abc import Mapping
@@ -9,9 +10,13 @@ from typing import Any
 
 from bleepstore import runtime
 from bleepstore.admin.minio.call import Call, NoSuchOperation, json_response
+from bleepstore.core.notifications import targets
+from bleepstore.domain.names import shown
 from bleepstore.observe.metrics.process_collector import start_time_s
 from bleepstore.s3.request import S3Response
 from bleepstore.version import __version__
+
+_log = logging.getLogger("bleepstore.admin")
 
 
 def info(call: Call) -> S3Response:
@@ -40,17 +45,28 @@ def info(call: Call) -> S3Response:
             "objects": {"count": usage.objects},
             "versions": {"count": usage.versions},
             "usage": {"size": usage.size_bytes},
+            "sqsARN": [each.arn(store.region) for each in targets.available(store)],
         }
     return json_response(document)
 
 
-def refuse_service(call: Call) -> S3Response:
-    """Raise NoSuchOperation, because the server does not stop or restart itself."""
-    what = "stop" if call.get("action") == "stop" else "restart"
-    raise NoSuchOperation(
-        f"BleepStore does not {what} itself. Use what started it, "
-        f"such as `docker {what} NAME` or `systemctl {what} NAME`."
-    )
+def service(call: Call) -> S3Response:
+    """Confirm a restart without making one, and refuse every other action.
+
+    Scripts restart MinIO to apply `mc admin config set`. Here, every change through this API is in force already.
+    """
+    action, is_dry = call.need("action"), call.get("dry-run") == "true"
+    if action == "stop":
+        raise NoSuchOperation(
+            "BleepStore does not stop itself. Use what started it, such as `docker stop NAME` or `systemctl stop NAME`."
+        )
+    if action != "restart":
+        raise NoSuchOperation(f"BleepStore does not have the service action {shown(action)}.")
+    call.permissions.require("admin:ServiceRestart")
+    if not is_dry:
+        advice = "changes made with mc need no restart; to apply a changed configuration file, send SIGHUP"
+        _log.warning("admin.restart_skipped", extra={"by": call.by.name, "advice": advice})
+    return json_response({"action": action, "dryRun": is_dry, "results": [{"host": call.request.headers.get("host")}]})
 
 
 def _of_pool(status: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:

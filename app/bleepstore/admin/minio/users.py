@@ -16,6 +16,7 @@ from bleepstore.s3.request import S3Response
 def add(call: Call) -> S3Response:
     """Create a user, or change an existing user's secret key."""
     name, fields = call.user_name(call.need("accessKey")), call.sealed_fields()
+    fields.refuse("policy")
     is_enabled = read_status(fields.text("status") or "enabled")
     call.permissions.put_account(name, is_enabled=is_enabled)
     minio_users.put_account(
