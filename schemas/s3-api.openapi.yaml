@@ -110,6 +110,7 @@ paths:
         - {$ref: '#/components/parameters/Prefix'}
         - {$ref: '#/components/parameters/Delimiter'}
         - {$ref: '#/components/parameters/Marker'}
+        - {$ref: '#/components/parameters/ListMetadata'}
         - {$ref: '#/components/parameters/MaxKeys'}
         - {$ref: '#/components/parameters/EncodingType'}
         - {$ref: '#/components/parameters/OptionalAttributes'}
@@ -234,6 +235,7 @@ paths:
         - {$ref: '#/components/parameters/ContinuationToken'}
         - {$ref: '#/components/parameters/StartAfter'}
         - {$ref: '#/components/parameters/FetchOwner'}
+        - {$ref: '#/components/parameters/ListMetadata'}
         - {$ref: '#/components/parameters/MaxKeys'}
         - {$ref: '#/components/parameters/EncodingType'}
         - {$ref: '#/components/parameters/OptionalAttributes'}
@@ -516,6 +518,7 @@ paths:
         - {$ref: '#/components/parameters/Delimiter'}
         - {$ref: '#/components/parameters/KeyMarker'}
         - {$ref: '#/components/parameters/VersionIdMarker'}
+        - {$ref: '#/components/parameters/ListMetadata'}
         - {$ref: '#/components/parameters/MaxKeys'}
         - {$ref: '#/components/parameters/EncodingType'}
         - {$ref: '#/components/parameters/OptionalAttributes'}
@@ -2160,7 +2163,7 @@ paths:
       description: Start a resync. This is a MinIO extension.
       parameters:
         - {name: arn, in: query, description: Only this destination., schema: {type: string}}
-        - {name: older-than, in: query, description: Ignored., schema: {type: string}}
+        - {name: older-than, in: query, description: Not implemented., schema: {type: string}}
         - {name: reset-id, in: query, description: Ignored., schema: {type: string}}
       responses:
         '200':
@@ -2726,6 +2729,13 @@ components:
       in: query
       description: Return only keys after this one.
       schema: {type: string}
+    ListMetadata:
+      name: metadata
+      in: query
+      description: >-
+        MinIO's extension. Set to "true" to add the elements UserMetadata and UserTags to each object. The caller must be
+        allowed to read them. A page then has at most 250 entries.
+      schema: {type: string, enum: ['true', 'false'], default: 'false'}
     FetchOwner:
       name: fetch-owner
       in: query

@@ -106,6 +106,17 @@ def test_a_dry_run_names_what_cannot_be_copied_and_a_run_copies_the_rest(minio, 
     assert "NoSuchBucket" in migrate(here, minio, "--bucket=absent", status=1)["errors"]
 
 
+def test_the_report_names_minios_extensions_that_are_left_out(minio, old, mc, here):
+    mc("version enable old/plain --excluded-prefixes tmp/,spark/ --exclude-folders")
+    old.meta.events.register("before-sign.s3", lambda request, **_: request.headers.add_header("x-minio-meta-a", "1"))
+    old.put_object(Bucket="plain", Key="tmp/k")
+    notes = {each["note"].split()[0]: each["examples"] for each in migrate(here, minio)["notes"]}
+    assert notes["ExcludedPrefixes"] == ["bucket plain: tmp/", "bucket plain: spark/"]
+    assert notes["ExcludeFolders"] == ["bucket plain: true"]
+    assert "plain/tmp/k" in notes["Lacks"][0]
+    assert state_of(here, "buckets")["plain"] == {"versioning": "Enabled"}
+
+
 def test_a_namesake_here_neither_lends_its_rights_nor_is_deleted(minio, old, mc, here):
     command(here, "admin", "users", "add", "app")
     command(here, "admin", "policies", "attach", "consoleAdmin", "--user", "app")

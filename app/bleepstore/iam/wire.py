@@ -71,6 +71,8 @@ def _dispatch(request: S3Request) -> S3Response:
     if action.service == "iam" and request.principal.is_anonymous and request.enforces_access:
         raise MissingAuthenticationToken
     request.operation = name
+    if parameters.get("TokenRevokeType"):
+        raise S3NotImplemented("TokenRevokeType is not implemented: this server cannot revoke sessions by type.")
     call = Call(request, parameters)
     if action.service == "iam" and not request.principal.origin.may_call_iam:
         call.identities.log(call.by, name, "", SessionMayNotCallIam.code)

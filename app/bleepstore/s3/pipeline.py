@@ -34,7 +34,7 @@ from bleepstore.s3.access.authorize import authorise, look_up_target
 from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS, ErrorResponder, with_admin_hint
 from bleepstore.s3.outcome import Counts, HandledOutcome, Recorder, RequestTracker
 from bleepstore.s3.parsing.body import RequestPayload
-from bleepstore.s3.parsing.headers import reject_write_offset
+from bleepstore.s3.parsing.headers import MINIO_HEADERS, reject_write_offset
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.response import OBJECT_DATA_OPERATIONS, add_encrypted_at_rest, add_vary, finalise
 from bleepstore.s3.response_cache import ResponseCache
@@ -47,13 +47,14 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.auth.interface import Authenticates
-    from bleepstore.s3 import access_logs, request_filters
+    from bleepstore.s3 import access_logs, minio_headers, request_filters
     from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
     from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
     from bleepstore.s3.web import cors_headers, preflight
 else:
     access_logs = LazyModule("bleepstore.s3.access_logs")
     cors_headers = LazyModule("bleepstore.s3.web.cors_headers")
+    minio_headers = LazyModule("bleepstore.s3.minio_headers")
     request_filters = LazyModule("bleepstore.s3.request_filters")
     preflight = LazyModule("bleepstore.s3.web.preflight")
 
@@ -280,9 +281,7 @@ class Pipeline:
         found = request.looked_up = look_up_target(request)
         if found is not None:
             self._on_bucket(outcome, found.bucket, incoming, page, request)
-        authorise(request)
-        if target.key is not None and rule.operation != "PutObject":
-            reject_write_offset(headers)
+        _admit(request)
         is_read = incoming.method in ("GET", "HEAD") and "iam" not in services  # IAM accepts any action as a GET
         try:
             response: S3Response = rule.view(request) if is_read else _write(request)
@@ -370,6 +369,15 @@ class Pipeline:
             return self.router.match(method, target, query, headers), None
         except S3Error as error:
             return None, error
+
+
+def _admit(request: S3Request) -> None:
+    """Authorise a request, and reject the headers that its operation cannot honour."""
+    if request.headers.beginning_with(MINIO_HEADERS):
+        minio_headers.reject_unsupported(request)  # first, or a file inside a ZIP would be reported as missing
+    authorise(request)
+    if request.target.key is not None and request.rule.operation != "PutObject":
+        reject_write_offset(request.headers)
 
 
 def _write(request: S3Request) -> S3Response:

@@ -13,7 +13,7 @@ from bleepstore.core.replication.progress import Counts, Depth, Scan
 from bleepstore.core.replication.status import Status
 from bleepstore.domain.config.replication import Rule
 from bleepstore.domain.dates import iso_date
-from bleepstore.domain.errors import AccessDenied, InvalidStorageClass
+from bleepstore.domain.errors import AccessDenied, InvalidStorageClass, S3NotImplemented
 from bleepstore.domain.types import Bucket
 from bleepstore.s3.access import policy_context
 from bleepstore.s3.parsing.body import read_all
@@ -72,10 +72,16 @@ def metrics(request: S3Request) -> S3Response:
     total = _statistics(found)
     node = {"nodeName": request.headers.get("host"), "queueStats": total["queued"]}
     statistics = {**total, "Stats": {each.arn: _statistics([each]) for each in found}}
-    return _json({"currStats": statistics, "queueStats": {"nodes": [node]}})
+    # Version 1 of this operation has the statistics at the top level.
+    first_version = {} if request.query.get("replication-metrics") == "2" else statistics
+    return _json({**first_version, "currStats": statistics, "queueStats": {"nodes": [node]}})
 
 
 def start_resync(request: S3Request) -> S3Response:
+    if request.query.get("older-than") not in (None, "", "0s"):
+        raise S3NotImplemented(
+            "The parameter older-than is not implemented. Without it, a resync compares all versions."
+        )
     started = status.resync(request.store, request.bucket, request.query.get("arn") or "")
     return _json({"target": [_resync(request, arn, scan) for arn, scan in started.items()]})
 

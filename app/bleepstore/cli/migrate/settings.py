@@ -20,6 +20,7 @@ from bleepstore.config.state import bucket_settings
 from bleepstore.config.state.schema import Entry, Invalid, Location, State, conformed, name_of
 from bleepstore.core.replication.client import Pairs
 from bleepstore.core.replication.destination import Rejected
+from bleepstore.domain.config.names import MINIO_VERSIONING_ELEMENTS
 
 _NOUNS: Final = {"keys": "key", "users": "user", "groups": "group", "policies": "policy", "buckets": "bucket"}
 _CREATED: Final = "(created)"  # journalled before an identity is created
@@ -40,6 +41,8 @@ def read_bucket(source: Service, name: str, skipped: Collection[str], report: Re
 
     def get(query: Pairs) -> tuple[dict[str, str], bytes] | None:
         found = source.bucket(name).get_if_any(query)
+        if found is not None and found.body and ("versioning", "") in query:
+            _note_versioning_exceptions(found.body, name, report)
         return None if found is None else (found.headers, found.body)
 
     entry: Entry = {"name": name}
@@ -57,6 +60,13 @@ def read_bucket(source: Service, name: str, skipped: Collection[str], report: Re
                 return None
             report.fail_setting(f"bucket {name}", setting, f"cannot be read: {error}")
     return entry
+
+
+def _note_versioning_exceptions(document: bytes, bucket: str, report: Report) -> None:
+    for child in bucket_settings.parse(document).iterchildren(*MINIO_VERSIONING_ELEMENTS):
+        value = (child.findtext("Prefix") or child.text or "").strip()
+        if value not in ("", "false"):
+            report.note(f"{child.tag} is left out, so all keys keep their versions here", f"bucket {bucket}: {value}")
 
 
 def _translated(setting: str, value: Any, own_key: str) -> Any:

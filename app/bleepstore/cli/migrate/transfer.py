@@ -59,6 +59,8 @@ class Transfer:
         self.differences: set[str] = set()
         if "x-amz-missing-meta" in found:
             self.differences.add("Lacks metadata that the source cannot send in headers")
+        if any(name.startswith("x-minio-meta-") for name in found):
+            self.differences.add("Lacks the metadata that MinIO keeps as x-minio-meta-*")
         self._checksum_type = found.get("x-amz-checksum-type", "")
         self.reads_twice = self._etag is None or found.get(ENCRYPTION, "").startswith("aws:kms")
 

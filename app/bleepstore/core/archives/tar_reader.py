@@ -40,6 +40,7 @@ _REGULAR: Final = (tarfile.REGTYPE, tarfile.AREGTYPE, tarfile.CONTTYPE)
 _PAX: Final = (tarfile.XHDTYPE, tarfile.SOLARIS_XHDTYPE)
 _LONG_NAMES: Final = {tarfile.GNUTYPE_LONGNAME: b"path", tarfile.GNUTYPE_LONGLINK: b"linkpath"}  # to pax keywords
 _IGNORED: Final = (tarfile.XGLTYPE, b"V")  # a pax global header and a GNU volume label; both are ignored
+_MINIO_RECORDS: Final = (b"minio.versionId", b"minio.metadata.")  # pax keywords for an object's id and headers
 _GNU_DUMPDIR: Final = b"D"  # in GNU incremental archives, a directory whose data lists its files
 
 _COMPRESSED: Final[tuple[tuple[bytes, Callable[[IO[bytes]], Any]], ...]] = (
@@ -128,6 +129,11 @@ class TarReader:
         name = _text(records.get(b"path")) or info.name
         if info.type == tarfile.GNUTYPE_SPARSE:
             raise InvalidRequest(f"{shown(name)} in the archive is a sparse file. Pack it without --sparse.")
+        if keyword := next((key for key in records if key.startswith(_MINIO_RECORDS)), None):
+            raise S3NotImplemented(
+                f"{shown(name)} in the archive has the record {shown(keyword.decode('latin-1'))}, "
+                "which is not implemented. Upload this file with a request of its own."
+            )
         is_directory = info.isdir() or info.type == _GNU_DUMPDIR
         is_regular = info.type in _REGULAR and not any(key.startswith(b"GNU.sparse.") for key in records)
         if info.isreg() or info.type not in tarfile.SUPPORTED_TYPES:

@@ -15,3 +15,6 @@ NOTIFICATION: Final = "notification"
 REPLICATION: Final = "replication"
 REMOTE_TARGETS: Final = "replication_targets"
 LIFECYCLE: Final = "lifecycle"
+
+# The elements with which MinIO exempts keys or deletions from versioning. This server has no such exceptions.
+MINIO_VERSIONING_ELEMENTS: Final = ("ExcludedPrefixes", "ExcludeFolders", "PurgeOnDelete")

@@ -15,6 +15,7 @@ from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.request import S3Request
 
 DIRECTIVE: Final = "x-amz-object-annotation-directive"
+_MINIO_DIRECTIVE: Final = "x-amz-annotation-directive"  # minio-go's name for it
 
 
 def with_annotations(
@@ -28,7 +29,7 @@ def with_annotations(
     Raises: InvalidArgument (unknown directive), InvalidRequest (the destination uses SSE-C, which does not allow
     annotations), AccessDenied.
     """
-    directive = request.headers.get(DIRECTIVE, "COPY")
+    directive = request.headers.get(DIRECTIVE, request.headers.get(_MINIO_DIRECTIVE, "COPY"))
     if directive.upper() not in ("COPY", "EXCLUDE"):
         raise InvalidArgument(
             f"Unknown {DIRECTIVE.removeprefix('x-amz-')}.", ArgumentName=DIRECTIVE, ArgumentValue=directive

@@ -29,6 +29,9 @@ from bleepstore.s3.request import Headers, Query
 FORM_TYPE = "multipart/form-data"
 WRITE_OFFSET = "x-amz-write-offset-bytes"
 UNPACK = "x-amz-meta-snowball-auto-extract"
+FORCE_CREATE, FORCE_DELETE = "x-minio-force-create", "x-minio-force-delete"
+RDMA_TOKEN = "x-amz-rdma-token"
+MINIO_HEADERS = ("x-minio-", RDMA_TOKEN)  # the prefixes of the headers that s3/minio_headers.py checks
 USER_METADATA_MAX_BYTES = 2048  # names and values together
 WEBSITE_REDIRECT_MAX = 2048
 DEFAULT_CONTENT_TYPE = "binary/octet-stream"
@@ -156,7 +159,11 @@ def is_form(content_type: str | None) -> bool:
 
 def requests_extraction(headers: Headers) -> bool:
     """Return whether a PutObject request asks the server to extract its body, an archive, into objects."""
-    value = headers.get(UNPACK)
+    return is_true(headers, UNPACK)
+
+
+def is_true(headers: Headers, name: str) -> bool:
+    value = headers.get(name)
     return value is not None and value.lower() == "true"
 
 

@@ -16,6 +16,7 @@ from bleepstore.s3.routing.rule import Rule
 
 _PLAIN_READS = frozenset({"GetObject", "HeadObject"})
 TAGS_FORM = "GET tagging"
+EXTRACT = "x-minio-extract"
 _PLAIN_READ_HEADERS = frozenset({"x-amz-date", "x-amz-content-sha256", "x-amz-checksum-mode"})
 
 
@@ -120,7 +121,7 @@ def form_of(rule: Rule, query: Query, headers: Headers) -> str | None:
     is_tag_read = rule.operation == "GetObjectTagging" and tuple(query) == ("tagging",)
     if not (is_tag_read or (rule.operation in _PLAIN_READS and query.is_plain)) or not headers.asks_for_all:
         return None
-    if not _PLAIN_READ_HEADERS.issuperset(headers.amz_names):
+    if not _PLAIN_READ_HEADERS.issuperset(headers.amz_names) or EXTRACT in headers.values:
         return None
     if is_tag_read:
         return TAGS_FORM

@@ -13,10 +13,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from functools import cache
 
-from bleepstore.domain.errors import InvalidArgument, MethodNotAllowed, S3Error
+from bleepstore.domain.errors import InvalidArgument, MethodNotAllowed, S3Error, S3NotImplemented
+from bleepstore.domain.names import shown
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.routing.rule import Level, Rule
-from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES, EVENTS, OBJECT_SUBRESOURCES
+from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES, EVENTS, OBJECT_SUBRESOURCES, UNIMPLEMENTED
 
 View = Callable[[S3Request], S3Response]
 
@@ -48,7 +49,10 @@ class Router:
                 self._base[rule.method, rule.level] = rule
 
     def match(self, method: str, target: Target, query: Query, headers: Headers) -> Rule:
-        """Return a request's rule. Raises: MethodNotAllowed, InvalidArgument (conflicting or unknown parameters)."""
+        """Return a request's rule.
+
+        Raises: MethodNotAllowed, InvalidArgument (conflicting or unknown parameters), S3NotImplemented.
+        """
         level = level_of(target)
         if REPLICATION_REQUEST in headers.values and level is Level.OBJECT:
             route = method, _subresource(method, level, query), "x-amz-copy-source" in headers
@@ -84,6 +88,8 @@ def level_of(target: Target) -> Level:
 
 
 def _subresource(method: str, level: Level, query: Query) -> str:
+    if unimplemented := UNIMPLEMENTED[level].intersection(query):
+        raise S3NotImplemented(f"The query parameter {min(unimplemented)} is not implemented.")
     if level is Level.SERVICE:
         return EVENTS if EVENTS in query else ""
     known = BUCKET_SUBRESOURCES if level is Level.BUCKET else OBJECT_SUBRESOURCES
@@ -151,7 +157,7 @@ def _reject_unknown_parameters(rule: Rule, query: Query) -> None:
         if is_presigned and name.lower() in _COPIED_BY_SIGNERS:
             continue
         raise InvalidArgument(
-            "This operation does not take this query parameter.",
+            f"This operation does not take the query parameter '{shown(name)}'.",
             ArgumentName=name,
             ArgumentValue=query.get(name) or "",
         )

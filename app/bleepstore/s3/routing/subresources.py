@@ -9,6 +9,8 @@ model, but they also select operations (see s3/routing/router.py).
 
 from __future__ import annotations
 
+from bleepstore.s3.routing.rule import Level
+
 OF_BUCKETS = frozenset(
     {
         "abac",
@@ -68,6 +70,12 @@ ARCHIVE = "bleepstore-archive"
 OF_MINIO = frozenset({"replication-metrics", "replication-reset", "replication-reset-status"})
 # MinIO's, for listening to the events of one bucket or of all buckets.
 EVENTS = "events"
+# MinIO's clients select further operations with these. A GET must not return a listing or the object instead.
+UNIMPLEMENTED = {
+    Level.SERVICE: frozenset({"max-directory-buckets"}),
+    Level.BUCKET: frozenset({"minio-inventory", "qos", "qos-metrics", "replication-check", "replication-reset-cancel"}),
+    Level.OBJECT: frozenset({"lambdaArn"}),
+}
 
 OBJECT_SUBRESOURCES = OF_BUCKETS | OF_OBJECTS | OF_MINIO | {ARCHIVE}
 BUCKET_SUBRESOURCES = OBJECT_SUBRESOURCES | {EVENTS}

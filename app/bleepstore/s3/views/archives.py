@@ -14,7 +14,7 @@ from bleepstore.s3.access.authorize import authorise, policies_apply
 from bleepstore.s3.access.kms import require_kms_for_new
 from bleepstore.s3.access.long_requests import Caller
 from bleepstore.s3.parsing.body import require_client
-from bleepstore.s3.parsing.headers import DEFAULT_CONTENT_TYPE, UNPACK
+from bleepstore.s3.parsing.headers import DEFAULT_CONTENT_TYPE, UNPACK, is_true
 from bleepstore.s3.request import Headers, S3Request, S3Response
 from bleepstore.s3.views.writing import new_object, new_object_encryption_headers
 
@@ -38,9 +38,9 @@ def unpack(request: S3Request) -> S3Response:
     from bleepstore.core.archives.extract import Archive  # imported here, because most servers never need it
 
     condition = _condition(request)
-    ignores_errors = _is_true(request, IGNORE_ERRORS)
+    ignores_errors = is_true(request.headers, IGNORE_ERRORS)
     common = replace(request, headers=Headers(item for item in request.headers if item[0] not in _ARCHIVE_HEADERS))
-    mapper = _ObjectMapper(common, _prefix(request), ignores_directories=_is_true(request, IGNORE_DIRECTORIES))
+    mapper = _ObjectMapper(common, _prefix(request), ignores_directories=is_true(request.headers, IGNORE_DIRECTORIES))
     caller = Caller(request)
     archive = Archive(request.store, mapper.template, request.payload, partial(require_client, request.payload))
     try:
@@ -144,10 +144,6 @@ def _prefix(request: S3Request) -> str:
     except UnicodeError:
         raise InvalidRequest(f"{PREFIX} is not valid UTF-8.") from None
     return prefix if not prefix or prefix.endswith("/") else f"{prefix}/"
-
-
-def _is_true(request: S3Request, name: str) -> bool:
-    return (request.headers.get(name) or "").lower() == "true"
 
 
 def _content_type(name: str) -> str:

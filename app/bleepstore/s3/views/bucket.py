@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from bleepstore.core.buckets import crud as buckets
 from bleepstore.core.buckets.crud import BucketSpec
-from bleepstore.domain.errors import InvalidArgument
+from bleepstore.domain.errors import BucketAlreadyOwnedByYou, BucketNotEmpty, InvalidArgument
 from bleepstore.domain.names import shown
 from bleepstore.s3 import xml
 from bleepstore.s3.access.authorize import authorise, require_for_new_bucket
 from bleepstore.s3.parsing.body import read_all
-from bleepstore.s3.parsing.headers import acl_from_headers
+from bleepstore.s3.parsing.headers import FORCE_CREATE, FORCE_DELETE, acl_from_headers, is_true
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
@@ -43,16 +43,28 @@ def create_bucket(request: S3Request) -> S3Response:
         acl=acl,
         ownership=headers.get("x-amz-object-ownership"),
         tags=configuration.tags,
-        has_object_lock=(headers.get("x-amz-bucket-object-lock-enabled") or "").lower() == "true",
+        has_object_lock=is_true(headers, "x-amz-bucket-object-lock-enabled"),
         is_account_regional=namespace == "account-regional",
     )
-    buckets.create_bucket(request.store, spec)
+    try:
+        buckets.create_bucket(request.store, spec)
+    except BucketAlreadyOwnedByYou as error:
+        if is_true(headers, FORCE_CREATE):
+            error.message += f" The header {FORCE_CREATE} is not implemented for existing buckets."
+        raise
     return S3Response(200, [("Location", f"/{name}")])
 
 
 @bp.delete("/<bucket>", action="s3:DeleteBucket")
 def delete_bucket(request: S3Request) -> S3Response:
-    buckets.delete_bucket(request.store, request.bucket.name)
+    try:
+        buckets.delete_bucket(request.store, request.bucket.name)
+    except BucketNotEmpty as error:
+        if is_true(request.headers, FORCE_DELETE):
+            error.message = (
+                f"The bucket is not empty, and the header {FORCE_DELETE} is not implemented. Empty it first."
+            )
+        raise
     return S3Response(204)
 
 

@@ -5,6 +5,8 @@ Each response is one page of at most 1,000 entries, and takes a few milliseconds
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from bleepstore.core.objects import versions
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import is_version_id
@@ -13,10 +15,17 @@ from bleepstore.s3 import xml
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import decode_token, encode_token, encodes_urls, limit_parameter
+from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from bleepstore.s3 import listed_metadata
+else:
+    listed_metadata = LazyModule("bleepstore.s3.listed_metadata")
 
 bp = S3Blueprint("listing")
 
 KEYS_MAX = 1000
+KEYS_WITH_METADATA_MAX = 250  # these entries can be a hundred times as large
 _TOKEN = "objects"
 
 
@@ -32,6 +41,7 @@ _TOKEN = "objects"
         "encoding-type",
         "fetch-owner",
         "max-keys",
+        "metadata",
         "prefix",
         "start-after",
     ),
@@ -43,8 +53,9 @@ def list_objects_v2(request: S3Request) -> S3Response:
     directory = request.store.directory if parameters.get("fetch-owner") == "true" else None
     owner_id = versions.owner_of_all(request.bucket)
     query = _list_query(request, after or "", with_owners=directory is not None and owner_id is None)
-    with_restore_status = _asks_for_restores(request)
-    page = versions.list_current(request.store, query, whole=with_restore_status)
+    with_restore_status, with_metadata = _asks_for_restores(request), _asks_for_metadata(request)
+    page = versions.list_current(request.store, query, whole=with_restore_status or with_metadata)
+    page, metadata = listed_metadata.describe(request, page) if with_metadata else (page, [])
     document = xml.list_objects_v2_result(
         query,
         page,
@@ -55,6 +66,7 @@ def list_objects_v2(request: S3Request) -> S3Response:
         encode=encode,
         owner_id=owner_id,
         with_restore_status=with_restore_status,
+        metadata=metadata,
     )
     return xml_response(document)
 
@@ -62,14 +74,15 @@ def list_objects_v2(request: S3Request) -> S3Response:
 @bp.get(
     "/<bucket>",
     action="s3:ListBucket",
-    parameters=("delimiter", "encoding-type", "marker", "max-keys", "prefix"),
+    parameters=("delimiter", "encoding-type", "marker", "max-keys", "metadata", "prefix"),
 )
 def list_objects(request: S3Request) -> S3Response:
     encode, marker = encodes_urls(request.query), request.query.get("marker") or ""
     owner_id = versions.owner_of_all(request.bucket)
     query = _list_query(request, marker, with_owners=owner_id is None)
-    with_restore_status = _asks_for_restores(request)
-    page = versions.list_current(request.store, query, whole=with_restore_status)
+    with_restore_status, with_metadata = _asks_for_restores(request), _asks_for_metadata(request)
+    page = versions.list_current(request.store, query, whole=with_restore_status or with_metadata)
+    page, metadata = listed_metadata.describe(request, page) if with_metadata else (page, [])
     document = xml.list_objects_result(
         query,
         page,
@@ -78,6 +91,7 @@ def list_objects(request: S3Request) -> S3Response:
         encode=encode,
         owner_id=owner_id,
         with_restore_status=with_restore_status,
+        metadata=metadata,
     )
     return xml_response(document)
 
@@ -86,7 +100,7 @@ def list_objects(request: S3Request) -> S3Response:
     "/<bucket>",
     subresource="versions",
     action="s3:ListBucketVersions",
-    parameters=("delimiter", "encoding-type", "key-marker", "max-keys", "prefix", "version-id-marker"),
+    parameters=("delimiter", "encoding-type", "key-marker", "max-keys", "metadata", "prefix", "version-id-marker"),
 )
 def list_object_versions(request: S3Request) -> S3Response:
     parameters, encode = request.query, encodes_urls(request.query)
@@ -96,10 +110,11 @@ def list_object_versions(request: S3Request) -> S3Response:
         delimiter=parameters.get("delimiter") or "",
         after=parameters.get("key-marker") or "",
         after_version_id=_version_id_marker(request),
-        limit=limit_parameter(parameters, "max-keys", KEYS_MAX),
+        limit=_limit(request),
     )
-    with_restore_status = _asks_for_restores(request)
-    page = versions.list_versions(request.store, query, whole=with_restore_status)
+    with_restore_status, with_metadata = _asks_for_restores(request), _asks_for_metadata(request)
+    page = versions.list_versions(request.store, query, whole=with_restore_status or with_metadata)
+    page, metadata = listed_metadata.describe(request, page) if with_metadata else (page, [])
     document = xml.list_versions_result(
         query,
         page,
@@ -108,8 +123,18 @@ def list_object_versions(request: S3Request) -> S3Response:
         encode=encode,
         owner_id=versions.owner_of_all(request.bucket),
         with_restore_status=with_restore_status,
+        metadata=metadata,
     )
     return xml_response(document)
+
+
+def _asks_for_metadata(request: S3Request) -> bool:
+    return request.query.get("metadata") == "true"
+
+
+def _limit(request: S3Request) -> int:
+    maximum = KEYS_WITH_METADATA_MAX if _asks_for_metadata(request) else KEYS_MAX
+    return limit_parameter(request.query, "max-keys", maximum)
 
 
 def _asks_for_restores(request: S3Request) -> bool:
@@ -125,7 +150,7 @@ def _list_query(request: S3Request, after: str, *, with_owners: bool) -> ListQue
         prefix=parameters.get("prefix") or "",
         delimiter=parameters.get("delimiter") or "",
         after=after,
-        limit=limit_parameter(parameters, "max-keys", KEYS_MAX),
+        limit=_limit(request),
         with_owners=with_owners,
     )
 

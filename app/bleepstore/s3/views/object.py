@@ -23,8 +23,10 @@ from bleepstore.s3.access.kms import DECRYPT, require_kms
 from bleepstore.s3.access.object_lock import bypasses_governance, lock_headers
 from bleepstore.s3.parsing.encryption import PREFIX, check_customer_key, encryption_headers, key_of
 from bleepstore.s3.parsing.headers import (
+    FORCE_DELETE,
     WRITE_OFFSET,
     checksum_algorithm,
+    is_true,
     object_headers,
     reject_write_offset,
     requests_extraction,
@@ -39,8 +41,10 @@ from bleepstore.s3.views.writing import checksum_headers, new_object, new_object
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
+    from bleepstore.s3 import minio_headers
     from bleepstore.s3.views import append as appending, archives
 else:
+    minio_headers = LazyModule("bleepstore.s3.minio_headers")
     appending, archives = LazyModule("bleepstore.s3.views.append"), LazyModule("bleepstore.s3.views.archives")
 
 bp = S3Blueprint("object")
@@ -129,6 +133,8 @@ def get_object(request: S3Request) -> S3Response:
     parameters=("versionId",),
 )
 def delete_object(request: S3Request) -> S3Response:
+    if is_true(request.headers, FORCE_DELETE):
+        minio_headers.require_plain_delete(request)
     condition = delete_condition(request)
     owner_id = request.principal.id or request.bucket.owner_id
     removed = objects.delete_object(

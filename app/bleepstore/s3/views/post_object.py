@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote, urlencode, urlsplit
 
 from bleepstore.core.objects import write as objects
-from bleepstore.domain.errors import InvalidArgument
+from bleepstore.domain.errors import InvalidArgument, S3NotImplemented
 from bleepstore.domain.names import check_key, shown
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.tags import OBJECT_TAGS_MAX
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 bp = S3Blueprint("post_object")
 
 _FILENAME = "${filename}"
+_FAN_OUT = "x-minio-fanout-list"
 _HEADER_FIELDS = frozenset(
     {
         "cache-control", "content-disposition", "content-encoding", "content-language", "content-md5", "content-type",
@@ -49,6 +50,8 @@ def post_object(request: S3Request) -> S3Response:
 
     form = read_form(request.payload, request.headers.get("content-type"))
     fields = form.fields
+    if fields.get(_FAN_OUT):
+        raise S3NotImplemented(f"The field {_FAN_OUT} is not implemented. Upload one object, and copy it.")
     fields["key"] = key = _key(form)
     principal = _authenticate(request, form)
     request.posted = (principal, key)

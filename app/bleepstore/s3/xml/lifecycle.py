@@ -31,6 +31,7 @@ _RULE_ELEMENTS = frozenset(
 )
 _EXPIRATION_ELEMENTS = frozenset({"Date", "Days", "ExpiredObjectDeleteMarker"})
 _NONCURRENT_ELEMENTS = frozenset({"NewerNoncurrentVersions", "NoncurrentDays"})
+_TRANSITION_ELEMENTS = frozenset({"Date", "Days", "StorageClass"})
 _CONDITIONS = frozenset({"ObjectSizeGreaterThan", "ObjectSizeLessThan", "Prefix", "Tag"})
 
 
@@ -161,16 +162,22 @@ def _prefix(prefix: Element) -> str:
 
 
 def _transition(transition: Element) -> Transition:
+    _reject_unknown(transition, _TRANSITION_ELEMENTS)  # a misspelt Days must not be treated as absent
     days, date_ms = _number(transition, "Days"), _date_ms(transition)
-    if (days is None) == (date_ms is None):
-        raise MalformedXML
+    if date_ms is None:
+        days = days or 0  # MinIO's clients omit a zero
+    elif days == 0:
+        days = None  # newer versions of minio-go send a zero beside the date
+    elif days is not None:
+        raise MalformedXML("A Transition has either Days or a Date.")
     return Transition(transition.require("StorageClass").text.strip(), days, date_ms)
 
 
 def _noncurrent_transition(transition: Element) -> Transition:
+    _reject_unknown(transition, _NONCURRENT_ELEMENTS | {"StorageClass"})
     return Transition(
         transition.require("StorageClass").text.strip(),
-        _required(transition, "NoncurrentDays"),
+        _number(transition, "NoncurrentDays") or 0,
         newer_noncurrent=_number(transition, "NewerNoncurrentVersions"),
     )
 

@@ -81,15 +81,17 @@ def list_objects_result(
     encode: bool,
     owner_id: str | None = None,
     with_restore_status: bool = False,
+    metadata: Sequence[str] = (),
 ) -> bytes:
     """Render the ListObjects response.
 
     `Marker` is always included. `NextMarker` is included only if the page is truncated and the request has a delimiter.
 
-    The other object listings share the following two parameters:
+    The other object listings share the following parameters:
 
     * `owner_id`: the owner to show for all entries, or None to show each entry's own owner.
     * `with_restore_status`: adds a RestoreStatus element to restored objects. The entries must be `Version`s.
+    * `metadata`: for each entry, its rendered UserMetadata and UserTags elements.
     """
     more = page.is_truncated and query.delimiter
     return document(
@@ -101,7 +103,7 @@ def list_objects_result(
         f"<MaxKeys>{query.limit}</MaxKeys>",
         _group(query.delimiter, encode),
         boolean("IsTruncated", page.is_truncated),
-        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, with_restore_status)),
+        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, with_restore_status, metadata)),
         *_common_prefixes(page.common_prefixes, encode),
     )
 
@@ -117,6 +119,7 @@ def list_objects_v2_result(
     encode: bool,
     owner_id: str | None = None,
     with_restore_status: bool = False,
+    metadata: Sequence[str] = (),
 ) -> bytes:
     """Render the ListObjectsV2 response.
 
@@ -134,7 +137,7 @@ def list_objects_v2_result(
         f"<MaxKeys>{query.limit}</MaxKeys>",
         _group(query.delimiter, encode),
         boolean("IsTruncated", page.is_truncated),
-        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, with_restore_status)),
+        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, with_restore_status, metadata)),
         *_common_prefixes(page.common_prefixes, encode),
     )
 
@@ -148,6 +151,7 @@ def list_versions_result(
     encode: bool,
     owner_id: str | None = None,
     with_restore_status: bool = False,
+    metadata: Sequence[str] = (),
 ) -> bytes:
     """Render the ListObjectVersions response. Versions and delete markers are interleaved, in listing order."""
     return document(
@@ -161,7 +165,7 @@ def list_versions_result(
         f"<MaxKeys>{query.limit}</MaxKeys>",
         _group(query.delimiter, encode),
         boolean("IsTruncated", page.is_truncated),
-        *_versions(page.entries, encode, _owners(page.entries, directory, owner_id, with_restore_status)),
+        *_versions(page.entries, encode, _owners(page.entries, directory, owner_id, with_restore_status, metadata)),
         *_common_prefixes(page.common_prefixes, encode),
     )
 
@@ -297,13 +301,20 @@ def _common_prefixes(prefixes: Sequence[str], encode: bool) -> list[str]:
 
 
 def _owners(
-    entries: Sequence[Listed], directory: Directory | None, owner_id: str | None, with_restore_status: bool = False
+    entries: Sequence[Listed],
+    directory: Directory | None,
+    owner_id: str | None,
+    with_restore_status: bool = False,
+    metadata: Sequence[str] = (),
 ) -> Iterable[str]:
     """Return one XML string for each listing entry, containing the entry's Owner element.
 
     The Owner element is omitted if `directory` is None. If `with_restore_status` is true, the string also contains the
-    entry's RestoreStatus element, if any. That option requires the entries to be `Version` objects.
+    entry's RestoreStatus element, if any. That option requires the entries to be `Version` objects. The entry's
+    item of `metadata` comes last.
     """
+    if metadata:
+        return map(str.__add__, _owners(entries, directory, owner_id, with_restore_status), metadata)
     if with_restore_status:
         owners = _owners(entries, directory, owner_id)
         return [f"{owner}{_restore_status(row)}" for row, owner in zip(entries, owners, strict=False)]

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from bleepstore.domain import acl
 from bleepstore.domain.acl import GRANTS_MAX, Acl, Grant, GranteeType, Permission
 from bleepstore.domain.conditions import parse_etags
+from bleepstore.domain.config.names import MINIO_VERSIONING_ELEMENTS
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.digests import CHECKSUM_ALGORITHMS
 from bleepstore.domain.errors import (
@@ -105,7 +106,8 @@ def _tags(tag_set: Element, max_count: int) -> Tags:
 def read_versioning(document: bytes) -> Versioning:
     """Read VersioningConfiguration and return ENABLED or SUSPENDED.
 
-    Raises: IllegalVersioningConfigurationException if there is no Status, S3NotImplemented for MFA Delete.
+    Raises: IllegalVersioningConfigurationException if there is no Status, S3NotImplemented for MFA Delete and for
+    MinIO's exceptions to versioning.
     """
     root = parse(document, "VersioningConfiguration", CONFIGURATION_MAX_BYTES)
     status, mfa_delete = root.word("Status"), root.word("MfaDelete") or root.word("MFADelete")
@@ -113,9 +115,20 @@ def read_versioning(document: bytes) -> Versioning:
         raise MalformedXML
     if mfa_delete == "Enabled":
         raise S3NotImplemented("MFA Delete is not implemented.")
+    for child in root.children:
+        if child.name in MINIO_VERSIONING_ELEMENTS and _is_set(child):
+            raise S3NotImplemented(
+                f"{child.name} is not implemented: versioning applies to the whole bucket. "
+                "A lifecycle rule can expire the noncurrent versions under a prefix."
+            )
     if status is None:
         raise IllegalVersioningConfigurationException
     return Versioning(status)
+
+
+def _is_set(element: Element) -> bool:
+    """Return whether an element has a value, and not the empty default that some clients always send."""
+    return element.text.strip() not in ("", "false") or any(each.text or each.children for each in element.children)
 
 
 def read_ownership_controls(document: bytes) -> str:
@@ -130,8 +143,9 @@ def read_ownership_controls(document: bytes) -> str:
 def read_restore(document: bytes) -> int:
     """Read RestoreRequest and return the number of days. Raises: S3NotImplemented for a SELECT request."""
     root = parse(document, "RestoreRequest", CONFIGURATION_MAX_BYTES)
-    if root.word("Type") is not None or root.child("SelectParameters") is not None:
-        raise S3NotImplemented("Select requests on archives are not implemented.")
+    for name in ("Type", "SelectParameters", "OutputLocation"):
+        if root.child(name) is not None:
+            raise S3NotImplemented(f"{name} belongs to Select requests on archives, which are not implemented.")
     days = _number(root.word("Days") or "")
     if not 1 <= days <= RESTORE_DAYS_MAX:
         raise MalformedXML

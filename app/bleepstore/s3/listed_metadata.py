@@ -1,0 +1,125 @@
+"""Adds each object's metadata and tags to a listing, for MinIO's parameter `metadata=true`. See specs/listing.md.
+
+Clients select objects by these values, also for deletion, and cannot tell a withheld tag from a missing one. A listing
+therefore fails if the caller may not read them.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import Final, TypeVar, cast
+from urllib.parse import quote, urlencode
+
+from bleepstore.auth.authz import resource as access
+from bleepstore.domain.dates import iso_date
+from bleepstore.domain.errors import AccessDenied
+from bleepstore.domain.types import Listed, Page, Version
+from bleepstore.runtime import paced
+from bleepstore.s3.access.authorize import PolicyContext
+from bleepstore.s3.parsing.encryption import encryption_headers
+from bleepstore.s3.parsing.headers import DEFAULT_STORAGE_CLASS
+from bleepstore.s3.parsing.lock_headers import HOLD, MODE, UNTIL
+from bleepstore.s3.request import S3Request
+from bleepstore.s3.xml.text import element
+
+Entry = TypeVar("Entry", bound=Listed)
+
+PAGE_MAX_CHARS: Final = 1 << 20  # a page ends early once its metadata and tags are this long
+DENIED_METADATA: Final = "x-bleepstore-denied-metadata"
+
+_VERSION_ACTIONS: Final = {"s3:GetObject": "s3:GetObjectVersion", "s3:GetObjectTagging": "s3:GetObjectVersionTagging"}
+# A request for one object has no values for these condition keys.
+_WITHOUT_LISTING_KEYS: Final = dict.fromkeys(("s3:prefix", "s3:delimiter", "s3:max-keys"))
+_NOT_IN_XML_NAMES: Final = re.compile(r"[^A-Za-z0-9_.-]")
+_NOT_IN_XML: Final = re.compile("[\ufffe\uffff]")
+
+
+def describe(request: S3Request, page: Page[Entry]) -> tuple[Page[Entry], list[str]]:
+    """Return the page, which may be shortened, and the XML to add to each entry. The entries must be `Version`s.
+
+    Raises: AccessDenied.
+    """
+    if "AWSAccessKeyId" in request.query:  # anyone who holds the URL could have added the parameter
+        raise AccessDenied("Signature Version 2 does not cover metadata=true. Presign the URL with Version 4.")
+    rendered: list[str] = []
+    chars = 0
+    for version in paced(cast("tuple[Version, ...]", page.entries)):
+        rendered.append(_elements(request, version))
+        chars += len(rendered[-1])
+        if chars >= PAGE_MAX_CHARS and len(rendered) < len(page.entries):
+            prefixes = tuple(each for each in page.common_prefixes if each < version.key)
+            page = replace(page, entries=page.entries[: len(rendered)], common_prefixes=prefixes)
+            return replace(page, is_truncated=True, last=version.key, last_id=version.version_id), rendered
+    return page, rendered
+
+
+def _elements(request: S3Request, version: Version) -> str:
+    if version.is_delete_marker or not _shows(request, "s3:GetObject", version):
+        return ""
+    fields = "".join(element(_xml_name(name), _text(value)) for name, value in _fields(request, version))
+    # An object without tags needs no further permission, because HeadObject reports the number of tags.
+    shows_tags = version.tags and _shows(request, "s3:GetObjectTagging", version)
+    tags = element("UserTags", urlencode(version.tags, quote_via=quote)) if shows_tags else ""
+    return f"<UserMetadata>{fields}</UserMetadata>{tags}"
+
+
+def _shows(request: S3Request, action: str, version: Version) -> bool:
+    """Return whether to list the values that `action` reads. Raises: AccessDenied unless the caller accepts gaps."""
+    if _may(request, action, version):
+        return True
+    if request.headers.get(DENIED_METADATA) == "omit":
+        return False
+    raise AccessDenied(
+        f"A listing with metadata=true needs {action if version.is_current else _VERSION_ACTIONS[action]} for its "
+        f"objects. If you do not select objects by metadata or tags, send the header {DENIED_METADATA}:omit (mc -H).",
+        Key=version.key,
+    )
+
+
+def _may(request: S3Request, action: str, version: Version) -> bool:
+    """Return whether the caller could read a version with a request of its own, by key or by version id."""
+
+    def permits(action: str, version_id: tuple[str] | None) -> bool:
+        context = access.ContextOverride(PolicyContext(request), {**_WITHOUT_LISTING_KEYS, "s3:versionid": version_id})
+        return access.permits(request.principal, action, request.bucket, version, version.key, context)
+
+    if not request.enforces_access or (version.is_current and permits(action, None)):
+        return True
+    return request.rule.subresource == "versions" and permits(
+        _VERSION_ACTIONS.get(action, action), (version.version_id,)
+    )
+
+
+def _fields(request: S3Request, version: Version) -> list[tuple[str, str]]:
+    """Return a version's headers. The names have MinIO's capitalisation, because clients compare them exactly."""
+    attributes, lock = version.attributes, version.lock
+    fields = [(name.lower(), value) for name, value in attributes.headers]
+    fields += [(_capitalised(f"x-amz-meta-{name}"), value) for name, value in attributes.user_metadata]
+    fields += [(_capitalised(name), value) for name, value in encryption_headers(request, version.encryption)]
+    if attributes.storage_class != DEFAULT_STORAGE_CLASS:
+        fields.append(("x-amz-storage-class", attributes.storage_class))
+    if attributes.replication:
+        fields.append(("X-Amz-Replication-Status", attributes.replication_status))
+    if lock is not None:
+        if lock.mode is not None and lock.until_ms is not None and _may(request, "s3:GetObjectRetention", version):
+            fields += [(MODE, lock.mode), (UNTIL, iso_date(lock.until_ms))]
+        if lock.legal_hold is not None and _may(request, "s3:GetObjectLegalHold", version):
+            fields.append((HOLD, "ON" if lock.legal_hold else "OFF"))
+    return fields
+
+
+def _capitalised(name: str) -> str:
+    return "-".join(word.capitalize() for word in name.split("-"))
+
+
+def _xml_name(name: str) -> str:
+    return _NOT_IN_XML_NAMES.sub(lambda found: f"_x{ord(found[0]):04X}_", name)
+
+
+def _text(value: str) -> str:
+    """Read a stored header value, which has one character for each byte, as UTF-8 or else as latin-1."""
+    try:
+        return _NOT_IN_XML.sub("\ufffd", value.encode("latin-1").decode())
+    except UnicodeError:
+        return value
