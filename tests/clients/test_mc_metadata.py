@@ -17,6 +17,9 @@ def test_find_selects_rightly_or_fails_and_mirror_keeps_working(tmp_path: Path) 
         mc("cp", "reads.json", f"{path}/scrap")
         assert mc("find", path, "--tags", "keep=").split() == [f"{path}/scrap"]
         assert mc("find", path, "--metadata", "X-Amz-Meta-Team=café").split() == [f"{path}/precious"]
+        mc("alias", "set", "other", mc.server.endpoint, mc.server.access_key, mc.server.secret_key)
+        mc("mirror", "--preserve", path, copy := f"other/{mc.bucket()}")
+        assert mc("find", copy, "--tags", "keep=yes").split() == [f"{copy}/precious"]
 
         mc("admin", "user", "add", "b", "narrow", "a-long-secret")
         mc("admin", "policy", "create", "b", "reads", "reads.json")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import closing
 from typing import Any
 from urllib.parse import urlencode
 
@@ -73,9 +74,10 @@ def test_denied_values_fail_the_page_unless_the_caller_accepts_gaps(
 def test_the_parameter_cannot_be_added_to_a_url_with_signature_version_2(server: Any, bucket: str) -> None:
     listing = AWSRequest("GET", f"{server.endpoint}/{bucket}/")
     HmacV1QueryAuth(Credentials(server.access_key, server.secret_key)).add_auth(listing)
-    target = listing.url.removeprefix(server.endpoint)
-    statuses = [raw.request(server, "GET", target + more, is_anonymous=True).status for more in ("", "&metadata=true")]
-    assert statuses == [200, 403]
+    for added, status in (("", 200), ("&metadata=true", 403)):
+        with closing(raw.connect(server)) as connection:
+            connection.request("GET", listing.url.removeprefix(server.endpoint) + added)
+            assert connection.getresponse().status == status
 
 
 @pytest.mark.full

@@ -29,11 +29,12 @@ SPEC = Path(__file__).parents[2] / "specs" / "minio-extensions.md"
 THEN = "2020-01-01T00:00:00Z"
 EMPTY_MD5 = "d41d8cd98f00b204e9800998ecf8427e"
 SOURCE, SNOWBALL = "x-minio-source-", "x-amz-meta-minio-snowball-"
+WITH_TAGS = {"x-amz-tagging-directive": "ACCESS"}
 FORCED, UNZIPPED = {"x-minio-force-delete": "true"}, {"x-minio-extract": "true"}
 
 
 class Step(NamedTuple):
-    """A request, and a pattern for its response's status and body. "@" stands for a bucket with `k` and `d.zip/k`."""
+    """A request, and a pattern for its response's status, body and headers. "@" is a bucket with `k` and `d.zip/k`."""
 
     line: str
     headers: dict[str, str] | None = None
@@ -95,6 +96,8 @@ def honoured() -> Examples:
     yield "metadata", [shows("/@?list-type=2&metadata=true", "<UserMetadata>")]
     yield "x-minio-force-delete", [Step(f"DELETE {path}", FORCED) for path in ("/@/k", "/@/d.zip/k", "/@")]
     yield "x-minio-force-create", [Step("PUT /@", {"x-minio-force-create": "true"})]
+    tagged = [Step("PUT /@/k", {"x-amz-tagging": "a=b%20c"}), Step("GET /@/k")]
+    yield "x-amz-tagging-directive", [*tagged, Step("GET /@/k", WITH_TAGS, expected="'x-amz-tagging': 'a=b%20c'")]
     copy = Step("PUT /@/c", {"x-amz-copy-source": "@/k", "x-amz-annotation-directive": "EXCLUDE"})
     note = "?annotation&annotationName=a"
     yield "x-amz-annotation-directive", [Step(f"PUT /@/k{note}", body="a"), copy, shows(f"/@/c{note}", "^404")]
@@ -121,7 +124,7 @@ def honoured() -> Examples:
 def without_effect() -> Examples:
     yield "unsorted", [shows("/@?list-type=2&unsorted=true", ">d.zip/k<.*>k<")]
     for name in ("extract", "source-proxy-request", "check-replication-ready", "source-deletemarker"):
-        yield f"x-minio-{name}", [Step("GET /@/k", {f"x-minio-{name}": "true"}, expected="^200 data$")]
+        yield f"x-minio-{name}", [Step("GET /@/k", {f"x-minio-{name}": "true"}, expected="^200 data ")]
     for subject in ("tagging", "retention", "legalhold"):
         name = f"replication-{subject}-timestamp"
         yield SOURCE + name, [VERSIONED, replica(**{name: THEN})]
@@ -185,7 +188,10 @@ def send(server: Any, bucket: str, step: Step) -> raw.Reply:
 def run(server: Any, bucket: str, steps: list[Step]) -> None:
     for step in (Step("PUT /@/k", body="data"), Step("PUT /@/d.zip/k"), *steps):
         reply = send(server, bucket, step)
-        assert re.search(step.expected, f"{reply.status} {reply.body.decode()}"), (step.line, reply.body)
+        assert re.search(step.expected, f"{reply.status} {reply.body.decode()} {reply.headers}"), (
+            step.line,
+            reply.body,
+        )
 
 
 def test_the_examples_match_the_table() -> None:
@@ -224,6 +230,14 @@ def test_a_transition_has_zero_days_only_if_it_names_no_other_time() -> None:
     for name in ("Transition", "NoncurrentVersionTransition"):
         with pytest.raises(S3NotImplemented, match="Dais"):
             read("<Dais>30</Dais>", name)
+
+
+def test_a_read_has_no_tags_that_the_caller_may_not_read(crowd: Crowd) -> None:
+    bucket = fresh_name()
+    crowd.alice.s3.create_bucket(Bucket=bucket)
+    crowd.alice.s3.put_object(Bucket=bucket, Key="k", Tagging="a=b", GrantRead=f"id={crowd.bob.id}")
+    found = crowd.request("GET", f"/{bucket}/k", by=crowd.bob, headers=WITH_TAGS).headers
+    assert (found["x-amz-tagging-count"], found.get("x-amz-tagging")) == ("1", None)
 
 
 def test_a_forced_delete_reveals_no_folder_to_a_caller_who_may_not_list(crowd: Crowd) -> None:

@@ -6,12 +6,13 @@ The first request with such a header imports this module.
 from __future__ import annotations
 
 from typing import Final
+from urllib.parse import quote, urlencode
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.objects import versions
 from bleepstore.domain.errors import AccessDenied, S3NotImplemented
-from bleepstore.domain.types import ListQuery, Versioning
-from bleepstore.s3.access.authorize import PolicyContext
+from bleepstore.domain.types import ListQuery, Version, Versioning
+from bleepstore.s3.access.authorize import PolicyContext, may
 from bleepstore.s3.parsing import replica_headers
 from bleepstore.s3.parsing.headers import FORCE_DELETE, RDMA_TOKEN, is_true
 from bleepstore.s3.request import S3Request
@@ -55,6 +56,14 @@ def require_plain_delete(request: S3Request) -> None:
         raise AccessDenied(f"The header {FORCE_DELETE} also needs the permission s3:ListBucket.")
     if versions.list_current(request.store, ListQuery(bucket.name, folder, after=request.key, limit=1)).entries:
         raise _unsupported(FORCE_DELETE, "Delete each object in the folder, as `mc rm --recursive --force` does.")
+
+
+def readable_tags(request: S3Request, version: Version) -> list[tuple[str, str]]:
+    """Return the response header from which `mc cp --preserve` copies tags, if the caller may read them."""
+    action = "s3:GetObjectTagging" if request.version_id is None else "s3:GetObjectVersionTagging"
+    if not may(request, action, request.key, version):
+        return []
+    return [("x-amz-tagging", urlencode(version.tags, quote_via=quote))]
 
 
 def _unsupported(header: str, advice: str) -> S3NotImplemented:

@@ -222,6 +222,8 @@ def _response_headers(
     headers = object_headers(version, request.bucket.versioning, overrides)
     if version.is_current:
         headers += expiration_header(request, version.size_bytes, version.tags, version.modified_ms)
+    if version.tags and request.headers.get("x-amz-tagging-directive") == "ACCESS":
+        headers += minio_headers.readable_tags(request, version)
     if version.lock is not None:
         headers += lock_headers(request, version)
     if version.encryption is not None:
