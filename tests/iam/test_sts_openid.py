@@ -251,10 +251,11 @@ def group_ids(count: int) -> list[str]:
     return [str(uuid.UUID(int=chance.getrandbits(128), version=4)) for _ in range(count)]
 
 
+@pytest.mark.parametrize("form", ["{0}", "CN=Équipe {0},OU={0},OU={0},OU={0},OU={0},OU=Groups,DC=example,DC=com"])
 def test_session_with_200_groups_keeps_them_all_and_works_in_presigned_urls(
-    account: Account, sts: Any, bucket: str, configured: OpenIdProvider
+    account: Account, sts: Any, bucket: str, configured: OpenIdProvider, form: str
 ) -> None:
-    groups = group_ids(200)
+    groups = [form.format(each) for each in group_ids(200)]
     arn = role_for(account, configured, "s3:GetObject")
     last = {"ForAnyValue:StringEquals": {"jwt:groups": groups[-1]}}
     denial = policy("s3:GetObject", resource=f"arn:aws:s3:::{bucket}/bob", effect="Deny", Condition=last)
@@ -268,7 +269,7 @@ def test_session_with_200_groups_keeps_them_all_and_works_in_presigned_urls(
         assert response.read() == b"ann"
 
 
-def test_every_session_token_that_is_issued_fits_into_a_header(
+def test_session_token_is_compressed_before_it_fills_a_presigned_url(
     account: Account, sts: Any, configured: OpenIdProvider
 ) -> None:
     """The sessions are just below and just above the size at which tokens are compressed."""
@@ -277,17 +278,17 @@ def test_every_session_token_that_is_issued_fits_into_a_header(
         token = configured.token(key="ed", policy="readwrite", name="n" * name_chars)
         return sts.assume_role_with_web_identity(RoleArn=NO_ROLE, RoleSessionName="ann", WebIdentityToken=token)
 
-    fitting = 1 + (8_168 - len(session(1)["Credentials"]["SessionToken"])) // 4 * 3
+    fitting = 1 + (6_000 - len(session(1)["Credentials"]["SessionToken"])) // 4 * 3
     longest, compressed = session(fitting), session(fitting + 3)
-    assert len(longest["Credentials"]["SessionToken"]) == 8_168  # servers of release 0.3 can read this length
+    assert len(longest["Credentials"]["SessionToken"]) == 6_000 > len(compressed["Credentials"]["SessionToken"])
     for answer in (longest, compressed):
         s3_with(account, answer).list_buckets()
 
 
 def test_claims_too_large_for_a_session_token_are_rejected(sts: Any, configured: OpenIdProvider) -> None:
     """The server must not drop groups to make the token fit, because a policy may deny an action to one of them."""
-    assert refusal(sts, configured.token(policy="readonly", groups=group_ids(330))) == "PackedPolicyTooLarge"
-    assert refusal(sts, configured.token(policy="readonly", groups=[1] * 6_000)) == "PackedPolicyTooLarge"
+    for claims in ({"groups": group_ids(1_001)}, {"groups": ["g" * 66_000]}, {"name": "".join(group_ids(330))}):
+        assert refusal(sts, configured.token(policy="readonly", **claims)) == "PackedPolicyTooLarge"
 
 
 def test_requests_to_providers_have_the_bleepstore_user_agent(sts: Any, configured: OpenIdProvider) -> None:

@@ -20,7 +20,7 @@ from bleepstore.domain.openid import WELL_KNOWN, OpenId
 from bleepstore.domain.policy.model import PROVIDER
 from bleepstore.runtime import paced
 
-TOKEN_MAX_CHARS: Final = 20_000  # for the header, claims and signature together, as at AWS
+TOKEN_MAX_CHARS: Final = 100_000  # AWS allows 20,000, which is too few for 200 groups with long names
 REASON_MAX_CHARS: Final = 300  # limits the logged rejection reason, which may quote the token's header
 SUBJECT_MAX_CHARS: Final = 255
 LEEWAY_S: Final = 30  # allowed clock skew
@@ -96,7 +96,7 @@ class WebIdentity(NamedTuple):
 
 
 def verify(token: str, identities: Identities) -> WebIdentity:
-    """Verify a token and return its identity. The reason for a rejection is logged, but not sent to the client.
+    """Verify a token and return its identity. Why it is rejected is only logged, unless it is too long.
 
     Raises: InvalidIdentityToken, ExpiredIdentityToken, IDPCommunicationError.
     """
@@ -106,8 +106,15 @@ def verify(token: str, identities: Identities) -> WebIdentity:
         from bleepstore.util import extras
 
         raise S3NotImplemented(extras.report_to_client("Single sign-on", "oidc")) from None
+    token = token.strip()  # SDKs send the token file including its trailing newline
+    if len(token) > TOKEN_MAX_CHARS:
+        _log.info("openid.refused", extra={"reason": f"longer than {TOKEN_MAX_CHARS} characters"})
+        raise InvalidIdentityToken(
+            f"The identity provider's token has {len(token):,} characters, and the limit is {TOKEN_MAX_CHARS:,}. Have "
+            "the provider send only the groups that this server needs."
+        )
     try:
-        return _verified(token.strip(), identities)  # SDKs send the token file including its trailing newline
+        return _verified(token, identities)
     except ExpiredTokenError:
         _log.info("openid.refused", extra={"reason": "expired"})
         raise ExpiredIdentityToken from None
@@ -123,8 +130,6 @@ def _verified(token: str, identities: Identities) -> WebIdentity:
     from joserfc import jws
     from joserfc.errors import BadSignatureError, JoseError
 
-    if len(token) > TOKEN_MAX_CHARS:
-        raise _TokenRejected(f"longer than {TOKEN_MAX_CHARS} characters")
     # Unknown header parameters are ignored, unless "crit" names them (RFC 7515, sections 4 and 4.1.11).
     registry = jws.JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False)
     registry.max_header_length = registry.max_signature_length = TOKEN_MAX_CHARS

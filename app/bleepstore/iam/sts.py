@@ -267,6 +267,12 @@ def _session_from_claim(call: Call, identity: openid.WebIdentity) -> SessionSpec
     named = claim.split(",") if isinstance(claim, str) else claim if isinstance(claim, list) else []
     names = [each.strip() for each in named if isinstance(each, str)]
     policies = tuple(each for each in names if each and identities.policy(each) is not None)
+    elsewhere = identity.claims.get("_claim_names")  # OpenID Connect Core 1.0, section 5.6.2
+    if not policies and isinstance(elsewhere, dict) and provider.claim_name in elsewhere:
+        raise AccessDenied(
+            f"The identity provider has left the claim {provider.claim_name} out of the token, as Entra ID does above "
+            "200 groups. Have it send only the groups that this server needs."
+        )
     if not policies:
         raise AccessDenied(f"The token's claim {provider.claim_name} names no policy of this server.")
     return SessionSpec(

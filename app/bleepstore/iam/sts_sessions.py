@@ -67,7 +67,7 @@ def issue(call: Call, spec: SessionSpec, by: str = "") -> str:
     if call.get("SerialNumber") or call.get("TokenCode"):
         raise AccessDenied("MultiFactorAuthentication failed: no user of this server has an MFA device.")
     session = _session(spec, int(time.time()))
-    credentials = sessions.issue(call.identities.key, session)
+    credentials = sessions.issue(call.identities.key, session, metadata=call.identities.metadata)
     _log.info(
         "session.issued",
         extra={
@@ -164,7 +164,7 @@ def read_session(call: Call) -> Session | None:
     token = session_token(call.request.headers.values, query_pairs(raw_query) if raw_query else ())
     if token is None or call.principal.is_anonymous or not call.request.enforces_access:
         return None
-    return sessions.read(call.identities.key, call.principal.access_key, token)[1]
+    return sessions.read(call.identities.key, call.identities.metadata, call.principal.access_key, token)[1]
 
 
 # -- Parameters --------------------------------------------------------------------------------------------------

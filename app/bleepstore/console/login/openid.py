@@ -11,7 +11,7 @@ import secrets
 import time
 from hashlib import sha256
 from typing import Final
-from urllib.parse import urlencode
+from urllib.parse import quote, urlencode
 
 import flask
 from werkzeug import Response
@@ -22,6 +22,7 @@ from bleepstore.console.errors import Failure
 from bleepstore.console.login import sessions
 from bleepstore.console.login.views import login_page, welcome
 from bleepstore.core.identities.issuers import Unreachable
+from bleepstore.core.identities.sessions import shortened
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.openid import OpenId
 from bleepstore.iam import openid
@@ -30,6 +31,9 @@ bp = flask.Blueprint("openid", __name__)
 
 LOGIN_MAX_S: Final = 600
 NEXT_MAX_CHARS: Final = 2_000  # it must fit into a cookie
+# For the session token and the address of the next page together. By default, nginx accepts 4 KiB of response headers.
+HEADER_ROOM_CHARS: Final = 2_900
+TOKEN_MAX_CHARS: Final = 2_700
 
 
 @bp.get("/login/openid")
@@ -73,8 +77,11 @@ def callback() -> Response:
     issued = gateway.iam(
         "AssumeRoleWithWebIdentity", "2011-06-15", WebIdentityToken=id_token, DurationSeconds=sessions.SESSION_S
     )
-    token = issued.findtext(".//SessionToken", "")
-    response = welcome(identities.session(issued.findtext(".//AccessKeyId", ""), token, time.time()), wanted, token)
+    access_key, token = issued.findtext(".//AccessKeyId", ""), issued.findtext(".//SessionToken", "")
+    token = shortened(identities.key, identities.metadata, access_key, token, TOKEN_MAX_CHARS)
+    if len(token) + len(quote(wanted, safe="/?&=%+")) > HEADER_ROOM_CHARS:
+        wanted = ""
+    response = welcome(identities.session(access_key, token, time.time()), wanted, token)
     sessions.set_cookie(response, "openid", "", 0)
     return response
 

@@ -22,7 +22,6 @@ from werkzeug import Response
 
 from bleepstore.auth.credentials import Credential
 from bleepstore.console.context import Visitor, console_origin, store
-from bleepstore.console.errors import Failure
 from bleepstore.core.identities import stamps
 from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE
 from bleepstore.domain.errors import InvalidToken, S3Error
@@ -31,7 +30,6 @@ from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata.base import STORE_NOTE, MetadataStore, attempts_at
 
 SESSION_S: Final = 12 * 3_600
-COOKIE_MAX_CHARS: Final = 3_900
 LOGOUTS_MAX: Final = 1_000
 
 
@@ -41,8 +39,6 @@ def begin(response: Response, credential: Credential, token: str | None = None) 
             stamps.record_configured(store().identities(), credential.access_key)
     fields = [secrets.token_urlsafe(9), secrets.token_urlsafe(18), int(time.time()) + SESSION_S, credential.access_key]
     value = seal("session", [*fields, _stamp(credential, token)]) + ("" if token is None else f"~{token}")
-    if len(value) > COOKIE_MAX_CHARS:
-        raise Failure("Your identity provider's token is too large for a cookie. It may list too many groups.")
     set_cookie(response, "session", value, SESSION_S)
 
 

@@ -150,7 +150,7 @@ class Identities(Records):
         found = self._cached(access_key, token)
         if found is None:
             generation = self._generation
-            secret_key, session = sessions.read(self.key, access_key, token)
+            secret_key, session = sessions.read(self.key, self.metadata, access_key, token)
             until_s: float = session.until_s
             if sessions.STAMP in session.values:
                 principal = self._stamped(access_key, session.values[sessions.STAMP][0], now_s)

@@ -1,12 +1,12 @@
-"""Temporary credentials. A session's entire state is in its encrypted token, so the server stores nothing for it."""
+"""Temporary credentials. A session's state is in its encrypted token, except for a very long list of groups."""
 
 from __future__ import annotations
 
 import json
 import zlib
 from collections.abc import Callable, Mapping
-from dataclasses import asdict, dataclass, field
-from typing import Final, NamedTuple
+from dataclasses import asdict, dataclass, field, replace
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.errors import InvalidToken
@@ -15,8 +15,16 @@ from bleepstore.domain.identity_errors import PackedPolicyTooLarge
 from bleepstore.domain.principals import PolicyLimits
 from bleepstore.domain.types import Tags
 from bleepstore.keys.sealing import WrongKey
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from bleepstore.core.identities import memberships
+else:
+    memberships = LazyModule("bleepstore.core.identities.memberships")
 
 TOKEN_MAX_CHARS: Final = 8_168  # together with "X-Amz-Security-Token: ", this reaches the header limit of 8,190 bytes
+PLAIN_MAX_CHARS: Final = 6_000  # a longer token is compressed, to leave room in a presigned URL
 SESSION_MAX_BYTES: Final = 16 << 10  # before compression; each worker caches thousands of sessions
 CARRIED_MAX_CHARS: Final = 2_048  # if an access key's policies are longer, the token refers to the key instead
 # A reference to an access key has the form "key/CREATED_MS/ACCESS_KEY". Release 0.2 reads it as the name of a missing
@@ -26,10 +34,15 @@ _PURPOSE: Final = "session"
 # The prefix of a compressed token. Release 0.3 rejects these, so a token is compressed only if it is otherwise too
 # long.
 _COMPRESSED: Final = "z."
-_COMPRESSED_PURPOSE: Final = "compressed session"
+# The prefix of a compressed token whose groups and policies are stored in the metadata. Releases before 0.14 would
+# overlook those groups, and with them a Deny. They cannot decrypt such a token, because it has a purpose of its own.
+_REFERRING: Final = "m."
+_PURPOSES: Final = {_COMPRESSED: "compressed session", _REFERRING: "session with a stored membership"}
+_GROUPS: Final = "jwt:groups"
 # `Session.ties` is stored among the condition keys, because release 0.2 rejects a token with an unknown field. Policies
 # cannot read this key, because they look up condition keys in lower case.
 _TIES: Final = "Ties"
+_MEMBERSHIP: Final = "Membership"  # stored likewise: the digest of the groups and policies (see memberships.py)
 STAMP: Final = "Stamp"  # stored likewise, in a token that stands for an access key (see `stamps.delegate`)
 
 
@@ -82,23 +95,24 @@ class SessionCredentials(NamedTuple):
     until_s: int
 
 
-def issue(key: IdentityKey, session: Session, access_key: str = "") -> SessionCredentials:
-    """Return new credentials for a session. Raises: PackedPolicyTooLarge."""
-    access_key, secret_key = access_key or random_id(SESSION_KEY_PREFIX, 16), new_secret()
-    defaults = asdict(Session(until_s=0, issued_s=0))
-    fields = {name: value for name, value in asdict(session).items() if value != defaults[name]}
-    if "ties" in fields:
-        fields.setdefault("values", {})[_TIES] = fields.pop("ties")
-    text = json.dumps([access_key, secret_key, fields], separators=(",", ":"))
-    token = key.seal(text, _PURPOSE)
-    if len(token) > TOKEN_MAX_CHARS and len(text) <= SESSION_MAX_BYTES:
-        token = _COMPRESSED + key.seal_bytes(zlib.compress(text.encode()), _COMPRESSED_PURPOSE)
-    if len(token) > TOKEN_MAX_CHARS:
-        raise PackedPolicyTooLarge
-    return SessionCredentials(access_key, secret_key, token, session.until_s)
+def issue(
+    key: IdentityKey, session: Session, access_key: str = "", metadata: MetadataStore | None = None
+) -> SessionCredentials:
+    """Return new credentials for a session. Raises: PackedPolicyTooLarge, ServiceUnavailable.
+
+    If `metadata` is given, groups that do not fit into the token are stored there.
+    """
+    keys = access_key or random_id(SESSION_KEY_PREFIX, 16), new_secret()
+    return SessionCredentials(*keys, _token(key, metadata, keys, session, TOKEN_MAX_CHARS), session.until_s)
 
 
-def read(key: IdentityKey, access_key: str, token: str) -> tuple[str, Session]:
+def shortened(key: IdentityKey, metadata: MetadataStore, access_key: str, token: str, chars_max: int) -> str:
+    """Return a token of at most `chars_max` characters for the same credentials. Raises: as `issue` and `read`."""
+    secret_key, session = read(key, metadata, access_key, token)
+    return _token(key, metadata, (access_key, secret_key), session, chars_max)
+
+
+def read(key: IdentityKey, metadata: MetadataStore, access_key: str, token: str) -> tuple[str, Session]:
     """Decrypt a token and return its secret key and session.
 
     Raises: InvalidToken if this store did not issue the token, or issued it for another access key.
@@ -113,7 +127,11 @@ def read(key: IdentityKey, access_key: str, token: str) -> tuple[str, Session]:
         raise InvalidToken
     values = {name: tuple(each) for name, each in fields.pop("values", {}).items()}
     ties = Ties(*values.pop(_TIES)) if _TIES in values else None
-    return secret_key, Session(**{name: frozen(value) for name, value in fields.items()}, values=values, ties=ties)
+    fields = {name: frozen(value) for name, value in fields.items()}
+    if _MEMBERSHIP in values:
+        groups, fields["policies"] = memberships.find(metadata, key, *values.pop(_MEMBERSHIP))
+        values |= {_GROUPS: groups} if groups else {}
+    return secret_key, Session(**fields, values=values, ties=ties)
 
 
 def packed(key: AccessKey) -> PolicyLimits:
@@ -144,14 +162,54 @@ def unpacked(limits: PolicyLimits, find_key: Callable[[str], AccessKey | None]) 
     return None if key is None or key.created_ms != int(created_ms) else (*key.limits, *limits[1:])
 
 
+def _token(
+    key: IdentityKey, metadata: MetadataStore | None, keys: tuple[str, str], session: Session, chars_max: int
+) -> str:
+    """Return the first form of the token that is short enough: plain, compressed, or without its groups."""
+    text = _text(keys, session)
+    if len(plain := key.seal(text, _PURPOSE)) <= min(chars_max, PLAIN_MAX_CHARS):
+        return plain
+    if token := _compressed(key, text, _COMPRESSED, chars_max):
+        return token
+    if metadata is None:
+        raise PackedPolicyTooLarge
+    values = dict(session.values)
+    encoded = memberships.encode(memberships.Membership(values.pop(_GROUPS, ()), session.policies))
+    values[_MEMBERSHIP] = (memberships.digest_of(key, encoded),)
+    token = _compressed(key, _text(keys, replace(session, values=values, policies=())), _REFERRING, chars_max)
+    if token is None:
+        raise PackedPolicyTooLarge(
+            "The session's policies and tags, and an identity provider's claims other than groups, do not fit into a "
+            f"token of {chars_max:,} characters. Send fewer or shorter ones."
+        )
+    memberships.keep(metadata, key, encoded, session.issued_s, session.until_s)
+    return token
+
+
+def _text(keys: tuple[str, str], session: Session) -> str:
+    defaults = asdict(Session(until_s=0, issued_s=0))
+    fields = {name: value for name, value in asdict(session).items() if value != defaults[name]}
+    if "ties" in fields:
+        fields.setdefault("values", {})[_TIES] = fields.pop("ties")
+    return json.dumps([*keys, fields], separators=(",", ":"))
+
+
+def _compressed(key: IdentityKey, text: str, prefix: str, chars_max: int) -> str | None:
+    if len(text) > SESSION_MAX_BYTES:
+        return None
+    token = prefix + key.seal_bytes(zlib.compress(text.encode()), _PURPOSES[prefix])
+    return token if len(token) <= chars_max else None
+
+
 def _opened(key: IdentityKey, token: str) -> bytes:
     """Decrypt a session token and return its JSON. Raises: WrongKey.
 
     A compressed token is decompressed only after decryption has proved it authentic.
     """
-    if token.startswith(_COMPRESSED):
-        return zlib.decompress(key.unseal_bytes(token.removeprefix(_COMPRESSED), _COMPRESSED_PURPOSE))
+    for prefix, purpose in _PURPOSES.items():
+        if token.startswith(prefix):
+            return zlib.decompress(key.unseal_bytes(token.removeprefix(prefix), purpose))
     return key.unseal_bytes(token, _PURPOSE)
 
 
-__all__ = ["Session", "SessionCredentials", "Ties", "issue", "packed", "read", "unpacked"]
+__all__ = ["Session", "SessionCredentials", "Ties", "issue", "packed", "read", "shortened", "unpacked"]
