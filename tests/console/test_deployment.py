@@ -169,3 +169,14 @@ def test_session_works_on_every_node_and_the_overview_shows_a_lost_one(tmp_path)
         wait_until(
             lambda: all(each in client.get("/overview").text for each in (">Down<", ">Missing<")), "the lost node"
         )
+
+
+@pytest.mark.full
+def test_first_visitor_sees_the_earlier_requests_of_all_workers(start_server, tmp_path):
+    site = Site(start_server(environ=settings(tmp_path), workers=2))
+    bucket = site.bucket()
+    for _ in range(20):
+        assert requests.get(f"{site.server.endpoint}/{bucket}").status_code == 403
+    client = site.client()
+    wait_until(lambda: 'Errors in the last hour: 20"' in client.post("/overview/traffic").text, "the chart")
+    assert "<rect" not in site.client(site.user()).post("/overview/traffic").text

@@ -123,6 +123,7 @@ def assemble_app(
         return application
 
     logins = LoginLimit() if config.console_address and config.server.console_enabled else None
+    lifecycle.has_console = logins is not None
 
     def make_console() -> Application:
         from bleepstore.console.app import create_console

@@ -59,6 +59,7 @@ class Lifecycle:
         self.short_way = short_way  # the fast path, which serves data requests without WSGI
         self.provisioner: Provisioner | None = None  # applies `server.state_file`
         self.scrub_schedule: Schedule | None = None
+        self.has_console = False
         self.is_reload = False  # if so, clients are waiting, and the worker serves while that file is applied
 
     def open(self) -> None:
@@ -95,10 +96,7 @@ class Lifecycle:
             self._prepare()
         counters = self.counters
         if counters is not None:
-            counters.open()
-            metadata = self.store.metadata
-            depth = metadata.queue_depth if isinstance(metadata, _HasWriteQueue) else lambda: 0
-            runtime.spawn(counters.vitals(depth, runtime.sleep).run_forever)
+            _start_metrics(self.store, counters, with_history=self.has_console)
         for name, worker in (("sweep", Sweeper), ("lifecycle", LifecycleRunner)):
             watch = None if counters is None else counters.background(name)
             runtime.spawn(worker(self.store, holder, watch=watch).run_forever)
@@ -203,6 +201,30 @@ def _provision(store: Store, provisioner: Provisioner, *, waits: bool) -> None:
         runtime.spawn(start_later)
     else:
         provisioner.start(waits=waits)
+
+
+def _start_metrics(store: Store, counters: Metrics, *, with_history: bool) -> None:
+    from bleepstore import runtime
+
+    counters.open()
+    depth = store.metadata.queue_depth if isinstance(store.metadata, _HasWriteQueue) else lambda: 0
+    runtime.spawn(counters.vitals(depth, runtime.sleep).run_forever)
+    if with_history:
+        runtime.spawn(_record_history, counters)
+
+
+def _record_history(counters: Metrics) -> None:
+    """Keep the last hour for the console's charts. A worker loads that code only after its first S3 request."""
+    from bleepstore import runtime
+    from bleepstore.observe.metrics.requests import STREAMED, WHOLE
+
+    values = counters.mmap_values()
+    while not any(key[0] in (WHOLE, STREAMED) and key[1] for key, _ in values.read()):  # probes have no operation
+        runtime.sleep(1)
+
+    from bleepstore.observe.metrics import history
+
+    history.record_forever(values)
 
 
 def _scrub(store: Store, schedule: Schedule, holder: str, counters: Metrics | None) -> None:
