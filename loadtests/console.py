@@ -127,6 +127,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
                 "nothing": lambda: None,
                 "page of 100 folders": partial(visitor.get, BUCKET),
                 "page of 100 objects": partial(visitor.get, f"{BUCKET}?prefix=folder-50/"),
+                "a hundredth, sorted by size": partial(visitor.get, f"{BUCKET}?prefix=folder-50/&sort=-size"),
                 "first hits, 1 key in 1,000": partial(visitor.search, "name=object-000777"),
                 "all names, no hit": partial(visitor.search, "name=nowhere"),
                 "a tenth of the tags, no hit": partial(visitor.search, "tag=nowhere&prefix=folder-1"),

@@ -51,6 +51,8 @@ PAGES = {
     "folder": (FOLDER, _select),
     "delete": (FOLDER, _select, lambda tab: tab.press("Delete"), lambda tab: tab.see("This affects")),
     "upload": (FOLDER, _upload),
+    "sorted": (f"{FOLDER}&sort=-size",),
+    "unsorted": (f"{FOLDER}&unsorted=1",),
     "empty": (at("uploads"),),
     "search": (at(BUCKET, "/search", name="*.csv"),),
     "image": (_object("ridge.svg"),),

@@ -20,13 +20,15 @@ bp = flask.Blueprint("home", __name__)
 def index() -> str:
     principal = visitor().principal
     buckets, following = _all_buckets() if may("admin:DataUsageInfo", "admin:GetBucketQuota") else _own_buckets()
-    names, identity = {each["name"] for each in buckets}, principal.member
+    names, identity = {str(each["name"]) for each in buckets}, principal.member
     granted = [] if (principal.is_root and identity is None) or forms.text("after") else reach.everywhere()
+    folders = [(bucket, prefix) for bucket, prefix in granted if prefix or bucket not in names]
     return render(
         "buckets/home",
         buckets=buckets,
         following=following,
-        folders=[(bucket, prefix) for bucket, prefix in granted if prefix or bucket not in names],
+        folders=folders,
+        public=reach.public_buckets(names | {bucket for bucket, prefix in folders if not prefix}),
     )
 
 

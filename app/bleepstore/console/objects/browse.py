@@ -2,33 +2,51 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from functools import partial
 
 import flask
+from werkzeug import Response
 
 from bleepstore.console import forms, gateway
 from bleepstore.console.errors import Failure, attempt
-from bleepstore.console.objects import listing, reach
+from bleepstore.console.objects import listing, reach, sorting
 from bleepstore.console.pages import done, render
-from bleepstore.domain.types import ListedVersion, ListQuery, Page, VersionQuery
+from bleepstore.domain.types import ListQuery, VersionQuery
 
 bp = flask.Blueprint("browse", __name__)
 
 
 @bp.get("")
-def folder(bucket: str) -> str:
+def folder(bucket: str) -> str | Response:
     prefix, after, shows_deleted = forms.exact("prefix"), forms.exact("after"), bool(forms.text("deleted"))
     if prefix and not prefix.endswith("/"):  # a typed address; sharing "photos" would also publish "photos-private/"
         prefix += "/"
-    can = reach.in_folder(bucket, prefix)
-    page = (
-        attempt(_with_deleted, VersionQuery(bucket, prefix, "/", after, limit=listing.PAGE_ROWS))
-        if shows_deleted
-        else attempt(listing.current, ListQuery(bucket, prefix, "/", after, listing.PAGE_ROWS, with_owners=False))
+    can, order = reach.in_folder(bucket, prefix), sorting.Order.requested()
+    url = partial(
+        flask.url_for, "browse.folder", bucket=bucket, prefix=prefix or None, deleted=1 if shows_deleted else None
     )
+    query = (
+        VersionQuery(bucket, prefix, "/", after, limit=listing.PAGE_ROWS)
+        if shows_deleted
+        else ListQuery(bucket, prefix, "/", after, listing.PAGE_ROWS, with_owners=False)
+    )
+    read = listing.folder_rows if order is None else partial(sorting.sorted_rows, order=order)
+    page = attempt(lambda: listing.run(query, read))
+    if page is None:
+        return flask.redirect(url(unsorted=1))
     if isinstance(page, Failure) and page.status != 403:
         raise page
-    return render("objects/folder", bucket=bucket, prefix=prefix, page=page, can=can, shows_deleted=shows_deleted)
+    return render(
+        "objects/folder",
+        bucket=bucket,
+        prefix=prefix,
+        page=page,
+        can=can,
+        shows_deleted=shows_deleted,
+        order=order,
+        folder_url=url,
+        warning=sorting.TOO_LONG if forms.text("unsorted") else "",
+    )
 
 
 @bp.post("/folders")
@@ -42,9 +60,3 @@ def create_folder(bucket: str) -> flask.Response:
     if isinstance(created, Failure):
         raise Failure("This folder already exists.", 409) if created.status == 412 else created
     return done(f"Created the folder {name}.")
-
-
-def _with_deleted(query: VersionQuery) -> Page[ListedVersion]:
-    """Return the current versions, including delete markers. The next page skips the last key's other versions."""
-    page = listing.history(query)
-    return replace(page, entries=tuple(each for each in page.entries if each.is_current))

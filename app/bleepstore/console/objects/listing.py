@@ -2,30 +2,65 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, NamedTuple, TypeVar
 
 from bleepstore.console import gateway
 from bleepstore.core.objects import versions
+from bleepstore.core.store import Store
 from bleepstore.domain.types import Listed, ListedVersion, ListQuery, Page, VersionQuery
 
 PAGE_ROWS: Final = 100  # in a table
 SCAN_ROWS: Final = 1_000
 
+T = TypeVar("T")
+Query = ListQuery | VersionQuery
+Q = TypeVar("Q", bound=Query)
+
+
+class Row(NamedTuple):
+    key: str
+    entry: Listed | None = None  # None for a folder
+
+
+class Rows(NamedTuple):
+    rows: list[Row]
+    following: str | None  # the next page begins after this position
+
+
+def run(query: Q, read: Callable[[Store, Q], T]) -> T:
+    """Return the result of `read`, if the visitor may make this query. Raises: Failure."""
+    operation, action = (
+        ("ListObjectsV2", "s3:ListBucket")
+        if isinstance(query, ListQuery)
+        else ("ListObjectVersions", "s3:ListBucketVersions")
+    )
+    return gateway.run(operation, action, target(query), lambda request: read(request.store, query))
+
 
 def current(query: ListQuery) -> Page[Listed]:
-    return gateway.run(
-        "ListObjectsV2", "s3:ListBucket", target(query), lambda request: versions.list_current(request.store, query)
-    )
+    return run(query, versions.list_current)
 
 
 def history(query: VersionQuery) -> Page[ListedVersion]:
-    return gateway.run(
-        "ListObjectVersions",
-        "s3:ListBucketVersions",
-        target(query),
-        lambda request: versions.list_versions(request.store, query),
-    )
+    return run(query, versions.list_versions)
+
+
+def folder_rows(store: Store, query: Query) -> Rows:
+    """Read one page of a folder, with its subfolders first. Call this through `run`.
+
+    A VersionQuery adds the current delete markers. Its next page skips the last key's other versions.
+    """
+    page: Page[Listed]
+    entries: Sequence[Listed]
+    if isinstance(query, ListQuery):
+        page = versions.list_current(store, query)
+        entries = page.entries
+    else:
+        page = listed = versions.list_versions(store, query)
+        entries = [each for each in listed.entries if each.is_current]
+    objects = [Row(each.key, each) for each in entries if each.key != query.prefix]
+    return Rows([*map(Row, page.common_prefixes), *objects], page.last if page.is_truncated else None)
 
 
 def below(bucket: str, prefix: str, after: str = "") -> Iterator[Listed]:
@@ -48,7 +83,7 @@ def versions_below(bucket: str, prefix: str, after: str = "") -> Iterator[Listed
         after, after_id = page.last, page.last_id
 
 
-def target(query: ListQuery | VersionQuery) -> str:
+def target(query: Query) -> str:
     """Return a request with the parameters that a policy can test."""
     tested = {"prefix": query.prefix, "delimiter": query.delimiter or None, "max-keys": str(query.limit)}
     return gateway.target(query.bucket, None, tested)

@@ -19,7 +19,8 @@ from bleepstore.console import gateway
 from bleepstore.console.context import might
 from bleepstore.console.objects.address import Address
 from bleepstore.core import iterate, lookup
-from bleepstore.core.buckets import object_lock
+from bleepstore.core.buckets import crud, object_lock
+from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.policy.model import Statement
 from bleepstore.domain.policy.patterns import Pattern
@@ -99,6 +100,21 @@ def is_public(address: Address) -> bool:
     return gateway.run("ConsolePermissions", "", gateway.target(address.bucket), view)
 
 
+def public_buckets(names: Iterable[str]) -> set[str]:
+    """Return those of the buckets that are public, and whose GetBucketPolicyStatus the visitor may call."""
+
+    def view(request: S3Request) -> set[str]:
+        found = set()
+        for name in paced(names):
+            with suppress(NoSuchBucket):
+                bucket = lookup.bucket(request.store, name)
+                if _is_open(bucket) and _may(request, "s3:GetBucketPolicyStatus", bucket):
+                    found.add(name)
+        return found
+
+    return gateway.run("ConsolePermissions", "", "/", view)
+
+
 def everywhere() -> list[tuple[str, str]]:
     """Return the (bucket, folder) pairs that policies grant to the visitor."""
 
@@ -111,6 +127,14 @@ def everywhere() -> list[tuple[str, str]]:
         return found
 
     return gateway.run("ConsolePermissions", "", "/", view)
+
+
+def _is_open(bucket: Bucket) -> bool:
+    """With a public policy, RestrictPublicBuckets shuts out all strangers, even those that the ACL admits."""
+    policy = access.bucket_policy(bucket)
+    if policy is not None and policy.is_public:
+        return not block_of(bucket.documents).restricts_public_buckets
+    return access.applied_acl(bucket, crud.effective_acl(bucket)).is_public
 
 
 def _folders(request: S3Request, bucket: Bucket, paths: Iterable[str]) -> list[str]:

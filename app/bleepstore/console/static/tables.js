@@ -13,7 +13,7 @@ function countSelected() {
 }
 
 function sort() {
-  const heading = find("#selection [aria-sort]");
+  const heading = find("#selection [aria-sort]:has([data-sorts])"); // otherwise the server has sorted the rows
   if (!heading) return;
   const field = heading.firstElementChild.dataset.sorts;
   const sign = heading.ariaSort === "ascending" ? 1 : -1;
