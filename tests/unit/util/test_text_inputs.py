@@ -18,8 +18,7 @@ from bleepstore.cli import lifecycle
 from bleepstore.config import ConfigError, load_config
 from bleepstore.config.sources import SECRET_FILES
 from bleepstore.core.export.file_reader import ImportRefused, open_checked, parse
-from bleepstore.server.certificate import check_certificate
-from bleepstore.server.worker import _tls_context
+from bleepstore.server.certificate import Certificate, check_certificate
 from bleepstore.util.text_files import SECRET_MAX_BYTES, TEXT_MAX_BYTES, read_secret
 from tests.contract.metadata.importing import BRANCHED, appended
 from tests.server.certificates import self_signed
@@ -90,7 +89,7 @@ def test_an_input_parses_identically_in_every_saved_form_and_on_every_read(tmp_p
 def test_a_certificate_in_any_saved_form_loads_in_a_worker_and_on_reload(tmp_path: Path, way: str) -> None:
     with saved_as(way, self_signed(tmp_path).read_text(), tmp_path / "input") as path:
         config = load_config({"server.tls.cert_file": path, "server.tls.key_file": path}, {})
-        _tls_context(path, path)
+        Certificate.for_workers(path, path)
         check_certificate(config)
 
 

@@ -1,0 +1,1 @@
+"""The wheel on other builds of Python, and on an imitation of macOS."""
