@@ -25,11 +25,11 @@ from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import quote, urlencode
 
 import requests
-from google.api_core.exceptions import PreconditionFailed, from_http_response
 
 from bleepstore.config.kinds import ConfigError, chosen
 from bleepstore.domain.digests import checksum_of
 from bleepstore.storage.gcp import errors
+from bleepstore.storage.gcp.sdk import PreconditionFailed, from_http_response
 from bleepstore.storage.gcp.session import GcpSession
 from bleepstore.storage.gcp.upload import ResumableUpload, Stored
 from bleepstore.storage.remote.backend import GARBAGE_GRACE_S, RemoteStorage

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from google.api_core.exceptions import GoogleAPICallError
 from google.auth.exceptions import ClientCertError, GoogleAuthError, MutualTLSChannelError, TransportError
 
+from bleepstore.storage.gcp.sdk import GoogleAPICallError
 from bleepstore.storage.remote.credentials import cause
 from bleepstore.storage.remote.http_pool import transport_trouble
 from bleepstore.storage.remote.retry import Kind, Trouble, kind_of_status

@@ -9,10 +9,10 @@ from urllib.parse import urlsplit
 
 import requests
 from google.auth.credentials import AnonymousCredentials, Credentials
-from google.cloud import storage as sdk
 
 from bleepstore.config.gcp_accounts import credentials_in
 from bleepstore.storage.gcp import errors
+from bleepstore.storage.gcp.sdk import storage as sdk
 from bleepstore.storage.remote.credentials import Source
 from bleepstore.storage.remote.http_pool import BodyChunks, prepare
 from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, READ_TIMEOUT_S

@@ -19,9 +19,9 @@ import re
 from typing import Any, NamedTuple, Protocol
 
 import requests
-from google.api_core.exceptions import GoogleAPICallError, PreconditionFailed
 
 from bleepstore.domain.digests import Digests
+from bleepstore.storage.gcp.sdk import GoogleAPICallError, PreconditionFailed
 from bleepstore.storage.gcp.session import GcpSession
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Upload
