@@ -56,6 +56,8 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
     Raises: PlaceForeign if the main backend belongs to another store; ServiceUnavailable if an import or a restore is
     unfinished.
     """
+    from bleepstore.bootstrap.identity_key import prepare_identity_key
+
     _refuse_data_of_node(config)
     store = build_store(config)
     tier = None
@@ -87,8 +89,7 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
         for text in backend_warnings(unavailable):
             _print(text)
         check_master_keys(config, store)
-        if store.metadata.note("identity_key") is not None and store.metadata.keeps_identities:
-            store.identities().key.check()
+        prepare_identity_key(config, store, _print)
         if store.metadata.identities("policy", "", 1):
             _warn_of_replaced_policies(store)
         check_state_file(config, store)
