@@ -5,12 +5,16 @@ from __future__ import annotations
 import random
 import shutil
 from concurrent.futures import ThreadPoolExecutor
+from importlib import resources
 from pathlib import Path
 
 import pytest
 from botocore.exceptions import ClientError
 
+from bleepstore.metadata.sql.look_ups import Wanted, look_up_all
 from tests import ROOT
+from tests.contract.metadata.scene import Scene, inline
+from tests.released.plugins.frozen_sql import OneRow
 from tests.support.servers import GUARD
 
 PAIRS = [
@@ -36,6 +40,27 @@ def test_frozen_plugins_serve_requests(start_server, tmp_path, engine, backend):
     use_uploads_and_versions(server.client())
     assert server.terminate() == 0
     assert "Traceback" not in server.log()
+
+
+def test_bytes_that_were_not_asked_for_are_absent_and_not_empty(tmp_path, monkeypatch):
+    """The rqlite engine of 0.1.0 reads bytes with SQL's hex(), which turns NULL into an empty value."""
+
+    def read(sql, named):
+        return [(*row[:-1], row[-1] or b"") for row in store.query(sql, named)]
+
+    monkeypatch.setenv("FROZEN_DATABASE", str(tmp_path / "frozen.db"))
+    store = OneRow()
+    store.migrate()
+    scene = Scene(store)
+    bucket = scene.bucket()
+    scene.put(bucket, "k", inline(b"x"))
+    found = look_up_all(read, [Wanted(bucket, "k"), Wanted(bucket, "k", inline=True)])
+    assert [each.version.content.inline for each in found] == [None, b"x"]
+
+
+@pytest.mark.parametrize("package", ["bleepstore.metadata.kv", "bleepstore.metadata.engines"])
+def test_copies_of_the_cosmos_engine_find_their_stored_procedure(package):
+    assert resources.files(package).joinpath("cosmos.js").is_file()
 
 
 def use_objects(s3):

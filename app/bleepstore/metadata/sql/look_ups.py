@@ -34,8 +34,9 @@ def look_up_all(read: Callable[[str, Params], list[Any]], wanted: Sequence[Wante
     found = read(sql, {"wanted": json.dumps([(*each, carriers[each.bucket] is each) for each in distinct])})
     buckets = {distinct[row[0]].bucket: _bucket(row[1]) for row in found if row[1] is not None}
     results: dict[Wanted, Lookup | Exception] = {}
-    for position, _, columns, inline in found:
+    for position, _, columns, data in found:
         bucket, key, _, _ = each = distinct[position]
+        inline = data if each.inline else None  # an engine that reads bytes with hex() gives b"" for NULL
         try:
             version = None if columns is None or key is None else rows.version(bucket, key, json.loads(columns), inline)
             results[each] = Lookup(buckets[bucket], version)
