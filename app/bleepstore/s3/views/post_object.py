@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -110,7 +109,9 @@ def _authenticate(request: S3Request, form: Form) -> Principal:
     if request.authenticate_form is None:
         raise InvalidArgument("This server does not accept signed forms.", ArgumentName="policy")
     principal = request.authenticate_form(fields)
-    lengths = post_policy.check(fields["policy"], {**fields, "bucket": request.bucket.name}, time.time())
+    lengths = post_policy.check(
+        fields["policy"], {**fields, "bucket": request.bucket.name}, request.store.form_clock_s()
+    )
     form.file.limit(*lengths)
     return principal
 
