@@ -34,6 +34,7 @@ from bleepstore.domain.types import (
     Version,
 )
 from bleepstore.metadata.base import OutcomeUnknown
+from bleepstore.runtime import paced
 
 QUOTA_PRECHECK_MIN_BYTES = 1 << 20  # for bodies of this size or more, the quota is checked before the body is received
 
@@ -211,7 +212,7 @@ def delete_objects(
                 each.condition,
                 removal_op_id(store, found, each.key, each.version_id),
             )
-            for each in targets
+            for each in paced(targets)
         ]
     )
     return [locked_error(now_ms, date_ms) if isinstance(each, ObjectLocked) else each for each in outcomes]
