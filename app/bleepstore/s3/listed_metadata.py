@@ -29,8 +29,6 @@ PAGE_MAX_CHARS: Final = 1 << 20  # a page ends early once its metadata and tags 
 DENIED_METADATA: Final = "x-bleepstore-denied-metadata"
 
 _VERSION_ACTIONS: Final = {"s3:GetObject": "s3:GetObjectVersion", "s3:GetObjectTagging": "s3:GetObjectVersionTagging"}
-# A request for one object has no values for these condition keys.
-_WITHOUT_LISTING_KEYS: Final = dict.fromkeys(("s3:prefix", "s3:delimiter", "s3:max-keys"))
 _NOT_IN_XML_NAMES: Final = re.compile(r"[^A-Za-z0-9_.-]")
 _NOT_IN_XML: Final = re.compile("[\ufffe\uffff]")
 
@@ -81,7 +79,7 @@ def _may(request: S3Request, action: str, version: Version) -> bool:
     """Return whether the caller could read a version with a request of its own, by key or by version id."""
 
     def permits(action: str, version_id: tuple[str] | None) -> bool:
-        context = access.ContextOverride(PolicyContext(request), {**_WITHOUT_LISTING_KEYS, "s3:versionid": version_id})
+        context = access.ContextOverride(PolicyContext(request), {"s3:versionid": version_id})
         return access.permits(request.principal, action, request.bucket, version, version.key, context)
 
     if not request.enforces_access or (version.is_current and permits(action, None)):
