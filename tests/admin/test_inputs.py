@@ -33,8 +33,8 @@ def test_policies_and_secrets_are_read_correctly_however_they_are_saved(
         text = f"# keys\nkeys:\n  - {{access_key: {name}-2, user: {name}, secret_key_file: {secret}}}\n"
         with saved_as(way, text, tmp_path / "wanted") as path:
             assert run("apply", path).status == 0
-    for access_key in (name, f"{name}-2"):
-        client_of(administered, Keys(access_key, SECRET)).list_buckets()
+    client_of(administered, Keys(name, SECRET.strip())).list_buckets()
+    client_of(administered, Keys(f"{name}-2", SECRET)).list_buckets()  # applying a state file again must not change it
 
 
 def test_apply_replaces_variables_everywhere_but_in_policies(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import http.client
 import socket
+from pathlib import Path
 
 import pytest
 from botocore.exceptions import ClientError
@@ -75,3 +76,20 @@ def test_only_browser_requests_for_the_bare_root_are_redirected(
 def test_invalid_bucket_name_error_states_the_broken_rule(server: RunningServer) -> None:
     with pytest.raises(ClientError, match="lower-case letters, digits, hyphens and dots only"):
         server.client().create_bucket(Bucket="My_Bucket")
+
+
+class WithoutCommand(RunningServer):
+    def command(self) -> list[str]:
+        return [each for each in super().command() if each != "serve"]
+
+
+@pytest.mark.full
+def test_options_alone_serve_a_file_that_lists_every_section(tmp_path: Path) -> None:
+    file = tmp_path / "store.yaml"
+    file.write_text("metadata: {engine: sqlite}\nstorage: {backend: local}\ncluster: {peers: ['127.0.0.1:1']}")
+    server = WithoutCommand(tmp_path / "data", ("--config", str(file))).start()
+    try:
+        assert server.client().list_buckets()["Buckets"] == []
+        assert "config.cluster_unused" in server.log()
+    finally:
+        server.kill9()

@@ -29,6 +29,7 @@ from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.status import ClusterStatus, cluster_status, take_snapshots
 from bleepstore.config import Config
 from bleepstore.config.addresses import bind
+from bleepstore.config.cluster_checks import UNUSED
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
@@ -47,6 +48,8 @@ FOLLOW: Final = "Its blobs are copied in the background. `bleepstore cluster sta
 def run(invocation: Invocation) -> int:
     """Run the subcommand that `options.action` names."""
     config, action = invocation.config, invocation.options.action
+    if config.has_unused_cluster:
+        raise ConfigError(f"cluster: {UNUSED}")
     if not config.is_cluster and not (action == "recover" and config.manages_rqlite):
         raise ConfigError("cluster.peers: is not set. Run this command with the configuration of a cluster's node")
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages

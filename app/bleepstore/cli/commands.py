@@ -13,7 +13,7 @@ from collections.abc import Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, TypeAlias
 
-from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Invocation
+from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Invocation, with_command
 from bleepstore.config import ConfigError, all_settings, load_with_sources, minio, minio_data
 from bleepstore.config.kinds import Setting, nearest
 from bleepstore.config.sources import data_dir
@@ -44,9 +44,7 @@ _Commands: TypeAlias = "argparse._SubParsersAction[_Parser]"
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
-    arguments = sys.argv[1:] if arguments is None else list(arguments)
-    if arguments[:1] == ["minio"]:
-        arguments = arguments[1:]  # a container may be given `minio server /data`, whatever its entrypoint is
+    arguments = with_command(sys.argv[1:] if arguments is None else list(arguments))
     if arguments[:1] in (["serve"], ["server"]):
         for name in DEFERRED_SHUTIL_IMPORTS:
             import_later(name)
@@ -253,7 +251,7 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -
         subparser.set_defaults(command=command)
         return subparser
 
-    add("serve", serve, "Run the server.")
+    add("serve", serve, "Run the server. Options without a command do the same.")
     _add_server(add("server", server, "Run the server with MinIO's command line: server DIR --address :9000."))
     if "serve" in groups or "server" in groups:
         return parser
@@ -446,6 +444,8 @@ def _unknown(arguments: Sequence[str]) -> str:
 
     flag = masked(arguments[0]).partition("=")[0]  # the value of a mistyped flag may be a secret
     known = ["--config", "--data-dir", *SHORT_FLAGS.values(), *(setting.flag for setting in all_settings().values())]
+    if not flag.startswith("-"):
+        return f"unrecognized arguments: {flag}; the form is `bleepstore COMMAND [OPTION …]`"
     near = nearest(flag, known) if flag.startswith("--") else None
     return f"unrecognized arguments: {flag}" + (f"; did you mean {near}?" if near else "")
 

@@ -16,15 +16,16 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, fields, replace
 from typing import Any, Final
 
+from bleepstore.config import cluster as settings
 from bleepstore.managed_rqlite import SECRET_FILE
 from bleepstore.storage.erasure.layout import LAYOUT_FILE, Layout, Node
 from bleepstore.storage.local import files
 from bleepstore.util import file_modes
 
 FORMAT: Final = 1
-STATE_FILE: Final = "node.json"
-RAFT_DIRECTORY: Final = "raft"
-CONVERTING: Final = "converting"  # a file that exists while `bleepstore cluster init` is unfinished
+STATE_FILE: Final = settings.STATE_FILE
+RAFT_DIRECTORY: Final = settings.RAFT_DIRECTORY
+CONVERTING: Final = settings.CONVERTING
 
 
 class Refusal(Exception):

@@ -12,6 +12,11 @@ from bleepstore.config.paths import FilePath
 DATA_MAX = 16
 PARITY_MAX = 8
 
+# What a node keeps in `cluster.data_dir`. See cluster/state.py.
+STATE_FILE = "node.json"
+RAFT_DIRECTORY = "raft"
+CONVERTING = "converting"  # a file that exists while `bleepstore cluster init` is unfinished
+
 _NODE_ID = re.compile(r"[A-Za-z0-9_.-]{0,63}", re.ASCII)
 
 

@@ -6,9 +6,10 @@ import os
 import re
 import socket
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from typing import Final
 
-from bleepstore.config.cluster import node_id
+from bleepstore.config.cluster import CONVERTING, RAFT_DIRECTORY, STATE_FILE, Cluster, node_id
 from bleepstore.config.kinds import ConfigError, Given, fill, host_and_port
 from bleepstore.config.model import PORT_MAX, Config
 from bleepstore.config.paths import METADATA_PATHS, SearchDirs, joined
@@ -22,12 +23,19 @@ SECRET_CHARS_MIN: Final = 32
 # Every rqlite voter stores all inline objects, and a large commit delays the commits that follow it.
 INLINE_MAX_BYTES: Final = 4_096
 
+UNUSED: Final = (
+    "this server is a store of its own, because sqlite and local are chosen. To make it a node, remove metadata.engine "
+    "and storage.backend, and set cluster.secret_file"
+)
+
 _RANGE: Final = re.compile(r"\{(\d{1,9})\.\.\.(\d{1,9})\}", re.ASCII)
 _WILDCARDS: Final = ("", "0.0.0.0", "::")  # noqa: S104
 
 
 def completed(config: Config, given: Mapping[str, Given], search_dirs: SearchDirs | None) -> Config:
     """Return `config` with the values that `cluster.peers` and `storage.erasure.disks` imply. Raises: ConfigError."""
+    if _is_cluster_unused(config, given):
+        return replace(config, cluster=Cluster(data_dir=config.cluster.data_dir), has_unused_cluster=True)
     disks = tuple(expand_disks(config.storage.erasure.disks, _source(given, DISKS)))
     if disks and search_dirs is not None and given[DISKS].rank == FILE:
         disks = tuple(joined(search_dirs.home, disk) for disk in disks)
@@ -57,6 +65,20 @@ def expand_disks(paths: Iterable[str], source: str) -> list[str]:
             if len(disks) > DISKS_MAX:
                 raise ConfigError(f"{source}: a machine can have at most {DISKS_MAX} disks")
     return disks
+
+
+def _is_cluster_unused(config: Config, given: Mapping[str, Given]) -> bool:
+    """Return whether a configuration that lists every section is plainly meant for one machine.
+
+    Any sign of a real cluster rules that out, because three intended nodes must never become three stores.
+    """
+    cluster, storage = config.cluster, config.storage
+    return (
+        given.keys() >= {"metadata.engine", "storage.backend"}
+        and (config.metadata.engine, storage.backend) == ("sqlite", "local")
+        and not (cluster.secret or cluster.secret_file or storage.erasure.disks)
+        and not any(os.path.lexists(f"{cluster.data_dir}/{name}") for name in (STATE_FILE, RAFT_DIRECTORY, CONVERTING))
+    )
 
 
 def _expanded(path: str, source: str) -> Iterator[str]:

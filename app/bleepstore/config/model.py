@@ -419,6 +419,7 @@ class Config:
     sources: Mapping[str, str] = field(default_factory=dict, compare=False)
     # Not a setting. The MinIO variables that are set but have no effect. The server logs their names at startup.
     ignored_variables: tuple[str, ...] = field(default=(), compare=False)
+    has_unused_cluster: bool = field(default=False, compare=False)  # not a setting; see cluster_checks.py
 
     @property
     def admin_address(self) -> str:

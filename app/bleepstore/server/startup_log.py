@@ -33,6 +33,10 @@ def config_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
     if names_in(config.auth.secret_key):
         reason = "root's secret key contains ${…} as text; variables are replaced in the configuration file only"
         yield "config.secret_not_expanded", {"reason": reason}
+    if config.has_unused_cluster:
+        from bleepstore.config.cluster_checks import UNUSED
+
+        yield "config.cluster_unused", {"reason": UNUSED}
     if config.ignored_variables:
         yield "config.variables_ignored", {"variables": ",".join(config.ignored_variables)}
     for reason in config.notifications.ignored:

@@ -47,7 +47,8 @@ def test_an_unknown_setting_exits_with_code_2_and_a_one_line_error() -> None:
 
 
 @pytest.mark.parametrize(
-    "arguments", [["serve", "--prot", "1"], ["srve"], [], ["serve", "--server.po", "1"], ["config"]]
+    "arguments",
+    [["serve", "--prot", "1"], ["srve"], [], ["serve", "--server.po", "1"], ["config"], ["--port", "1", "fsck"]],
 )
 def test_a_usage_error_exits_with_code_2(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as ended:

@@ -24,6 +24,20 @@ def test_a_node_with_an_outside_database_runs_no_rqlite(engine):
     assert not load_config(NODE | engine, {}).manages_rqlite
 
 
+def test_a_cluster_section_is_unused_only_without_any_sign_of_a_cluster(tmp_path):
+    section = {"cluster.peers": "a:9300,b:9300", "cluster.read_consistency": "leader", "data_dir": str(tmp_path)}
+    engine, backend = {"metadata.engine": "sqlite"}, {"storage.backend": "local"}
+    alone = section | engine | backend
+    assert load_config(alone, {}) == load_config({"data_dir": str(tmp_path)}, {})
+    for flags in (section, section | engine, section | backend, alone | {"cluster.secret": "s"}, alone | {DISKS: "/a"}):
+        with pytest.raises(ConfigError):
+            load_config(flags, {})
+    (tmp_path / "cluster").mkdir()
+    (tmp_path / "cluster" / "node.json").touch()
+    with pytest.raises(ConfigError, match="cluster.peers: needs storage.backend: erasure"):
+        load_config(alone, {})
+
+
 def test_the_secret_and_the_disks_are_found_beside_the_file(tmp_path):
     (tmp_path / "secret").write_bytes(b"\xef\xbb\xbf" + b"s" * 32 + b"\r\n")
     file = tmp_path / "node.yaml"

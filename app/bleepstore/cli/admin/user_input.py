@@ -59,16 +59,19 @@ def policy_of(path: str) -> Any:
 
 
 def secret_from_stdin() -> str:
-    """Return the first non-empty line of standard input, without echo on a terminal. Raises: ConfigError."""
+    """Return the first non-empty line of standard input, without echo on a terminal. Raises: ConfigError.
+
+    Surrounding blanks are dropped: Windows' `echo SECRET | …` adds one.
+    """
     if sys.stdin.isatty():
         from getpass import getpass
 
         secret = getpass("Secret key: ")
     else:
         secret = _first_line()
-    if not secret:
+    if not secret.strip():
         raise ConfigError("--secret-stdin: standard input is empty")
-    return secret
+    return secret.strip()
 
 
 def _first_line() -> str:
@@ -84,7 +87,7 @@ def _first_line() -> str:
         raise ConfigError("--secret-stdin: standard input is not text; send it as UTF-8") from None
     finally:
         stream.detach()
-    return line.rstrip("\r\n")
+    return line
 
 
 __all__ = ["NEVER", "expiry", "policy_of", "read_file", "secret_from_stdin"]
