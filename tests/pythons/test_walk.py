@@ -164,12 +164,13 @@ def test_what_needs_linux_says_so_before_it_writes_anything(new_server, tmp_path
     peers = [f"127.0.0.1:{free_port()}" for _ in range(3)]
     (tmp_path / "secret").write_text("0123456789abcdef" * 4)
     node = {"node_id": "a", "advertise_addr": peers[0], "peers": ",".join(peers), "secret_file": tmp_path / "secret"}
-    for settings in (
-        {"server_grpc_bind": peers[0]},
-        {"metadata_engine": "raft", "storage_backend": "erasure", "storage_erasure_disks": tmp_path / "disk{1...4}"},
-        {f"cluster_{name}": value for name, value in node.items()},
+    for status, settings in (
+        (2, {"server_grpc_bind": peers[0]}),
+        (2, {"run_as": "1000"}),
+        (1, {"metadata_engine": "raft", "storage_backend": "erasure", "storage_erasure_disks": tmp_path / "d{1...3}"}),
+        (1, {f"cluster_{name}": value for name, value in node.items()}),
     ):
         server = new_server(**settings)
-        (line,) = server.run("serve", status=1).splitlines()
+        (line,) = server.run("serve", status=status).splitlines()
         assert line.endswith("needs Linux")
         assert not server.data_dir.exists()

@@ -166,6 +166,10 @@ def _check_grpc(config: Config, given: Mapping[str, Given]) -> None:
         )
     from importlib.util import find_spec
 
+    from bleepstore.util.syscalls import IS_LINUX
+
+    if not IS_LINUX:  # its process is connected by Unix SEQPACKET sockets
+        raise ConfigError(f"{source}: gRPC needs Linux")
     if not all(map(find_spec, ("grpc", "grpc_health", "grpc_reflection"))):
         from bleepstore.util import extras
 

@@ -28,7 +28,7 @@ def serve(config: Config, reread: Reread | None = None) -> NoReturn:
     """
     from bleepstore.server.permission_errors import write_problem
 
-    reason = platform_problem(config) or write_problem(config)
+    reason = _platform_problem(config) or write_problem(config)
     if reason is not None:
         sys.stderr.write(f"bleepstore: cannot start: {with_user_advice(reason)}\n")
         raise SystemExit(1)
@@ -39,18 +39,13 @@ def serve(config: Config, reread: Reread | None = None) -> NoReturn:
     _run_master(config, reread, None)
 
 
-def platform_problem(config: Config) -> str | None:
-    """Return why this operating system cannot run the configuration, or None if it can.
-
-    The supervisor needs a signal at a parent's death. Both it and the gRPC process need Unix SEQPACKET sockets.
-    """
+def _platform_problem(config: Config) -> str | None:
+    """Return an error message if the configuration needs the supervisor, and this system cannot run it."""
     if syscalls.IS_LINUX:
         return None
     if config.is_cluster:
         return "cluster.peers: a cluster needs Linux"
-    if config.manages_rqlite:
-        return "storage.erasure.disks: keeping the metadata on these disks needs Linux"
-    return "server.grpc_bind: gRPC needs Linux" if config.server.grpc_bind else None
+    return "storage.erasure.disks: keeping the metadata on these disks needs Linux" if config.manages_rqlite else None
 
 
 def _run_master(config: Config, reread: Reread | None, supervision: Supervision | None) -> NoReturn:

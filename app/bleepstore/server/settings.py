@@ -11,7 +11,6 @@ from bleepstore.server.http.limits import WireLimits, wire_limits
 from bleepstore.server.listeners import listeners
 from bleepstore.server.master import MasterHooks
 from bleepstore.server.reload import Reloading, Reread
-from bleepstore.server.run import platform_problem
 from bleepstore.server.worker_count import CGROUP_ROOT, resolve_workers
 from bleepstore.util import syscalls
 
@@ -40,8 +39,6 @@ def gunicorn_settings(
     callback `reread` reloads the configuration on SIGHUP. If it is None, SIGHUP only replaces the workers.
     `supervision` is given if the supervisor of `bleepstore serve` has started this process.
     """
-    if problem := platform_problem(config):
-        raise ConfigError(problem)
     if supervision is None and (config.is_cluster or config.manages_rqlite):
         raise ConfigError(
             f"{'cluster.peers' if config.is_cluster else 'storage.erasure.disks'}: with this setting, the server needs "

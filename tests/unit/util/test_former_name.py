@@ -83,6 +83,6 @@ def test_an_app_module_from_a_later_import_finder_takes_precedence(python: Pytho
 
 def test_other_programs_load_only_one_extra_module(python: Python, tmp_path: Path) -> None:
     venv.create(tmp_path / "empty", symlinks=True)
-    code = "import sys; print(*sys.modules)"
+    code = "import sys, encodings.utf_8_sig; print(*sys.modules)"  # newer Pythons decode any .pth file with it
     usual = subprocess.check_output([tmp_path / "empty/bin/python", "-c", code], env={}, text=True)
     assert set(python("-c", code).stdout.split()) - set(usual.split()) == {"_bleepstore_former_name"}
