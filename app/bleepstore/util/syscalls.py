@@ -205,7 +205,7 @@ def kernel_boot_id() -> str | None:
     """Return an id that changes whenever the machine boots, or None if the system does not provide one."""
     if IS_MACOS:
         return _sysctl_text(b"kern.bootsessionuuid")
-    with suppress(OSError), open("/proc/sys/kernel/random/boot_id", encoding="ascii") as file:
+    with suppress(OSError), open("/proc/sys/kernel/random/boot_id", encoding="utf-8") as file:
         return file.read().strip()
     return None
 
