@@ -63,14 +63,14 @@ def read_sql(data: bytes) -> int:
     require_select()
     import duckdb
 
-    from bleepstore.core.select.sql import plan, statement, tables
+    from bleepstore.core.select.sql import fields, plan, statement, tables
 
     translations = []
     with suppress(S3Error, RecursionError):  # `execute` reports the latter
         parsed = statement.parse(data.decode(errors="replace").replace("\0", ""))  # XML cannot carry NUL
         for table, output in (
             (tables.JsonTable(), CsvOutput()),
-            (tables.ParquetTable(("a", "b"), ("BIGINT", "DATE")), JsonOutput()),
+            (tables.ParquetTable(("a", "b"), (fields.Shape("bigint"), fields.Shape("date"))), JsonOutput()),
             (tables.CsvTable(("a", "b"), 2), JsonOutput()),
         ):
             with suppress(S3Error):
@@ -91,7 +91,7 @@ def read_records(data: bytes) -> bool:
             next(csv_reader.batches(source, query, query.input))
             list(csv_grammar.Grammar(query.input).records(text.Text(source, query).lines(1 << 16), 0))
         else:
-            next(json_reader.batches(source, query, parse(query.expression).path))
+            next(json_reader.batches(source, query, parse(query.expression)))
         return True
     return False
 

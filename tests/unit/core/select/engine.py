@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import io
 from typing import Any
 
 import pytest
 
 from bleepstore.core.select.query import CsvInput, JsonOutput, Query
 from bleepstore.domain.errors import S3Error
+from tests.support.components import require_python
 from tests.support.select import require_select
 
 ALL = "SELECT * FROM S3Object"
@@ -40,3 +42,9 @@ def shrink_batches(monkeypatch: pytest.MonkeyPatch, size_bytes: int) -> None:
     require_select()
     for name in ("FIRST_BATCH_BYTES", "BATCH_BYTES"):
         monkeypatch.setattr(f"bleepstore.core.select.formats.base.{name}", size_bytes)
+
+
+def parquet(columns: dict[str, Any], **options: Any) -> bytes:
+    file = io.BytesIO()
+    require_python("pyarrow.parquet", "pyarrow").write_table(require_python("pyarrow").table(columns), file, **options)
+    return file.getvalue()

@@ -100,7 +100,21 @@ def test_an_error_names_the_line(line: bytes, code: str) -> None:
     assert failure("SELECT COUNT(*) FROM S3Object", data).startswith(f"{code}: Line 6003: ")
 
 
+@pytest.mark.parametrize("before", [b"\r\n", b"#note\n", b"1,2,3\r\n"], ids=["blank", "comment", "wide"])
+def test_a_failed_cast_names_the_first_line_that_the_condition_admits(
+    before: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shrink_batches(monkeypatch, 100)
+    data = b"a,b\r\n" + b"1,2\r\n" * 30 + b'"skip\r\n",x\r\n' + before + b"1,x\r\ny,2\r\n"
+    sql = "SELECT SUM(a + b) FROM S3Object WHERE a NOT LIKE 'skip%'"
+    assert failure(sql, data).startswith('CastFailed: Line 35: The value "x" from column b ')
+    assert failure(sql, data, scan_range=ScanRange(9, None)).startswith(f"CastFailed: Byte {data.index(b'1,x')}: ")
+
+
 def test_headers() -> None:
+    assert run('SELECT "a" FROM S3Object', "\ufeff\ufeffa\n1\n".encode()) == '{"a":"1"}'
+    for header in ("NONE", "IGNORE"):
+        assert "Set FileHeaderInfo to USE" in failure("SELECT a FROM S3Object", b"a\n1\n", CsvInput(header=header))
     data = b"#note\n\na, b\n1,2,3\n"
     assert run("SELECT s.* FROM S3Object s WHERE b = 2", data) == '{"a":"1"," b":"2","_3":"3"}'
     assert run(ALL, data, CsvInput(header="IGNORE")) == '{"_1":"1","_2":"2","_3":"3"}'

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from bleepstore.core.select.query import CsvOutput, JsonInput, ScanRange
-from tests.unit.core.select.engine import ALL, failure, run
+from tests.unit.core.select.engine import ALL, failure, run, shrink_batches
 
 pytestmark = pytest.mark.full
 
@@ -23,7 +23,7 @@ MIXED = b'{"v":5}\n{"v":"5"}\n{"v":2.5}\n{"v":null}\n{}\n{"v":9007199254740993}\
         ("SELECT id FROM S3Object[*].pets[*].id", '{"id":1} {} {"id":null} {}'),
         ("SELECT _1.id FROM S3Object[*].pets[*] WHERE id IS NOT MISSING", '{"id":1} {"id":null}'),
         ("SELECT COUNT(*), COUNT(p.id) FROM S3Object[*]['Pets'][*] p", '{"_1":3,"_2":1}'),
-        ("SELECT s.pets[1]['a/b'][0], s.\"pets\", s.x FROM S3Object[*] s", '{"_1":5} {"x":{"p":"q"}}'),
+        ("SELECT s.pets[1]['a/b'][0], s.\"other\", s.x FROM S3Object[*] s", '{"_1":5} {"x":{"p":"q"}}'),
         ("SELECT * FROM S3Object[*].*.*", '{} {"_1":"q"}'),
         ("SELECT p FROM S3Object[*].pets[0] AS p LIMIT 1", '{"p":{"id":1}}'),
     ],
@@ -50,6 +50,36 @@ def test_paths(sql: str, expected: str) -> None:
 def test_each_value_has_its_own_type(condition: str, expected: list[object]) -> None:
     lines = run(f"{ALL} WHERE {condition}", MIXED, JsonInput()).split()
     assert [json.loads(line).get("v") for line in lines] == expected
+
+
+@pytest.mark.parametrize(
+    ("sql", "hint", "remedy"),
+    [
+        ("SELECT x.name FROM S3Object s", "calls the record s", b'{"x":1}'),
+        ('SELECT s."name" FROM S3Object s LIMIT 1', "another case", b'{"name":1}'),
+        ("SELECT s.id FROM S3Object s", "byte order mark", b'{"ID":1}'),
+        ('SELECT COUNT(*) FROM S3Object WHERE name = "Ann"', "single quotes", b'{"Ann":1}'),
+        ("SELECT name AS who FROM S3Object WHERE who = 'Ann'", "given with AS", b'{"who":1}'),
+        ("SELECT p.n FROM S3Object[*].parts p", "records are arrays", b'{"parts":{"n":1}}'),
+    ],
+)
+def test_a_mistaken_name_fails_unless_some_record_has_it(sql: str, hint: str, remedy: bytes) -> None:
+    data = b'{"\\ufeffid":1,"Name":"Ann","parts":[{"n":1}]}\n' * 200
+    found = failure(sql, data, JsonInput())
+    assert found.startswith("MissingHeaderName")
+    assert hint in found
+    run(sql, data + remedy, JsonInput(), scan_range=ScanRange(0, 99))
+
+
+def test_an_optional_attribute_is_missing_even_if_no_record_has_it() -> None:
+    sql = 'SELECT s.error, error AS error, error.code, s.x.a, COALESCE(s."A", s."a") AS a FROM S3Object s'
+    assert run(sql, b'{"a":1}', JsonInput()) == '{"a":1}'
+
+
+def test_a_failed_cast_names_the_record(monkeypatch: pytest.MonkeyPatch) -> None:
+    shrink_batches(monkeypatch, 50)
+    found = failure(f"{ALL} s WHERE s.a[0] + 1 > 5 LIMIT 1", b'{"a":[1]}\n' * 7 + b'{"a":["x"]}', JsonInput())
+    assert found.startswith('CastFailed: Record 8: The value "x" from column a[0] ')
 
 
 def test_csv_output_and_scan_range() -> None:

@@ -2,27 +2,19 @@
 
 from __future__ import annotations
 
-import io
 import random
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from math import inf, nan
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from bleepstore.core.select.query import CsvOutput, ParquetInput, ScanRange
 from tests.support.components import require_python
-from tests.unit.core.select.engine import ALL, failure, run, shrink_batches, source_of
+from tests.unit.core.select.engine import ALL, failure, parquet, run, shrink_batches, source_of
 
 pytestmark = pytest.mark.full
-
-
-def parquet(columns: dict[str, Any], **options: Any) -> bytes:
-    file = io.BytesIO()
-    require_python("pyarrow.parquet", "pyarrow").write_table(require_python("pyarrow").table(columns), file, **options)
-    return file.getvalue()
 
 
 @pytest.mark.parametrize("compression", ["snappy", "gzip", "zstd"])
@@ -33,11 +25,27 @@ def test_types(compression: str) -> None:
     }  # fmt: skip
     data = parquet({name: [value] for name, value in row.items()}, compression=compression)
     assert run(ALL, data, ParquetInput()) == (
-        '{"s":{"p":1,"q":["x"]},"a":1,"A":0.5,"d":0.1,"day":"2024-01-02T00:00:00Z","t":"2024-01-02T03:00:00Z",'
+        '{"s":{"p":1,"q":["x"]},"a":1,"A":0.5,"d":0.1,"day":"2024-01-02","t":"2024-01-02T03:00:00Z",'
         '"b":"é","ok":true,"none":null}'
     )
-    sql = "SELECT o.s.q[0], \"A\", d, other FROM S3Object o WHERE ok AND t > '2024-01-02' AND d < 12345"
+    sql = "SELECT o.s.q[0], \"A\", d, none FROM S3Object o WHERE ok AND t > '2024-01-02' AND d < 12345"
     assert run(sql, data, ParquetInput(), CsvOutput()) == "x,0.5,0.1,"
+
+
+def test_names_are_checked_against_the_schema() -> None:
+    data = parquet({"\ufeffId": [1], "user": [{"name": "Ann"}]})
+    for name in ("other", "x.id", 's."id"', "_3", "s.user.other", "1 IN s.other", "x.id IS MISSING"):
+        assert failure(f"SELECT {name} FROM S3Object s", data, ParquetInput()).startswith("MissingHeaderName"), name
+    assert failure("SELECT s.id.part FROM S3Object s", data, ParquetInput()).startswith("InvalidKeyPath")
+    sql = "SELECT id, COALESCE(s.user.age, 7), added FROM S3Object s WHERE s.added IS MISSING OR added > 1"
+    assert run(sql, data, ParquetInput()) == '{"id":1,"_2":7}'
+
+
+def test_a_failed_cast_names_the_record(monkeypatch: pytest.MonkeyPatch) -> None:
+    shrink_batches(monkeypatch, 1)
+    data = parquet({"a": ["1"] * 350_000 + ["x", "y"]}, row_group_size=180_000)
+    found = failure("SELECT CAST(a AS INT) FROM S3Object", data, ParquetInput())
+    assert found.startswith('CastFailed: Record 350001: The value "x" from column a ')
 
 
 def test_only_the_needed_columns_and_row_groups_are_read(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core.select.query import CsvOutput
+from bleepstore.core.select.query import CsvOutput, JsonInput
 from bleepstore.domain.errors import S3Error
 from tests.support.select import require_select
 from tests.unit.core.select.engine import ALL, failure, run, shrink_batches
@@ -37,6 +37,10 @@ VALUES = r"""
     CAST(' -3' AS INTEGER) => -3
     CAST('10.25' AS DECIMAL(10, 1)) => 10.3
     CAST(price AS NUMERIC(5)) + CAST(price AS DECIMAL(38, 18)) => 5.5
+    CAST('0.123456789012345678' AS DECIMAL(38, 18)) => 0.123456789012345678
+    TO_STRING(DATE_ADD(day, 1, `2020-01-01T23:59:59.9999999Z`), 'd SSSSSSSS n') => "2 99999990 999999900"
+    DATE_DIFF(second, `2020-01-01T00:00:00.000000001Z`, `2020-01-01T00:00:01Z`) => 0
+    CAST('0.25' AS DECIMAL(38, 38)) * 100 + 5000 => 5025
     CAST(12 AS STRING) => "12"
     CAST('TRUE' AS BOOL) => true
     empty <> '' AND CAST(empty AS INT) > 1 => false
@@ -74,14 +78,18 @@ BAD_VALUES = """
     twin => AmbiguousFieldName
     _0 => InvalidColumnIndex
     t.name => InvalidKeyPath
-    CAST(price AS INT) => CastFailed: The value "2.50"
+    CAST(price AS INT) => CastFailed: Line 2: The value "2.50" from column price cannot be converted to INT.
+    CAST(big || big AS INT) => CastFailed: Line 2: The value "90071992547409939007199254740993" from column big
+    CAST(TRIM(s._1) AS BOOL) => CastFailed: Line 2: The value "Ann" from column _1
+    CAST(COALESCE(absent, "it's") AS DECIMAL) => CastFailed: Line 2: The value "d" from column absent or it's
+    'Ann' IN name => InvalidDataType
     CAST(empty AS FLOAT) => CastFailed
     CAST('1_0' AS INT) => CastFailed
-    name > 1 => CastFailed: The value "Ann"
+    name > 1 => CastFailed: Line 2: The value "Ann" from column name
     TO_TIMESTAMP('01/02/2024') => CastFailed
     TO_TIMESTAMP('2023-02-29') => CastFailed
     big * big => IntegerOverflow
-    1.5 / 0 => EvaluatorInvalidArguments: Division by zero
+    1.5 / 0 => EvaluatorInvalidArguments: Line 2: Division by zero
     LOWER(name, 1) => EvaluatorInvalidArguments
     DATE_ADD(week, 1, date) => EvaluatorInvalidArguments
     TO_STRING(date, 'Q') => EvaluatorInvalidTimestampFormatPattern
@@ -157,6 +165,19 @@ def test_result_columns_are_named_by_alias_field_or_position() -> None:
 def test_long_conditions_and_nested_calls_do_not_explode() -> None:
     listed, chained = ", ".join(map(str, range(2_000))), " OR ".join(f"n = '{each}'" for each in range(1_100))
     assert run(f"SELECT n{' + n' * 24} FROM S3Object WHERE n IN ({listed}) AND ({chained})", ROW) == '{"_1":175}'
+
+
+def test_one_nanosecond_decides_a_comparison() -> None:
+    pairs = ("t", "`2020T`"), ("`2020T`", "t")
+    tests = ", ".join(f"{a} {operator} ({b})" for a, b in pairs for operator in ("<", "<=", "=", "IN", "<>", ">=", ">"))
+    found = run(f"SELECT {tests} FROM S3Object", b"t\n2020-01-01T00:00:00.000000001Z", output=CsvOutput())
+    assert found == "false,false,false,false,true,true,true,true,true,false,false,true,false,false"
+
+
+def test_too_many_conditions_are_refused() -> None:
+    assert "more than 10,000 times" in failure(f"{ALL} WHERE n = 1{' OR n = 1' * 20_000}", ROW)
+    assert "more than 2,000 times" in failure(f"{ALL} WHERE true{' OR true' * 2_001}", b"{}", JsonInput())
+    assert "more than 2,000 values" in failure(f"{ALL} WHERE n IN ('a'{', 1' * 2_000})", b"{}", JsonInput())
 
 
 @pytest.mark.ci

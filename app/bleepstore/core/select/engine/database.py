@@ -38,10 +38,16 @@ def open_sessions(count: int, memory_bytes: int) -> Iterator[list[Session]]:
             database.execute(files("bleepstore.core.select.sql").joinpath("macros.sql").read_text())
             yield sessions
     except (duckdb.Error, MemoryError) as error:
-        raise _as_s3_error(error) from error
+        raise as_s3_error(error) from error
 
 
-def _as_s3_error(error: Exception) -> errors.S3Error:
+def is_about_a_value(error: duckdb.Error) -> bool:
+    """Return whether the statement has failed on a value, and not while it was planned or a batch was read."""
+    is_out_of_type = isinstance(error, duckdb.ConversionException | duckdb.OutOfRangeException)
+    return is_out_of_type or bool(_RAISED_BY_MACRO.match(str(error)))
+
+
+def as_s3_error(error: Exception) -> errors.S3Error:
     line = str(error).partition("\n")[0]  # the other lines quote the generated statement
     if isinstance(error, MemoryError | duckdb.OutOfMemoryException) or "bad_alloc" in line:
         return errors.QueryLimitExceeded("The query needs more memory than select.memory_bytes allows.")

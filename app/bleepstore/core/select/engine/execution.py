@@ -11,12 +11,13 @@ from itertools import cycle
 from typing import Any, Final
 
 from bleepstore.core.select.engine.database import open_sessions
+from bleepstore.core.select.engine.failures import finding_record
 from bleepstore.core.select.formats import csv_reader, json_reader, parquet_reader
 from bleepstore.core.select.formats.base import MEMORY_FILES_SHARE, Batch, Session, Source
 from bleepstore.core.select.formats.text import locating_errors
 from bleepstore.core.select.query import RECORD_MAX_BYTES, CsvInput, JsonInput, ParquetInput, Query
 from bleepstore.core.select.sql.plan import Plan
-from bleepstore.core.select.sql.statement import Statement, parse
+from bleepstore.core.select.sql.statement import CONDITIONS_MAX, JSON_CONDITIONS_MAX, Statement, parse
 from bleepstore.core.select.sql.tables import Table
 from bleepstore.domain.errors import InvalidKeyPath, OverMaxRecordSize, UnsupportedSqlStructure
 from bleepstore.util import syscalls
@@ -30,7 +31,9 @@ FETCH_ROWS: Final = 2_048
 def execute(query: Query, source: Source, memory_bytes: int) -> Iterator[bytes]:
     """Yield the serialised result in pieces, at least one for each batch. Raises: the errors of S3 Select."""
     try:
-        statement = parse(query.expression)
+        statement = parse(
+            query.expression, JSON_CONDITIONS_MAX if isinstance(query.input, JsonInput) else CONDITIONS_MAX
+        )
         threads = min(THREADS_MAX, syscalls.usable_cpus(), memory_bytes // THREAD_MEMORY_BYTES)
         # With a limit, each batch depends on those before it. A row group and its result may be too large to hold two.
         if statement.limit is not None or isinstance(query.input, ParquetInput):
@@ -47,7 +50,7 @@ def _batches(
     query: Query, statement: Statement, source: Source, session: Session, memory_bytes: int
 ) -> Iterator[Batch]:
     if isinstance(query.input, JsonInput):
-        return json_reader.batches(source, query, statement.path)
+        return json_reader.batches(source, query, statement)
     if statement.path:
         raise InvalidKeyPath("A path in the FROM clause works only with JSON.")
     if isinstance(query.input, CsvInput):
@@ -63,7 +66,9 @@ class _Execution:
 
     def filter(self, batches: Iterator[Batch]) -> Iterator[bytes]:
         def scan(session: Session, table: Table, relation: str) -> Iterator[tuple[int, bytes]]:
-            return _records(session, self._plan(table).records(relation, self._rows_left))
+            plan = self._plan(table)
+            with finding_record(session, relation, lambda part: plan.records(part, None)):
+                yield from _records(session, plan.records(relation, self._rows_left))
 
         for pieces in self._map(batches, scan):
             for count, records in pieces:
@@ -77,7 +82,8 @@ class _Execution:
     def aggregate(self, batches: Iterator[Batch]) -> Iterator[bytes]:
         def scan(session: Session, table: Table, relation: str) -> Iterator[tuple[Plan, Any]]:
             plan = self._plan(table)
-            yield plan, session.cursor.execute(plan.subtotals(relation)).fetchall()[0]
+            with finding_record(session, relation, plan.subtotals):
+                yield plan, session.cursor.execute(plan.subtotals(relation)).fetchall()[0]
 
         rows = []
         for ((plan, row),) in self._map(batches, scan):  # noqa: B007 - any batch's plan can add up the subtotals

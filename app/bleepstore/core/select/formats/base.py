@@ -11,6 +11,7 @@ import duckdb
 
 from bleepstore.core.select.sql.tables import Table
 from bleepstore.core.select.sql.values import literal
+from bleepstore.domain.errors import S3Error
 
 FIRST_BATCH_BYTES: Final = 256 << 10  # small, so that a query with LIMIT reads little
 BATCH_BYTES: Final = 8 << 20
@@ -49,7 +50,14 @@ class Session:
             raise MemoryError
 
 
-# Runs the statement on a relation, which is given as the SQL of a FROM clause.
+class BadValue(Exception):
+    """The statement fails on the record with this index in a batch. The batch's reader knows where that record is."""
+
+    def __init__(self, error: S3Error, index: int) -> None:
+        self.error, self.index, self.reason = type(error), index, error.message.rstrip(".!")
+
+
+# Runs the statement on a relation, which is given as the SQL of a FROM clause. Raises: BadValue.
 Scan = Callable[[Session, Table, str], Iterator[Any]]
 # A generator that loads records into the session, and yields the results of scanning them. A reader produces at least
 # one batch, even for an empty object.

@@ -72,6 +72,14 @@ class Grammar:
                 raise BadRecord.too_long(offset + start)
             yield fields
 
+    def start_of(self, block: bytes, index: int) -> int:
+        """Return the offset of a record in a valid block."""
+        at = 0
+        while (ignored := self._ignored.match(block, at)) and index:
+            fields = self._field.finditer(block, ignored.end())
+            at, index = next(found.end() for found in fields if not found[3]), index - 1
+        return ignored.end() if ignored else at
+
     def may_have_comments(self, block: bytes) -> bool:
         comment = self._comment
         if not comment or comment not in block:

@@ -10,7 +10,7 @@ from typing import Any
 
 import duckdb
 
-from bleepstore.core.select.formats.base import Batch, Scan, Session, Source, batch_sizes
+from bleepstore.core.select.formats.base import BadValue, Batch, Scan, Session, Source, batch_sizes
 from bleepstore.core.select.formats.csv_grammar import Grammar
 from bleepstore.core.select.formats.text import NEWLINES, BadRecord, Text
 from bleepstore.core.select.query import RECORD_MAX_BYTES, CsvInput, Dialect, Query
@@ -62,6 +62,12 @@ class _Reader:
         return block
 
     def _scan(self, block: bytes, offset: int, session: Session, scan: Scan) -> Iterator[Any]:
+        try:
+            yield from self._load_and_scan(block, offset, session, scan)
+        except BadValue as bad:
+            raise BadRecord(bad.error, offset + self._grammar.start_of(block, bad.index), bad.reason) from None
+
+    def _load_and_scan(self, block: bytes, offset: int, session: Session, scan: Scan) -> Iterator[Any]:
         # With a single column, DuckDB would take a blank line for a record.
         width = max(2, self._width, len(next(self._grammar.records(block, offset), ())))
         if self._is_regular(block):

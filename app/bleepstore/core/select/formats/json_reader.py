@@ -6,14 +6,16 @@ import codecs
 import json
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from itertools import count
 from typing import Any, Final, NoReturn
 
-from bleepstore.core.select.formats.base import Batch, Scan, Session, Source, batch_sizes
+from bleepstore.core.select.formats import json_names
+from bleepstore.core.select.formats.base import BadValue, Batch, Scan, Session, Source, batch_sizes
 from bleepstore.core.select.formats.text import BadRecord, Text
 from bleepstore.core.select.query import RECORD_MAX_BYTES, Query
-from bleepstore.core.select.sql.statement import Name, Path, Step, Wildcard
+from bleepstore.core.select.sql.statement import Name, Path, Statement, matches
 from bleepstore.core.select.sql.tables import JsonTable
 from bleepstore.domain.errors import AmbiguousFieldName, JSONParsingError, OverMaxRecordSize
 
@@ -21,26 +23,48 @@ _MISSING: Final = "-"
 _NOT_SPACE: Final = re.compile(r"[^ \t\r\n]")
 
 
-def batches(source: Source, query: Query, path: Path) -> Iterator[Batch]:
+def batches(source: Source, query: Query, statement: Statement) -> Iterator[Batch]:
+    place, first_record = "Record {} of the scan range" if query.scan_range else "Record {}", 1
+    for block in _blocks(source, query, statement.path):
+        if first_record == 1:
+            _check_names(source, query, statement, block)
+        yield partial(_scan, block, first_record, place)
+        first_record += block.count(b"\n")
+
+
+def _blocks(source: Source, query: Query, path: Path) -> Iterator[bytes]:
+    """Yield at least one block, with a line for each record."""
     sizes = batch_sizes()
     block, size_bytes = bytearray(), next(sizes)
     for record in _Parser(source, query).records(path):
         # In valid JSON, a line end or a tab can only be white space.
         block += record.replace("\n", "").replace("\r", "").replace("\t", "").encode() + b"\n"
         if len(block) >= size_bytes:
-            yield partial(_scan, bytes(block))
+            yield bytes(block)
             block, size_bytes = bytearray(), next(sizes)
-    yield partial(_scan, bytes(block))
+    yield bytes(block)
 
 
-def _scan(block: bytes, session: Session, scan: Scan) -> Iterator[Any]:
+def _check_names(source: Source, query: Query, statement: Statement, block: bytes) -> None:
+    def read_all() -> Iterator[str]:
+        parser = _Parser(Source(source.fetch, source.size_bytes), replace(query, scan_range=None))
+        return (record for record in parser.records(statement.path) if record != _MISSING)
+
+    first = block.decode().split("\n", json_names.SAMPLE_RECORDS)[:-1]
+    json_names.check(statement, (record for record in first if record != _MISSING), read_all)
+
+
+def _scan(block: bytes, first_record: int, place: str, session: Session, scan: Scan) -> Iterator[Any]:
     """DuckDB reads the records as a CSV file with one column, because JSON has no way to write MISSING."""
     session.load(block)
     relation = (
         f"read_csv({session.path}, columns = {{c0: 'TEXT'}}, auto_detect = false, header = false, parallel = false, "
         f"delim = '\t', quote = '', escape = '', nullstr = '{_MISSING}')"
     )
-    yield from scan(session, JsonTable(), relation)
+    try:
+        yield from scan(session, JsonTable(), relation)
+    except BadValue as bad:
+        raise bad.error(f"{place.format(first_record + bad.index)}: {bad.reason}.") from None
 
 
 class _Parser:
@@ -68,7 +92,7 @@ class _Parser:
             return
         step, is_found = path[0], False
         for key in self._children():
-            if not _matches(step, key):
+            if not matches(step, key):
                 self._skip()
                 continue
             if is_found and isinstance(step, Name):
@@ -158,9 +182,3 @@ class _Parser:
 
     def _reject(self, constant: str) -> NoReturn:
         raise BadRecord(JSONParsingError, self._offset(), f"the record contains {constant}, which JSON does not allow")
-
-
-def _matches(step: Step, key: str | int) -> bool:
-    if isinstance(key, int):
-        return step in (key, Wildcard.ELEMENTS)
-    return step.matches(key) if isinstance(step, Name) else step is Wildcard.MEMBERS

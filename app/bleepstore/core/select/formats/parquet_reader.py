@@ -11,8 +11,9 @@ from typing import Any, Final, NamedTuple
 
 import duckdb
 
-from bleepstore.core.select.formats.base import BATCH_BYTES, Batch, Scan, Session, Source, batch_sizes
+from bleepstore.core.select.formats.base import BATCH_BYTES, BadValue, Batch, Scan, Session, Source, batch_sizes
 from bleepstore.core.select.query import Query
+from bleepstore.core.select.sql.fields import Shape
 from bleepstore.core.select.sql.plan import Plan
 from bleepstore.core.select.sql.statement import Statement
 from bleepstore.core.select.sql.tables import ParquetTable
@@ -21,6 +22,8 @@ from bleepstore.domain.errors import OverMaxParquetBlockSize, ParquetParsingErro
 FOOTER_MAX_BYTES: Final = 32 << 20
 _MAGIC: Final = b"PAR1"
 _TRAILER_BYTES: Final = 8  # the footer's length, and _MAGIC
+# Without can_have_nan, DuckDB concludes from the file's statistics, which omit NaN, that there is none.
+_OPTIONS: Final = "can_have_nan = true, int96_as = 'struct'"
 _CHUNKS: Final = """
     SELECT row_group_id, row_group_num_rows, column_id,
         coalesce(least(nullif(dictionary_page_offset, 0), nullif(data_page_offset, 0)), 0),
@@ -68,11 +71,13 @@ class _File:
         self._footer = self._read_footer()
         self._load(session, [])
         execute, path = session.cursor.execute, session.path
-        # DESCRIBE would rename columns whose names differ only in case.
-        schema = iter(execute(f"FROM parquet_schema({path}) SELECT name, num_children OFFSET 1").fetchall())
-        columns = [(name, _count_leaves(children, schema)) for name, children in schema]
-        types = [row[1] for row in execute(f"DESCRIBE FROM read_parquet({path})").fetchall()]
-        self.table = ParquetTable([name for name, _ in columns], types)
+        # read_parquet renames columns whose names differ only in case.
+        elements = execute(f"FROM parquet_schema({path}) SELECT name, num_children, type OFFSET 1").fetchall()
+        schema, has_int96 = iter(elements), any(type_ == "INT96" for _, _, type_ in elements)
+        columns = [(name, _count_leaves(children, schema)) for name, children, _ in schema]
+        types = session.cursor.sql(f"FROM read_parquet({path}, {_OPTIONS})").types
+        shapes = [Shape.of(each, has_int96=has_int96) for each in types]
+        self.table = ParquetTable([name for name, _ in columns], shapes)
         self.column_of_leaf = dict(enumerate(index for index, (_, leaves) in enumerate(columns) for _ in range(leaves)))
         chunks = map(_Chunk._make, execute(_CHUNKS.format(path)).fetchall())
         self.row_groups = [list(group) for _, group in groupby(chunks, lambda chunk: chunk.group)]
@@ -81,14 +86,16 @@ class _File:
         self._load(session, chunks)
         columns = ", ".join(f"c{index}" for index in range(len(self.table.names)))
         # DuckDB skips the other row groups by their row numbers. LIMIT keeps the query's own conditions out of the
-        # scan, which would otherwise look for Bloom filters that have not been loaded. Without can_have_nan, DuckDB
-        # concludes from the file's statistics, which omit NaN, that there is none.
+        # scan, which would otherwise look for Bloom filters that have not been loaded.
         relation = (
-            f"(FROM read_parquet({session.path}, file_row_number = true, can_have_nan = true) "
+            f"(FROM read_parquet({session.path}, file_row_number = true, {_OPTIONS}) "
             f"AS file({columns}, number) WHERE number >= {rows.start} AND number < {rows.stop} LIMIT {len(rows)})"
         )
         with _parsing(session, duckdb.IOException):
-            yield from scan(session, self.table, relation)
+            try:
+                yield from scan(session, self.table, relation)
+            except BadValue as bad:
+                raise bad.error(f"Record {rows.start + bad.index + 1}: {bad.reason}.") from None
 
     def _read_footer(self) -> bytes:
         end = self._source.size_bytes - _TRAILER_BYTES

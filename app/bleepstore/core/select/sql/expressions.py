@@ -4,27 +4,32 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from functools import partial
 from itertools import count
 from typing import Final, NamedTuple
 
 from sqlglot import exp
 
-from bleepstore.core.select.sql import dates, operators
+from bleepstore.core.select.sql import dates, decimals, operators
 from bleepstore.core.select.sql.statement import (
     AGGREGATES,
     TOO_COMPLEX,
-    Name,
     Node,
+    Path,
     Statement,
     Wildcard,
+    is_missing,
     path_of,
+    path_text,
     reject,
     require_only,
 )
-from bleepstore.core.select.sql.tables import JsonTable, Table
+from bleepstore.core.select.sql.tables import CsvTable, JsonTable, ParquetTable, Table
 from bleepstore.core.select.sql.values import (
     MISSING,
     NULL,
+    NUMERIC,
+    TEMPORAL,
     Type,
     Value,
     as_number,
@@ -38,6 +43,7 @@ from bleepstore.domain import errors
 
 SQL_MAX_CHARS: Final = 4 << 20  # of a translated expression, in which some operands are repeated
 NODES_MAX: Final = 300_000  # translated for one clause, with those repetitions
+NAMED_COLUMNS_MAX: Final = 5  # in an error message
 
 _COMPARISONS: Final = {exp.EQ: "=", exp.NEQ: "<>", exp.LT: "<", exp.LTE: "<=", exp.GT: ">", exp.GTE: ">="}
 _CASTS: Final = {
@@ -65,16 +71,18 @@ class Translator:
         self._statement, self._table, self._aggregates = statement, table, aggregates
         self.subtotals: list[Subtotal] = []
         self._nodes = count()
+        self._columns: list[str] = []  # one for each reference that has been translated
 
     def value(self, node: Node) -> Value:
         if type(node) not in _NODES:
             reject(node)
         translate, parts = _NODES[type(node)]
         require_only(node, "this", *parts.split())
+        start = len(self._columns)
         value = translate(self, node)
         if len(value.sql) > SQL_MAX_CHARS or next(self._nodes) >= NODES_MAX:
             raise errors.UnsupportedSqlStructure(TOO_COMPLEX)
-        return value
+        return value._replace(columns=tuple(dict.fromkeys(self._columns[start:]))[:NAMED_COLUMNS_MAX])
 
     def holds(self, node: Node, truth: bool = True) -> str:
         """Return a condition, never NULL, for whether an expression has this truth value.
@@ -94,21 +102,32 @@ class Translator:
 
     def _constant(self, node: Node) -> Value:
         if isinstance(node, exp.ByteString):
-            return Value(call("parse_timestamp", literal(node.name)), Type.TIMESTAMP)
+            return Value(convert(Value(literal(node.name), Type.STRING), Type.TIMESTAMP), Type.TIMESTAMP)
         if isinstance(node, exp.Boolean):
             return Value("true" if node.this else "false", Type.BOOL)
         return Value(literal(node.name), Type.STRING) if node.is_string else operators.number(node.name)
 
     def _reference(self, node: Node) -> Value:
-        if _is_missing(node):
+        if is_missing(node):
             return MISSING
+        if any(isinstance(step, Wildcard) for step in path_of(node)):
+            raise errors.InvalidKeyPath("A wildcard is allowed only in FROM, after IN, or as the whole SELECT list.")
+        return self._resolve(node, self._table.resolve)
+
+    def _resolve(self, node: Node, resolve: Callable[[Path], Value]) -> Value:
         if self._aggregates:
             raise errors.UnsupportedSqlStructure(f"{node.sql()} must be inside an aggregate function, like the rest.")
-        path = path_of(node)
-        if any(isinstance(step, Wildcard) for step in path):
-            raise errors.InvalidKeyPath("A wildcard is allowed only in the FROM clause, or as the whole SELECT list.")
-        is_qualified = self._statement.is_alias(path[0]) and (len(path) > 1 or isinstance(self._table, JsonTable))
-        return self._table.resolve(path[1:] if is_qualified else path)
+        path = written = path_of(node)
+        if len(path) > 1 or isinstance(self._table, JsonTable):
+            path = self._statement.without_alias(path)
+        self._columns.append(path_text(path or written))
+        try:
+            return resolve(path)
+        except errors.MissingHeaderName:
+            # The files of one data set may differ in their columns.
+            if isinstance(self._table, ParquetTable) and self._statement.expects_missing(written):
+                return MISSING
+            raise
 
     def _logic(self, node: Node) -> Value:
         return Value(
@@ -124,12 +143,27 @@ class Translator:
         return Value(f"({operators.compare('>=', value, low)} AND {operators.compare('<=', value, high)})", Type.BOOL)
 
     def _in(self, node: Node) -> Value:
+        array = node.args.get("field")
+        match node.expressions:
+            case [exp.Column() | exp.Dot() | exp.Bracket() as only] if not isinstance(self._table, CsvTable):
+                array = None if is_missing(only) else only  # as in MinIO, parentheses around a path change nothing
+        if array:
+            return self._resolve(array, partial(self._in_array, node.this))
         if not node.expressions:
             reject(node)
         return Value(operators.is_in(self.value(node.this), [self.value(each) for each in node.expressions]), Type.BOOL)
 
+    def _in_array(self, node: Node, path: Path) -> Value:
+        value = self.value(node)
+        # A value from the record is computed once, and not for each element.
+        sought = value._replace(sql="sought", utc=None) if value.columns else value
+        sql = self._table.any_element(
+            path, lambda element: operators.is_in(element._replace(columns=(path_text(path),)), [sought])
+        )
+        return Value(f"list_transform([{value.sql}], lambda sought: {sql})[1]" if value.columns else sql, Type.BOOL)
+
     def _is(self, node: Node) -> Value:
-        if _is_missing(node.expression):
+        if is_missing(node.expression):
             return _predicate(node, self.value(node.this).is_missing)
         if isinstance(node.expression, exp.Boolean):
             return _predicate(node, self.holds(node.this, bool(node.expression.this)))
@@ -167,20 +201,19 @@ class Translator:
             subject = self.value(node.this)
             tests = [operators.compare("=", subject, self.value(each.this)) for each in branches]
         results = [*(self.value(each.args["true"]) for each in branches), self.value(default) if default else NULL]
-        type_ = common_type(results)
-        *then, otherwise = (convert(each, type_) for each in results)
-        cases = " ".join(f"WHEN {test} THEN {result}" for test, result in zip(tests, then, strict=True))
-        return Value(f"(CASE {cases} ELSE {otherwise} END)", type_)
+        *then, otherwise = operators.unify(results)
+        cases = " ".join(f"WHEN {test} THEN {result.sql}" for test, result in zip(tests, then, strict=True))
+        return otherwise._replace(sql=f"(CASE {cases} ELSE {otherwise.sql} END)")
 
     def _cast(self, node: Node) -> Value:
         type_ = _CASTS.get(getattr(node.to.this, "name", ""))
         if type_ is None:
             raise errors.InvalidDataType("CAST supports BOOL, INT, FLOAT, DECIMAL, STRING and TIMESTAMP.")
         value = self.value(node.this)
-        sql = convert(value, type_)
-        if node.to.expressions:
-            sql = f"round({sql}, {_scale(type_, node.to.expressions)})::{type_.value}"
-        return Value(sql, type_, value.is_missing)
+        scale = _scale(type_, node.to.expressions) if node.to.expressions else None
+        if type_ is Type.DECIMAL:
+            return decimals.cast(value, scale)._replace(is_missing=value.is_missing)
+        return Value(convert(value, type_), type_, value.is_missing)
 
     def _substring(self, node: Node) -> Value:
         if not node.args.get("start"):
@@ -211,7 +244,7 @@ class Translator:
                 raise errors.EvaluatorInvalidArguments("The pattern of TO_STRING must be a string literal.")
             return dates.to_string(self.value(arguments[0]), arguments[1].name)
         if name == "UTCNOW":
-            return Value(f"timestamp_at(epoch_ms({self._statement.now_ms}), 0)", Type.TIMESTAMP)
+            return Value(f"utc_timestamp(epoch_ms({self._statement.now_ms}))", Type.TIMESTAMP)
         return _scalar(name, [self.value(each) for each in arguments])
 
     def _aggregate(self, name: str, argument: Node) -> Value:
@@ -223,20 +256,22 @@ class Translator:
                 self._total("count(c0)" if isinstance(self._table, JsonTable) else "count(*)", "sum"), Type.INT
             )
         inner = Translator(self._statement, self._table)
-        inner._nodes = self._nodes
+        inner._nodes, inner._columns = self._nodes, self._columns
         value = inner.value(argument)
         if name == "COUNT":
             return Value(self._total(f"count({value.sql})", "sum"), Type.INT)
         type_ = numeric_type(value)
         if name in ("MIN", "MAX"):
-            type_ = Type.TIMESTAMP if value.type is Type.TIMESTAMP else type_
-            return Value(self._total(f"{name}({convert(value, type_)})", name), type_)
+            type_ = value.type if value.type in TEMPORAL else type_
+            return _with_digits_of(value, self._total(f"{name}({convert(value, type_)})", name), type_)
         if name == "AVG" and type_ is Type.NUMBER:
             type_ = Type.FLOAT
         sql, add = as_number(value, type_), {Type.NUMBER: "number_sum", Type.FLOAT: "fsum"}.get(type_, "sum")
         total = self._total(f"{add}({sql})", add)
+        if name == "SUM" and type_ in (Type.INT, Type.DECIMAL):
+            return decimals.decimal(total, decimals.digits_of(value).scale)._replace(type=type_)
         if name == "SUM":
-            return Value(f"{total}::BIGINT" if type_ is Type.INT else total, type_)
+            return Value(total, type_)
         return Value(f"({total}::DOUBLE / {self._total(f'count({sql})', 'sum')})", Type.FLOAT)
 
     def _total(self, sql: str, combine: str) -> str:
@@ -247,12 +282,12 @@ class Translator:
 def _scalar(name: str, values: list[Value]) -> Value:
     first = values[0]
     if name == "COALESCE":
-        type_ = common_type(values)
-        return Value(f"coalesce({', '.join(convert(each, type_) for each in values)})", type_)
+        values = operators.unify(values)
+        return values[0]._replace(sql=f"coalesce({', '.join(each.sql for each in values)})")
     if name == "NULLIF":
-        type_ = common_type(values)  # unlike `=`, this never takes a string for a number
-        is_equal = operators.compare("=", *(Value(convert(each, type_), type_) for each in values))
-        return Value(f"(CASE WHEN {is_equal} THEN NULL ELSE {first.sql} END)", first.type)
+        # Unlike `=`, this never takes a string for a number.
+        is_equal = operators.compare("=", *(values if common_type(values) in NUMERIC else operators.unify(values)))
+        return _with_digits_of(first, f"(CASE WHEN {is_equal} THEN NULL ELSE {first.sql} END)", first.type)
     if name == "TO_TIMESTAMP":
         return Value(convert(first, Type.TIMESTAMP), Type.TIMESTAMP)
     if name in ("LOWER", "UPPER"):
@@ -260,19 +295,20 @@ def _scalar(name: str, values: list[Value]) -> Value:
     return Value(f"length({convert(first, Type.STRING)})", Type.INT)
 
 
+def _with_digits_of(value: Value, sql: str, type_: Type) -> Value:
+    """Return an expression that has no more digits than `value`."""
+    return Value(sql, type_, digits=value.digits if type_ is Type.DECIMAL else None)
+
+
 def _scale(type_: Type, parameters: list[Node]) -> int:
     found = re.fullmatch("[0-9]+(?:,([0-9]{1,2}))?", ",".join(each.sql() for each in parameters))
     if type_ is not Type.DECIMAL or not found:
         raise errors.InvalidDataType("The only type with parameters is DECIMAL(precision, scale).")
-    return int(found[1] or 0)
+    return min(int(found[1] or 0), decimals.DIGITS_MAX)
 
 
 def _predicate(node: Node, sql: str) -> Value:
     return Value(f"(NOT {sql})" if node.args.get("negate") else sql, Type.BOOL)
-
-
-def _is_missing(node: Node) -> bool:
-    return isinstance(node, exp.Column) and path_of(node) == (Name(node.name),) and node.name.upper() == "MISSING"
 
 
 # For each class of node: its translation, and the parts that it may have besides `this`.
@@ -289,7 +325,7 @@ _NODES: Final[dict[type, tuple[Callable[[Translator, Node], Value], str]]] = {
     exp.Dot: (Translator._reference, "expression"),
     exp.Bracket: (Translator._reference, "expressions"),
     exp.Between: (Translator._between, "low high"),
-    exp.In: (Translator._in, "expressions"),
+    exp.In: (Translator._in, "expressions field"),
     exp.Is: (Translator._is, "expression negate"),
     exp.Neg: (Translator._negation, ""),
     exp.DPipe: (Translator._concatenation, "expression safe"),

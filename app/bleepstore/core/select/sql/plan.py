@@ -12,7 +12,7 @@ from bleepstore.core.select.query import COLUMNS_MAX, CsvOutput, JsonOutput
 from bleepstore.core.select.sql.expressions import Translator
 from bleepstore.core.select.sql.statement import Name, Node, Statement, Wildcard, path_of, require_only
 from bleepstore.core.select.sql.tables import CsvTable, JsonTable, Table
-from bleepstore.core.select.sql.values import Type, Value, convert, literal
+from bleepstore.core.select.sql.values import Type, Value, convert, json_key, literal
 from bleepstore.domain.errors import OverMaxColumn
 
 Columns = Sequence[tuple[str, Value]]
@@ -92,12 +92,8 @@ def _record(columns: Columns, output: CsvOutput | JsonOutput) -> str:
 
 
 def _json_member(name: str, value: Value) -> str:
-    key = _json_key(name)
+    key = json_key(name)
     return f"{key} || coalesce({convert(value, Type.JSON)}::VARCHAR, CASE WHEN NOT {value.is_missing} THEN 'null' END)"
-
-
-def _json_key(name: str) -> str:
-    return literal(json.dumps(name, ensure_ascii=False) + ":")
 
 
 def _whole_csv_record(columns: Columns, output: CsvOutput | JsonOutput) -> str:
@@ -105,7 +101,7 @@ def _whole_csv_record(columns: Columns, output: CsvOutput | JsonOutput) -> str:
     fields = f"[{', '.join(value.sql for _, value in columns)}]"
     if isinstance(output, CsvOutput):
         return _csv_record(fields, output, keeps_positions=False)
-    keys = f"[{', '.join(_json_key(name) for name, _ in columns)}]"
+    keys = f"[{', '.join(json_key(name) for name, _ in columns)}]"
     members = f"list_transform({fields}, lambda field, n: {keys}[n] || to_json(field)::VARCHAR)"
     return f"'{{' || list_aggregate({members}, 'string_agg', ',') || '}}'"
 

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import logging
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from enum import Enum
+from functools import cached_property
 from itertools import pairwise
 from typing import Any, Final, NoReturn
 
@@ -22,8 +24,13 @@ Node = Any  # a node of sqlglot's syntax tree, whose children are untyped
 AGGREGATES: Final = frozenset({"AVG", "COUNT", "MAX", "MIN", "SUM"})
 PARSER_STEPS_MIN: Final = 20_000
 PARSER_STEPS_PER_TOKEN: Final = 5
+# DuckDB needs about 50 kB to plan a condition, and 250 kB if it is about JSON.
+CONDITIONS_MAX: Final = 10_000
+JSON_CONDITIONS_MAX: Final = 2_000
 TOO_COMPLEX: Final = "The SQL expression is too complex."
 _SHAPE: Final = "The statement must have the form SELECT ... FROM S3Object [alias] [WHERE ...] [LIMIT number]."
+_CURLY_QUOTES: Final = ("\N{LEFT SINGLE QUOTATION MARK}", "\N{LEFT DOUBLE QUOTATION MARK}")
+_REFERENCES: Final = (exp.Column, exp.Dot, exp.Bracket)
 
 logging.getLogger("sqlglot").disabled = True  # its warnings would copy statements into the server's log
 
@@ -36,6 +43,11 @@ class Name:
     def matches(self, name: str) -> bool:
         return name == self.text if self.is_exact else name.lower() == self.text.lower()
 
+    @property
+    def is_quoted(self) -> bool:
+        """Whether this may be meant as a string."""
+        return self.is_exact or self.text.startswith(_CURLY_QUOTES)
+
 
 class Wildcard(Enum):
     ELEMENTS = "[*]"
@@ -46,7 +58,7 @@ Step = Name | int | Wildcard
 Path = tuple[Step, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Statement:
     projections: tuple[Node, ...]
     path: Path  # what follows S3Object[*]
@@ -57,6 +69,39 @@ class Statement:
 
     def is_alias(self, step: Step) -> bool:
         return isinstance(step, Name) and any(map(step.matches, self.aliases))
+
+    def without_alias(self, path: Path) -> Path:
+        return path[1:] if self.is_alias(path[0]) else path
+
+    def is_result_name(self, name: Name) -> bool:
+        """Return whether AS gives this name to a column that is computed from other names."""
+        return any(
+            name.matches(each.alias) and not any(name.matches(part.name) for part in each.this.find_all(exp.Identifier))
+            for each in self.projections
+            if isinstance(each, exp.Alias)
+        )
+
+    def expects_missing(self, path: Path) -> bool:
+        """Return whether the statement tests this field, or one that contains it, with IS MISSING or COALESCE."""
+        path = self.without_alias(path)
+        return any(path[: length + 1] in self._tested for length in range(len(path)))
+
+    @property
+    def references(self) -> list[Path]:
+        """The distinct paths in the expressions, as they are written."""
+        return list(dict.fromkeys(map(path_of, self._reference_nodes())))
+
+    @cached_property
+    def _tested(self) -> set[Path]:
+        paths = [path_of(node) for node in self._reference_nodes() if _handles_missing(node.parent)]
+        # A longer path without the alias does not count, because it may begin with a wrong one.
+        return {self.without_alias(path) for path in paths if len(path) == 1 or self.is_alias(path[0])}
+
+    def _reference_nodes(self) -> Iterator[Node]:
+        for root in filter(None, (*self.projections, self.where)):
+            for node in root.walk(prune=lambda each: isinstance(each, _REFERENCES)):
+                if isinstance(node, _REFERENCES) and not is_missing(node):
+                    yield node
 
     @property
     def aggregates(self) -> bool:
@@ -88,9 +133,13 @@ class _Parser(Parser):
         super()._advance(times)
 
 
-def parse(text: str) -> Statement:
+def parse(text: str, conditions_max: int = CONDITIONS_MAX) -> Statement:
     """Raises: ParseUnexpectedToken, UnsupportedSqlStructure, InvalidKeyPath."""
     tokens = _tokenize(text)
+    if sum(token.token_type in (TokenType.AND, TokenType.OR, TokenType.WHEN) for token in tokens) > conditions_max:
+        raise UnsupportedSqlStructure(
+            f"The statement has AND, OR and WHEN more than {conditions_max:,} times. Use IN for a long list of values."
+        )
     # sqlglot knows paths only in expressions, so the FROM clause is parsed as one.
     start = _find(tokens, 0, TokenType.FROM)
     stop = _find(tokens, start, TokenType.WHERE, TokenType.LIMIT, TokenType.GROUP_BY, TokenType.ORDER_BY)
@@ -128,6 +177,26 @@ def path_of(node: Node) -> Path:
     return reject(node)
 
 
+def path_text(path: Path) -> str:
+    steps = (
+        f".{step.text}" if isinstance(step, Name) else step.value if isinstance(step, Wildcard) else f"[{step}]"
+        for step in path
+    )
+    return "".join(steps).removeprefix(".")
+
+
+def matches(step: Step, key: str | int) -> bool:
+    """Return whether a step selects the member with this name, or the element with this index."""
+    if isinstance(key, int):
+        return step in (key, Wildcard.ELEMENTS)
+    return step.matches(key) if isinstance(step, Name) else step is Wildcard.MEMBERS
+
+
+def is_missing(node: Node) -> bool:
+    """Return whether a node is the keyword MISSING."""
+    return isinstance(node, exp.Column) and path_of(node) == (Name(node.name),) and node.name.upper() == "MISSING"
+
+
 def require_only(node: Node, *supported: str) -> None:
     """Reject a node that has other parts than the supported ones, so that no modifier is silently ignored."""
     for name, part in node.args.items():
@@ -137,6 +206,12 @@ def require_only(node: Node, *supported: str) -> None:
 
 def reject(node: Node) -> NoReturn:
     raise UnsupportedSqlStructure(f"S3 Select does not support this: {node.sql()}")
+
+
+def _handles_missing(node: Node) -> bool:
+    if isinstance(node, exp.Is):
+        return is_missing(node.expression)
+    return isinstance(node, exp.Anonymous) and node.name.upper() == "COALESCE"
 
 
 def _tokenize(text: str) -> list[Token]:

@@ -3,29 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Final
 
+from bleepstore.core.select.sql.fields import Field, JsonField, ParquetField, Shape, any_element
+from bleepstore.core.select.sql.names import find_name, no_such_column
 from bleepstore.core.select.sql.statement import Name, Path, Step
-from bleepstore.core.select.sql.values import MISSING, Type, Value, call, literal
-from bleepstore.domain.errors import AmbiguousFieldName, InvalidColumnIndex, InvalidKeyPath, MissingHeaderName
-
-_CURLY_QUOTES: Final = ("\N{LEFT SINGLE QUOTATION MARK}", "\N{LEFT DOUBLE QUOTATION MARK}")
-# A pattern for DuckDB's type of a Parquet column, our type, and the conversion. Nested columns are treated as JSON.
-_PARQUET_TYPES: Final = (
-    ("BOOLEAN", Type.BOOL, "{}"),
-    ("VARCHAR", Type.STRING, "{}"),
-    ("UUID|TIME", Type.STRING, "{}::VARCHAR"),
-    ("BLOB", Type.STRING, "coalesce(try(decode({0})), {0}::VARCHAR)"),  # older writers do not mark their strings
-    ("U?(TINYINT|SMALLINT|INTEGER)|BIGINT", Type.INT, "{}::BIGINT"),
-    ("UBIGINT", Type.DECIMAL, "{}::DECIMAL(20)"),
-    (r"DECIMAL\([\d, ]+\)", Type.DECIMAL, "{}"),
-    ("DOUBLE", Type.FLOAT, "nullif({}, 'nan')"),  # DuckDB takes NaN for the greatest number
-    ("FLOAT", Type.FLOAT, "nullif({}, 'nan')::VARCHAR::DOUBLE"),  # so that 0.1 stays 0.1
-    (r"DATE|TIMESTAMP[\w ]*", Type.TIMESTAMP, "timestamp_at({}, 0)"),
-    ("(?s).*(DOUBLE|FLOAT).*", Type.JSON, "json_finite(to_json({}))"),
-)
+from bleepstore.core.select.sql.values import Type, Value
+from bleepstore.domain.errors import InvalidColumnIndex, InvalidDataType, InvalidKeyPath
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,10 +27,11 @@ class CsvTable:
         index = _index(step, self.names)
         if index is None:
             hint = f"The header has {list(self.names)}." if self.names else "Set FileHeaderInfo to USE, or write _1."
-            if step.is_exact or step.text.startswith(_CURLY_QUOTES):
-                hint += " If you mean a string, write it in straight single quotes."
-            raise MissingHeaderName(f"There is no column {step.text!r}. {hint}")
+            raise no_such_column(step, hint)
         return self._column(index)
+
+    def any_element(self, path: Path, test: Callable[[Value], str]) -> str:
+        raise InvalidDataType("A CSV field is not an array. After IN, write a list in parentheses.")
 
     def columns(self) -> list[tuple[str, Value]]:
         names = dict(enumerate(self.names or ()))
@@ -59,58 +45,55 @@ class CsvTable:
 @dataclass(frozen=True, slots=True)
 class JsonTable:
     def resolve(self, path: Path) -> Value:
-        return _descend("c0" if path else "json(c0)", path)
+        return _descend(JsonField("c0" if path else "json(c0)"), path)
+
+    def any_element(self, path: Path, test: Callable[[Value], str]) -> str:
+        return any_element(JsonField("c0" if path else "json(c0)"), path, test)
 
 
 @dataclass(eq=False, slots=True)
 class ParquetTable:
     names: Sequence[str]
-    types: Sequence[str]
+    shapes: Sequence[Shape]
     used: set[int] = field(default_factory=set)  # the columns that have been resolved
 
     def resolve(self, path: Path) -> Value:
-        index = _index(path[0], self.names)
-        if index is None or index >= len(self.names):
-            return MISSING
-        column = self._column(index)
-        if len(path) == 1:
-            return column
-        return _descend(column.sql, path[1:]) if column.type is Type.JSON else MISSING
+        return _descend(self._find(path[0]), path[1:])
+
+    def any_element(self, path: Path, test: Callable[[Value], str]) -> str:
+        return any_element(self._find(path[0]), path[1:], test)
 
     def columns(self) -> list[tuple[str, Value]]:
-        return [(name, self._column(index)) for index, name in enumerate(self.names)]
+        return [(name, self._column(index).value()) for index, name in enumerate(self.names)]
 
-    def _column(self, index: int) -> Value:
+    def _find(self, step: Step) -> Field:
+        if not isinstance(step, Name):
+            raise InvalidKeyPath("A path into a Parquet record must begin with the name of a column.")
+        index = _index(step, self.names)
+        if index is None or index >= len(self.names):
+            raise no_such_column(step, f"Check the alias and the name. The file has {list(self.names)}.")
+        return self._column(index)
+
+    def _column(self, index: int) -> Field:
         self.used.add(index)
-        for pattern, type_, template in _PARQUET_TYPES:
-            if re.fullmatch(pattern, self.types[index]):
-                return Value(template.format(f"c{index}"), type_)
-        return Value(f"to_json(c{index})", Type.JSON)
+        return ParquetField(f"c{index}", self.shapes[index])
 
 
 Table = CsvTable | JsonTable | ParquetTable
 
 
-def _index(step: Step, names: Sequence[str]) -> int | None:
+def _index(step: Name, names: Sequence[str]) -> int | None:
     """Return the index of the column with this name or position."""
-    if not isinstance(step, Name):
-        return None
-    found = [index for index, name in enumerate(names) if step.matches(name)]
-    found = found or [index for index, name in enumerate(names) if step.matches(name.strip())]
-    if len(found) > 1:
-        raise AmbiguousFieldName(f"{step.text} matches more than one column. Quote the name, or use a position.")
-    if found or not re.fullmatch("_[0-9]{1,9}", step.text):
-        return found[0] if found else None
+    found = find_name(step, names)
+    if found is not None or not re.fullmatch("_[0-9]{1,9}", step.text):
+        return found
     position = int(step.text[1:])
     if position == 0:
         raise InvalidColumnIndex
     return position - 1
 
 
-def _descend(sql: str, path: Path) -> Value:
+def _descend(found: Field, path: Path) -> Value:
     for step in path:
-        if isinstance(step, Name):
-            sql = call("json_member" if step.is_exact else "json_member_any_case", sql, literal(step.text))
-        else:
-            sql = f"json_extract({sql}, '$[{step}]')"
-    return Value(call("json_known", sql), Type.JSON, f"({sql} IS NULL)")
+        found = found.child(step)
+    return found.value()
