@@ -145,10 +145,13 @@ def _key_phase(old: Entry | None, entry: Entry) -> Phase:
         return Phase.ADMIT
     if entry.get("enabled") is False:
         return Phase.RESTRICT
-    new = {"expires": old.get("expires"), **entry, "secret_key": entry.get("secret_key") or old["secret_key"]}
+    new = {"expires": old.get("expires"), **entry, "secret_key": entry.get("secret_key") or old.get("secret_key", "")}
 
     def terms(key: Entry) -> set[Term]:
-        return {Term(False, key["secret_key"]), *(Term(True, str(key[each])) for each in _KEY_LIMITS if key.get(each))}
+        return {
+            Term(False, key.get("secret_key", "")),
+            *(Term(True, str(key[each])) for each in _KEY_LIMITS if key.get(each)),
+        }
 
     return _access_phase(terms(old), terms(new))
 
