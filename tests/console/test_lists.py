@@ -7,11 +7,11 @@ import json
 import re
 from contextlib import closing
 
-import apsw
 import pytest
 import requests
 
 from bleepstore.console.objects import sorting
+from bleepstore.metadata.sqlite.connections import open_writer
 from loadtests import filling
 from tests.console.site import ROOT, at, names
 from tests.support.jobs import allow
@@ -80,7 +80,7 @@ def test_folder_beyond_the_limit_says_that_it_is_not_sorted(start_site):
     site.server.terminate()
     database = site.server.data_dir / "metadata.db"
     filling.fill(database, "keys", 0, sorting.ENTRIES_MAX)
-    with closing(apsw.Connection(str(database))) as connection:
+    with closing(open_writer(str(database), "normal")) as connection:
         connection.execute("UPDATE versions SET key = substr(key, -10, 6)")  # all in one folder, named by their numbers
     site.server.start()
     client, path = site.client(), at(filling.BUCKET, sort="-name")
