@@ -96,6 +96,9 @@ def test_time_limit(start_server: StartServer) -> None:
 
 def test_the_smallest_memory_limit_stops_a_greedy_query_but_not_a_scan(start_server: StartServer) -> None:
     _, s3 = started(start_server, "--select.memory_bytes", "512MiB")
+    s3.put_object(Bucket=BUCKET, Key="k", Body=b"7\n")
+    chain = " OR ".join(f"_1 = {number}" for number in range(2_000))
+    assert records(select(s3, BUCKET, f"{COUNT} WHERE {chain}")) == b"1\n"
     s3.put_object(Bucket=BUCKET, Key="k", Body=(body := (b"x" * 9_999 + b"\n") * 4_000))
     assert records(select(s3, BUCKET)) == body
     with pytest.raises(ClientError, match="select.memory_bytes"):

@@ -44,6 +44,8 @@ VALUES = r"""
     CAST(12 AS STRING) => "12"
     CAST('TRUE' AS BOOL) => true
     empty <> '' AND CAST(empty AS INT) > 1 => false
+    n = 1 OR (n = 7) OR name = 1 OR name = 2 => true
+    n = 7 AND n = 8 OR n = 1 OR price = 7 OR price = '2.5' => false
     NULL AND TRUE => null
     NOT (NULL OR TRUE) => false
     n BETWEEN 7 AND 8 AND n NOT BETWEEN 1 AND 6 => true
@@ -163,7 +165,7 @@ def test_result_columns_are_named_by_alias_field_or_position() -> None:
 
 
 def test_long_conditions_and_nested_calls_do_not_explode() -> None:
-    listed, chained = ", ".join(map(str, range(2_000))), " OR ".join(f"n = '{each}'" for each in range(1_100))
+    listed, chained = ", ".join(map(str, range(2_000))), " OR ".join(f"'{each}' = n" for each in range(1_100))
     assert run(f"SELECT n{' + n' * 24} FROM S3Object WHERE n IN ({listed}) AND ({chained})", ROW) == '{"_1":175}'
 
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
-from itertools import count
+from itertools import count, groupby
 from typing import Final, NamedTuple
 
 from sqlglot import exp
@@ -94,7 +94,7 @@ class Translator:
         if not isinstance(node, exp.And | exp.Or):
             return f"({self._as(node, Type.BOOL)} IS {truth})"
         needs_all = isinstance(node, exp.And) == truth
-        tests = (f"{'NOT ' if needs_all else ''}{self.holds(each, truth)}" for each in node.flatten(unnest=False))
+        tests = (f"{'NOT ' if needs_all else ''}{self.holds(each, truth)}" for each in _conditions(node))
         return f"(CASE {' '.join(f'WHEN {test} THEN {not needs_all}' for test in tests)} ELSE {needs_all} END)"
 
     def _as(self, node: Node, type_: Type) -> str:
@@ -277,6 +277,26 @@ class Translator:
     def _total(self, sql: str, combine: str) -> str:
         self.subtotals.append(Subtotal(sql, combine))
         return f"t{len(self.subtotals) - 1}"
+
+
+def _conditions(chain: Node) -> Iterator[Node]:
+    """Yield the operands of AND or OR. `a = 1 OR a = 2` becomes `a IN (1, 2)`, which needs far less memory."""
+    for key, group in groupby(chain.flatten(unnest=False), _lookup_key):
+        run = list(group)
+        if key and len(run) > 1 and isinstance(chain, exp.Or):
+            yield exp.In(
+                this=run[0].unnest().this.copy(), expressions=[each.unnest().expression.copy() for each in run]
+            )
+        else:
+            yield from run
+
+
+def _lookup_key(node: Node) -> tuple[Path, bool] | None:
+    """For `field = literal`, return the field and whether the literal is a string."""
+    match node.unnest():
+        case exp.EQ(this=exp.Column() | exp.Dot() | exp.Bracket() as field, expression=exp.Literal() as constant):
+            return path_of(field), constant.is_string
+    return None
 
 
 def _scalar(name: str, values: list[Value]) -> Value:

@@ -24,7 +24,7 @@ Node = Any  # a node of sqlglot's syntax tree, whose children are untyped
 AGGREGATES: Final = frozenset({"AVG", "COUNT", "MAX", "MIN", "SUM"})
 PARSER_STEPS_MIN: Final = 20_000
 PARSER_STEPS_PER_TOKEN: Final = 5
-# DuckDB needs about 50 kB to plan a condition, and 250 kB if it is about JSON.
+# DuckDB reserves 30 kB for the simplest condition, and many times that for one about JSON.
 CONDITIONS_MAX: Final = 10_000
 JSON_CONDITIONS_MAX: Final = 2_000
 TOO_COMPLEX: Final = "The SQL expression is too complex."
