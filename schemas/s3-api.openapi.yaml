@@ -2733,8 +2733,8 @@ components:
       name: metadata
       in: query
       description: >-
-        MinIO's extension. Set to "true" to add the elements UserMetadata and UserTags to each object. The caller must be
-        allowed to read them. A page then has at most 250 entries.
+        MinIO's extension. Set to "true" to add the elements UserMetadata and UserTags to each object, if the caller
+        may read them. A page then has at most 250 entries.
       schema: {type: string, enum: ['true', 'false'], default: 'false'}
     FetchOwner:
       name: fetch-owner

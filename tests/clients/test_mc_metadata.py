@@ -25,10 +25,10 @@ def test_find_selects_rightly_or_fails_and_mirror_keeps_working(tmp_path: Path) 
         mc("admin", "policy", "create", "b", "reads", "reads.json")
         mc("admin", "policy", "attach", "b", "reads", "--user", "narrow")
         narrow = mc.by("narrow", "a-long-secret")
-        assert f"{path}/precious" not in narrow("find", path, "--tags", "keep=", expect=1)
+        strictly = ("-H", "x-bleepstore-denied-metadata:fail")
+        assert f"{path}/precious" not in narrow("find", *strictly, path, "--tags", "keep=", expect=1)
         assert len(narrow("find", path).split()) == 2
         narrow("mirror", path, "plain")
-        narrow("mirror", "--preserve", "--remove", path, "plain")  # prints the error, and must remove nothing
-        narrow("mirror", "--preserve", "-H", "x-bleepstore-denied-metadata:omit", path, "preserved")
+        narrow("mirror", "--preserve", path, "preserved")
         for folder in ("plain", "preserved"):
             assert sorted(each.name for each in (tmp_path / folder).iterdir()) == ["precious", "scrap"]

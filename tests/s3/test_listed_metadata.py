@@ -49,7 +49,7 @@ def test_entries_have_minios_elements(server: Any, bucket: str, listing: str) ->
         (["s3:GetObjectVersion*"], {}, "versions", 200, "plain new tag old"),
     ],
 )
-def test_denied_values_fail_the_page_unless_the_caller_accepts_gaps(
+def test_denied_values_are_left_out_or_fail_the_page_on_request(
     crowd: Crowd, actions: list[str], condition: Any, query: str, status: int, visible: str
 ) -> None:
     s3, bucket = crowd.alice.s3, fresh_name()
@@ -64,8 +64,10 @@ def test_denied_values_fail_the_page_unless_the_caller_accepts_gaps(
     s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [allow | {"Action": "s3:List*"}, reads]}))
 
     target = f"/{bucket}?{query}&metadata=true"
-    assert crowd.request("GET", target, by=crowd.bob).status == status
-    with_gaps = crowd.request("GET", target, by=crowd.bob, headers={"x-bleepstore-denied-metadata": "omit"})
+    for value, expected in (("fail", status), ("fial", 400)):
+        headers = {"x-bleepstore-denied-metadata": value}
+        assert crowd.request("GET", target, by=crowd.bob, headers=headers).status == expected
+    with_gaps = crowd.request("GET", target, by=crowd.bob)
     signs = {"plain": b"is-plain", "new": b"is-new", "tag": b"a=new", "old": b"is-old", "hold": b"legal-hold"}
     assert with_gaps.status == 200
     assert [name for name, sign in signs.items() if sign in with_gaps.body] == visible.split()

@@ -1,7 +1,8 @@
 """Adds each object's metadata and tags to a listing, for MinIO's parameter `metadata=true`. See specs/listing.md.
 
-Clients select objects by these values, also for deletion, and cannot tell a withheld tag from a missing one. A listing
-therefore fails if the caller may not read them.
+Values that the caller may not read are left out, as in MinIO. Failing by default would stop backups unnoticed:
+`mc mirror --preserve` sends the same request, and exits with 0 after a failed listing. A client that selects objects by
+these values cannot tell a withheld tag from a missing one, so it can ask for the failure.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from urllib.parse import quote, urlencode
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.domain.dates import iso_date
-from bleepstore.domain.errors import AccessDenied
+from bleepstore.domain.errors import AccessDenied, InvalidArgument
 from bleepstore.domain.types import Listed, Page, Version
 from bleepstore.runtime import paced
 from bleepstore.s3.access.authorize import PolicyContext
@@ -36,10 +37,12 @@ _NOT_IN_XML: Final = re.compile("[\ufffe\uffff]")
 def describe(request: S3Request, page: Page[Entry]) -> tuple[Page[Entry], list[str]]:
     """Return the page, which may be shortened, and the XML to add to each entry. The entries must be `Version`s.
 
-    Raises: AccessDenied.
+    Raises: AccessDenied, InvalidArgument.
     """
     if "AWSAccessKeyId" in request.query:  # anyone who holds the URL could have added the parameter
         raise AccessDenied("Signature Version 2 does not cover metadata=true. Presign the URL with Version 4.")
+    if request.headers.get(DENIED_METADATA, "fail") != "fail":
+        raise InvalidArgument(f'The only value of {DENIED_METADATA} is "fail".')
     rendered: list[str] = []
     chars = 0
     for version in paced(cast("tuple[Version, ...]", page.entries)):
@@ -63,16 +66,13 @@ def _elements(request: S3Request, version: Version) -> str:
 
 
 def _shows(request: S3Request, action: str, version: Version) -> bool:
-    """Return whether to list the values that `action` reads. Raises: AccessDenied unless the caller accepts gaps."""
+    """Return whether to list the values that `action` reads. Raises: AccessDenied if the caller refuses gaps."""
     if _may(request, action, version):
         return True
-    if request.headers.get(DENIED_METADATA) == "omit":
+    if DENIED_METADATA not in request.headers:
         return False
-    raise AccessDenied(
-        f"A listing with metadata=true needs {action if version.is_current else _VERSION_ACTIONS[action]} for its "
-        f"objects. If you do not select objects by metadata or tags, send the header {DENIED_METADATA}:omit (mc -H).",
-        Key=version.key,
-    )
+    needed = action if version.is_current else _VERSION_ACTIONS[action]
+    raise AccessDenied(f"A complete listing with metadata=true needs {needed} for its objects.", Key=version.key)
 
 
 def _may(request: S3Request, action: str, version: Version) -> bool:

@@ -128,8 +128,9 @@ class RedisTarget(Driver[redis.Redis]):
 
 def _allows_transactions(client: redis.Redis) -> bool:
     """Try an empty transaction. After a refused MULTI, Redis runs a batch's commands although it reports an error."""
+    pipeline: Any = client.pipeline(transaction=False)
     try:
-        client.pipeline(transaction=False).execute_command("MULTI").execute_command("EXEC").execute()
+        pipeline.execute_command("MULTI").execute_command("EXEC").execute()
     except redis.ResponseError:
         client.connection_pool.disconnect()  # the transaction may still be open
         return False
