@@ -278,6 +278,6 @@ observability:
                            # buckets are labelled __other__
   health_check: true
   traces_endpoint_url: ""  # collector that receives a span for every request, such as http://collector:4318/v1/traces;
-                           # requires bleepstore[traces]
+                           # requires the extra traces
   traces_sample_percent: 100
   audit_file: ""           # audit log file, with one JSON line per request; empty: disabled

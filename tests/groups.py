@@ -25,6 +25,7 @@ from tests.support.components import PYTHON_ONLY
 from tests.support.servers import EMBEDDED_ENGINES
 
 WITH_ENGINE = ROOT / ".ci" / "with-container-engine"
+WITH_KUBERNETES = ROOT / ".ci" / "with-kubernetes"
 ENDPOINT = (endpoint.URL, endpoint.ACCESS_KEY, endpoint.SECRET_KEY, endpoint.REGION)
 JOBS_MAX = 4  # each process collects all tests and starts its own servers
 USUAL = "not nightly and not image"
@@ -39,6 +40,7 @@ class Group:
     is_serial: bool = False
     is_random: bool = False
     needs_containers: bool = False
+    needs_kubernetes: bool = False
 
 
 def on(choice: str) -> Group:
@@ -94,6 +96,7 @@ FULL = {
     "moving-in": Group("migration state testing"),
     "mutants": Group("mutants"),
     "clients": Group("clients"),
+    "pythons": Group("pythons", arguments=("--timeout", "900"), is_serial=True),
     "helm": Group("helm"),
     "prometheus": Group("prometheus"),
     "console": Group("console"),
@@ -110,6 +113,14 @@ FULL = {
         is_random=True,
     ),
     "image": Group("image", "image", arguments=("--timeout", "1500"), is_serial=True, needs_containers=True),
+    "kubernetes": Group(
+        "kubernetes",
+        "image",
+        arguments=("--timeout", "3600"),
+        is_serial=True,
+        needs_containers=True,
+        needs_kubernetes=True,
+    ),
 }
 OTHERS = {
     "quick": Group(QUICK, QUICK_MARKS, {PYTHON_ONLY: "1"}),
@@ -151,6 +162,8 @@ def run(group: Group, jobs: int, seed: int, arguments: Sequence[str]) -> int:
         command.append(f"--hypothesis-seed={seed}")
     if not group.is_serial:
         command += ["-n", str(jobs), "--dist", "loadfile", "--no-loadscope-reorder"]
+    if group.needs_kubernetes and WITH_KUBERNETES.exists():
+        command = [str(WITH_KUBERNETES), *command]
     if group.needs_containers and WITH_ENGINE.exists():
         command = [str(WITH_ENGINE), *command]
     process = subprocess.Popen([*command, *arguments], cwd=ROOT, env=environ | dict(group.environ))

@@ -23,11 +23,11 @@ domain: "" # the host name that clients use, such as s3.example.com; bucket.s3.e
 # The root user.
 auth:
   accessKey: bleepstore
-  secretKey: "" # if empty, generated at the first install and kept across upgrades
+  secretKey: "" # if empty, generated at the first install, and kept across upgrades and after uninstalling
   existingSecret: "" # an existing Secret with both keys, used instead of the two values above
   accessKeyKey: access-key # this value and secretKeyKey name the entries in that Secret
   secretKeyKey: secret-key
-  identitySecret: "" # a Secret with the string that encrypts the secret keys of users with a policy; if empty, the root user's secret key is used
+  identitySecret: "" # a Secret with the string that encrypts the secret keys of users with a policy; if empty, the root user's secret key is used, with a spare key beside the data
   identityKeyKey: identity-key # the entry in identitySecret that holds the string
   formerIdentityKeyKey: "" # the entry that holds the previous string, needed for the first start after a change
 
@@ -54,7 +54,7 @@ identitiesJob:
   podAnnotations: {}
 
 metadata:
-  engine: sqlite # sqlite, local and rocksdb (if the image includes it) use the pod's volume. postgres, raft, redis, dynamodb, firestore and cosmos are services, configured in config.metadata. memory loses everything on restart. With plugin.enabled, use the name of the plug-in's engine. In cluster mode, the default stands for raft, which the pods run themselves
+  engine: sqlite # sqlite, local and rocksdb use the pod's volume. postgres, raft, redis, dynamodb, firestore and cosmos are services, configured in config.metadata. memory loses everything on restart. With plugin.enabled, use the name of the plug-in's engine. In cluster mode, the default stands for raft, which the pods run themselves
   # An engine provided by a package in your own image (entry point bleepstore.metadata). Configure it through extraEnv.
   plugin:
     enabled: false
@@ -154,7 +154,7 @@ website:
   domain: "" # with web.example.com, a bucket's website is at bucket.web.example.com. Separate several names with commas
   hosts: [] # websites with their own host name, such as www.example.com; the bucket must have the same name
 
-# The gRPC API, on a separate port of the Service. It needs tls.enabled, and an image built with EXTRAS=grpc.
+# The gRPC API, on a separate port of the Service. It needs tls.enabled, and is not in the slim image.
 grpc:
   enabled: false
   port: 9003
@@ -236,6 +236,7 @@ affinity: {}
 topologySpreadConstraints: [] # constraints without a labelSelector get the pods' selector
 priorityClassName: ""
 runtimeClassName: ""
+podManagementPolicy: "" # Parallel lets a rollback replace a pod that cannot start. It cannot be changed later. If empty, `helm install` chooses Parallel, and `helm template` OrderedReady
 updateStrategy: {} # for the StatefulSet, or for the Deployment if pods share an engine
 extraArgs: [] # appended after `serve`
 extraEnv: [] # for the server's container

@@ -50,6 +50,9 @@ class Rendered:
     def of(self, kind: str) -> list[Manifest]:
         return [each for each in self.manifests if each["kind"] == kind]
 
+    def names(self, kind: str) -> list[str]:
+        return [each["metadata"]["name"] for each in self.of(kind)]
+
     def one(self, kind: str, name: str | None = None) -> Manifest:
         found = [each for each in self.of(kind) if name is None or each["metadata"]["name"] == name]
         assert len(found) == 1, f"{len(found)} of {kind} {name or ''}"

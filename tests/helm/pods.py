@@ -106,6 +106,8 @@ class Sandbox:
             for source in [each, *each.get("projected", {}).get("sources", [])]:
                 if "secret" in source:
                     secret = source["secret"]
+                    if secret.get("optional") and secret["name"] not in self.chart.names("Secret"):
+                        continue
                     files |= _chosen(secret, self._secret(secret.get("secretName") or secret["name"]))
                 if "configMap" in source:
                     files |= _chosen(source["configMap"], self._config_map(source["configMap"]["name"]))

@@ -7,6 +7,7 @@
 {{- include "bleepstore.checkIdentities" . -}}
 {{- include "bleepstore.checkNetwork" . -}}
 {{- include "bleepstore.checkMetrics" . -}}
+{{- include "bleepstore.checkUpgrade" . -}}
 {{- end -}}
 
 {{- define "bleepstore.checkMode" -}}

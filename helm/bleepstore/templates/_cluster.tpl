@@ -81,6 +81,9 @@ restarts no other node.
 {{- if has (int .Values.replicas) (list 1 2) -}}
 {{- fail (printf "replicas: %d is too few, because a cluster needs three pods to survive the loss of one. Set replicas: 3 or more" (int .Values.replicas)) -}}
 {{- end -}}
+{{- if eq (toString .Values.podManagementPolicy) "OrderedReady" -}}
+{{- fail "podManagementPolicy: no node of a cluster is ready until the others run. Leave the value out" -}}
+{{- end -}}
 {{- if .Values.autoscaling.enabled -}}
 {{- fail "autoscaling.enabled: a cluster's pods hold data, and must be added with `bleepstore cluster join` and removed with `bleepstore cluster leave`" -}}
 {{- end -}}

@@ -65,7 +65,14 @@
 {{- if include "bleepstore.isCluster" . -}}
 {{- $_ := set $own "cluster" (include "bleepstore.clusterSettings" . | fromJson) -}}
 {{- end -}}
-{{- toYaml (mergeOverwrite (deepCopy .Values.config) $own) -}}
+{{- toYaml (mergeOverwrite (include "bleepstore.defaults" . | fromJson) (deepCopy .Values.config) $own) -}}
+{{- end -}}
+
+{{/* JSON: defaults for `config`. By its own defaults, the server would let one Select query fill a small container. */}}
+{{- define "bleepstore.defaults" -}}
+{{- $limit := include "bleepstore.bytes" (default 0 ((.Values.resources).limits).memory) | int64 -}}
+{{- $isSmall := and (gt $limit 0) (lt $limit (include "bleepstore.bytes" "4Gi" | int64)) -}}
+{{- toJson (ternary (dict "select" (dict "memory_bytes" "512MiB" "queries_max" 1)) (dict) $isSmall) -}}
 {{- end -}}
 
 {{/* An IPv6 address needs brackets when a port follows it. */}}
@@ -122,6 +129,11 @@
   value: /etc/bleepstore/config/bleepstore.yaml
 - name: BLEEPSTORE_DATA_DIR
   value: /data
+{{- if not .Values.auth.identitySecret }}
+{{- /* This sets auth.spare_identity_key_file, under a name that images before 0.14 ignore. */}}
+- name: CHART_SPARE_IDENTITY_KEY_FILE
+  value: {{ ternary "/data" "/etc/bleepstore/auth" (empty (include "bleepstore.spareSecret" .)) }}/spare-identity-key
+{{- end }}
 - name: BLEEPSTORE_SERVER_HOST
   value: {{ .Values.service.listenAddress | quote }}
 - name: BLEEPSTORE_SERVER_CONSOLE_BIND

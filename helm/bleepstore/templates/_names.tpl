@@ -83,6 +83,11 @@ imagePullSecrets:
 {{- define "bleepstore.accessKeyKey" -}}{{ ternary .Values.auth.accessKeyKey "access-key" (ne .Values.auth.existingSecret "") }}{{- end -}}
 {{- define "bleepstore.secretKeyKey" -}}{{ ternary .Values.auth.secretKeyKey "secret-key" (ne .Values.auth.existingSecret "") }}{{- end -}}
 
+{{/* The Secret with the spare identity key of pods that have no volume for it, or "". */}}
+{{- define "bleepstore.spareSecret" -}}
+{{- if and (include "bleepstore.isShared" .) (not .Values.auth.identitySecret) }}{{ include "bleepstore.fullname" . }}-spare-key{{ end -}}
+{{- end -}}
+
 {{- define "bleepstore.certificateSecret" -}}
 {{- default (printf "%s-tls" (include "bleepstore.fullname" .)) .Values.certificate.secretName -}}
 {{- end -}}

@@ -146,6 +146,7 @@ runtimeClassName: {{ . | quote }}
     - {name: identities, mountPath: /etc/bleepstore/identities, readOnly: true}
     {{- end }}
     {{- if .Values.tls.enabled }}
+    {{- /* With a subPath, a renewed certificate would never arrive. */}}
     - {name: tls, mountPath: /etc/bleepstore/tls, readOnly: true}
     {{- end }}
     {{- if include "bleepstore.gcpSecret" . }}
@@ -197,6 +198,9 @@ runtimeClassName: {{ . | quote }}
       - secret:
           name: {{ . | quote }}
           items: [{key: {{ include "bleepstore.adminTokenKey" $ | quote }}, path: admin-token}]
+      {{- end }}
+      {{- with include "bleepstore.spareSecret" . }}
+      - secret: {name: {{ . | quote }}, optional: true}
       {{- end }}
       {{- with .Values.auth.identitySecret }}
       - secret:

@@ -1,7 +1,11 @@
 {{- if not .Values.auth.existingSecret }}
 {{- $name := include "bleepstore.authSecret" . }}
 {{- $key := b64enc .Values.auth.secretKey }}
+{{- $annotations := dict }}
 {{- if not $key }}
+{{- if or (include "bleepstore.hasClaim" .) (include "bleepstore.isShared" .) }}
+{{- $annotations = dict "helm.sh/resource-policy" "keep" }}
+{{- end }}
 {{- /* A generated key is kept across upgrades. Without access to a cluster, lookup finds nothing. */}}
 {{- $key = dig "data" "secret-key" (randAlphaNum 40 | b64enc) (default (dict) (lookup "v1" "Secret" .Release.Namespace $name)) }}
 {{- end }}
@@ -12,7 +16,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "bleepstore.labels" (list . "server") | nindent 4 }}
-  {{- with include "bleepstore.annotations" (list . (dict)) }}
+  {{- with include "bleepstore.annotations" (list . $annotations) }}
   {{- . | nindent 2 }}
   {{- end }}
 type: Opaque
@@ -73,4 +77,22 @@ type: Opaque
 immutable: true
 data:
   secret: {{ dig "data" "secret" (randAlphaNum 64 | b64enc) (default (dict) (lookup "v1" "Secret" .Release.Namespace $name)) | quote }}
+{{- end }}
+{{- with include "bleepstore.spareSecret" . }}
+{{- /* Without lookup, Kubernetes rejects each later rendering of this Secret. Only a generated root key justifies that. */}}
+{{- if or (include "bleepstore.seesKubernetes" $) (not (or $.Values.auth.existingSecret $.Values.auth.secretKey)) }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ . }}
+  namespace: {{ $.Release.Namespace }}
+  labels:
+    {{- include "bleepstore.labels" (list $ "server") | nindent 4 }}
+  {{- include "bleepstore.annotations" (list $ (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
+type: Opaque
+immutable: true
+data:
+  spare-identity-key: {{ dig "data" "spare-identity-key" (randAlphaNum 64 | b64enc) (lookup "v1" "Secret" $.Release.Namespace .) | quote }}
+{{- end }}
 {{- end }}

@@ -24,8 +24,7 @@ spec:
   {{- if not $isShared }}
   serviceName: {{ include "bleepstore.headless" . }}
   {{- end }}
-  {{- if include "bleepstore.isCluster" . }}
-  {{- /* No node is ready until other nodes run, so Kubernetes must not wait for one before it starts the next. */}}
+  {{- if and (not $isShared) (eq (include "bleepstore.podManagementPolicy" .) "Parallel") }}
   podManagementPolicy: Parallel
   {{- end }}
   {{- if and (include "bleepstore.hasClaim" .) (not .Values.persistence.existingClaim) }}

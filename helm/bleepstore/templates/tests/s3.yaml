@@ -1,17 +1,7 @@
 {{- if .Values.tests.enabled }}
 {{- $name := printf "%s-test" (include "bleepstore.fullname" .) }}
-{{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "bleepstore.labels" (list . "test") | nindent 4 }}
-  {{- include "bleepstore.annotations" (list . (merge (dict "helm.sh/hook-weight" "-1") $hook)) | nindent 2 }}
-data:
-  s3.py: |
-    {{- include "bleepstore.file" (list . "files/tests/s3.py") | nindent 4 }}
+{{- /* `helm test --logs` takes every test hook for a pod, and reads its log after the test has ended. */}}
+{{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" }}
 {{- range $check := list "put-get" "presign" "list" }}
 ---
 apiVersion: v1
@@ -28,7 +18,12 @@ spec:
     - name: test
       image: {{ include "bleepstore.image" $ | quote }}
       imagePullPolicy: {{ $.Values.image.pullPolicy }}
-      command: [python, /tests/s3.py, {{ $check }}]
+      command:
+        - python
+        - -c
+        - |
+          {{- include "bleepstore.file" (list $ "files/tests/s3.py") | nindent 10 }}
+        - {{ $check }}
       env:
         - {name: S3_ENDPOINT, value: {{ include "bleepstore.endpoint" $ | quote }}}
         - {name: S3_BUCKET, value: {{ printf "%s-%s" $.Values.tests.bucket $check | quote }}}
@@ -39,11 +34,8 @@ spec:
         {{- include "bleepstore.keyVariables" (list $ "AWS_") | nindent 8 }}
       {{- include "bleepstore.jobContainer" (list $ $.Values.tests.resources) | nindent 6 }}
       volumeMounts:
-        - {name: script, mountPath: /tests, readOnly: true}
         - {name: tmp, mountPath: /tmp}
   volumes:
-    - name: script
-      configMap: {name: {{ $name }}}
     - name: tmp
       emptyDir: {}
 {{- end }}

@@ -1,0 +1,80 @@
+{{/* What depends on the objects that exist already. `helm template` and Argo CD see none of them. */}}
+
+{{/* "true" if Helm can query Kubernetes, which then returns a list object even for a namespace that does not exist. */}}
+{{- define "bleepstore.seesKubernetes" -}}{{- if lookup "v1" "Service" .Release.Namespace "" -}}true{{- end -}}{{- end -}}
+
+{{/* JSON: the spec of the release's StatefulSet, or {}. */}}
+{{- define "bleepstore.liveSpec" -}}
+{{- dig "spec" (dict) (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "bleepstore.fullname" .)) | toJson -}}
+{{- end -}}
+
+{{/*
+With OrderedReady, Kubernetes never replaces a pod that is not ready, even in a rollback, and a cluster's first node would
+wait for the others for ever. The field is immutable, so a single pod gets Parallel only if it is known to be new.
+*/}}
+{{- define "bleepstore.podManagementPolicy" -}}
+{{- if include "bleepstore.isCluster" . -}}
+Parallel
+{{- else -}}
+{{- $new := ternary "OrderedReady" "Parallel" (empty (include "bleepstore.seesKubernetes" .)) -}}
+{{- coalesce .Values.podManagementPolicy (include "bleepstore.liveSpec" . | fromJson).podManagementPolicy $new -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Rejects an upgrade that Kubernetes would reject halfway, after Helm has replaced the ConfigMap and the Secrets. */}}
+{{- define "bleepstore.checkUpgrade" -}}
+{{- $name := include "bleepstore.fullname" . -}}
+{{- with dig "data" "bleepstore.yaml" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) | fromYaml -}}
+{{- $wasCluster := not (empty (.cluster).peers) -}}
+{{- with (include "bleepstore.liveSpec" $ | fromJson).template -}}
+{{- /* The pods know better, because a failed upgrade with an older chart may have replaced the ConfigMap. */ -}}
+{{- $wasCluster = contains "BLEEPSTORE_CLUSTER_ADVERTISE_ADDR" (toJson .spec.containers) -}}
+{{- end -}}
+{{- if ne $wasCluster (eq $.Values.mode "cluster") -}}
+{{- fail "mode: an existing release cannot become a cluster, or stop being one. Install another release, and restore a backup there" -}}
+{{- end -}}
+{{- end -}}
+{{- $address := dig "spec" "clusterIP" "" (lookup "v1" "Service" .Release.Namespace $name) -}}
+{{- if and $address .Values.service.clusterIP (ne $address .Values.service.clusterIP) -}}
+{{- fail (printf "service.clusterIP: Kubernetes cannot change it from %s. Delete the Service %s first" $address $name) -}}
+{{- end -}}
+{{- $live := include "bleepstore.liveSpec" . | fromJson -}}
+{{- if and $live (not (include "bleepstore.isShared" .)) -}}
+{{- $spec := dict
+  "podManagementPolicy" (include "bleepstore.podManagementPolicy" .)
+  "selector" (dict "matchLabels" (include "bleepstore.selector" (list . "server") | fromYaml)) -}}
+{{- if and .Values.persistence.enabled (not .Values.persistence.existingClaim) -}}
+{{- $spec = merge $spec (include "bleepstore.claim" . | fromYaml) -}}
+{{- end -}}
+{{- $wanted := include "bleepstore.immutables" $spec | fromJson -}}
+{{- range $value, $found := include "bleepstore.immutables" $live | fromJson -}}
+{{- if and (hasKey $wanted $value) (ne (toJson $found) (toJson (index $wanted $value))) -}}
+{{- fail (printf "%s: Kubernetes cannot change this in a StatefulSet, from %s to %s. Keep the value, or see \"Values that cannot change\" in the chart's README" $value (toJson $found) (toJson (index $wanted $value))) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Takes a StatefulSet's spec. Returns JSON: its immutable fields, under the names of the values that set them. */}}
+{{- define "bleepstore.immutables" -}}
+{{- $fields := dict
+  "podManagementPolicy" .podManagementPolicy
+  "nameOverride" (index .selector.matchLabels "app.kubernetes.io/name")
+  "persistence.enabled, persistence.existingClaim" (ternary "no claim of its own" "a claim of its own" (empty .volumeClaimTemplates)) -}}
+{{- range .volumeClaimTemplates -}}
+{{- $_ := set $fields "persistence.size" (printf "%s bytes" (include "bleepstore.bytes" .spec.resources.requests.storage)) -}}
+{{- $_ := set $fields "persistence.storageClass" .spec.storageClassName -}}
+{{- $_ := set $fields "persistence.accessModes" .spec.accessModes -}}
+{{- $_ := set $fields "persistence.selector" (compact (list (.spec.selector).matchLabels (.spec.selector).matchExpressions)) -}}
+{{- $_ := set $fields "persistence.labels" .metadata.labels -}}
+{{- $_ := set $fields "persistence.annotations" .metadata.annotations -}}
+{{- end -}}
+{{- toJson $fields -}}
+{{- end -}}
+
+{{/* Takes a quantity such as 1.5Gi, which Kubernetes stores as 1536Mi. Returns the number of bytes. */}}
+{{- define "bleepstore.bytes" -}}
+{{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 "Ei" 0x1p60 -}}
+{{- $unit := regexFind "[A-Za-z]*$" (toString .) -}}
+{{- mulf (trimSuffix $unit (toString .)) (get $units $unit) | int64 -}}
+{{- end -}}

@@ -1,0 +1,140 @@
+"""A release with one pod, from its installation to the loss of its keys."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from tests.helm.charts import MAJORS, Refused
+from tests.kubernetes.releases import NAME, POD, TODAY, Release, Version
+from tests.server.certificates import self_signed
+
+pytestmark = pytest.mark.image
+
+MISTYPED = replace(TODAY, tag="mistyped")
+IMMUTABLE = (
+    "mode=cluster,replicas=3",
+    "persistence.size=2Gi",
+    "persistence.storageClass=other",
+    "persistence.existingClaim=other",
+    "persistence.accessModes={ReadWriteOncePod}",
+    "podManagementPolicy=OrderedReady",
+    "service.clusterIP=None",
+)
+
+
+def test_a_new_release_survives_mistakes_and_reinstallation(release: Release) -> None:
+    release.values.append("persistence.size=1.5Gi")  # Kubernetes spells it differently
+    release.upgrade()
+    keys = release.fill()
+    for major in MAJORS:
+        assert replace(release, helm_major=major).helm("test", "s3", "--logs").count(": passed") == 3
+
+    before = release.get("configmaps,secrets")
+    for change in IMMUTABLE:
+        with pytest.raises(Refused, match=f"{change.partition('=')[0]}: "):
+            release.upgrade(f"--set={change},domain=changed.example.com")
+    assert release.get("configmaps,secrets") == before
+
+    release.upgrade(to=MISTYPED)
+    release.wait(f"pod/{POD}", "jsonpath={.spec.containers[0].image}=bleepstore:mistyped")
+    release.helm("rollback", "s3")
+    release.assert_serves(keys)
+
+    root = release.get(f"secret/{NAME}-auth")["data"]
+    release.uninstall()
+    release.upgrade()
+    release.assert_serves(keys)
+    assert release.get(f"secret/{NAME}-auth")["data"] == root
+
+
+@pytest.mark.parametrize("major", MAJORS)
+def test_an_earlier_release_upgrades_and_rolls_back(major: int, release: Release, earlier: Version) -> None:
+    release.helm_major = major
+    release.upgrade(to=earlier)
+    keys = release.fill()
+    before = release.get(f"statefulset/{NAME}")["spec"]
+    with pytest.raises(Refused, match="pre-upgrade"):
+        release.upgrade("--timeout=2s", to=MISTYPED)
+    assert release.get(f"statefulset/{NAME}")["spec"] == before
+    release.upgrade("--reuse-values")
+    release.assert_serves(keys)
+    release.helm("rollback", "s3", "1")
+    release.assert_serves(keys)
+
+
+def test_rendering_without_the_cluster_upgrades_and_never_locks_the_store(release: Release, earlier: Version) -> None:
+    root = "--set=auth.secretKey=the-first-secret-of-root"
+    release.apply(root, to=earlier)
+    keys = release.fill()
+    for version in (replace(TODAY, tag=earlier.tag), TODAY):
+        release.apply(root, to=version)
+        release.assert_serves(keys)
+    for _ in range(2):
+        release.apply()  # each rendering generates another secret
+        release.delete_pods()
+        release.assert_serves(keys)
+
+
+def test_the_steps_of_the_manual_recover_from_a_lost_key(release: Release) -> None:
+    release.upgrade("--set=auth.secretKey=the-secret-that-gets-lost")
+    keys = release.fill()
+    release.exec("rm", "/data/spare-identity-key")
+    release.uninstall()
+    release.upgrade()
+    release.until("bleepstore reset-identity-key", "logs", POD)
+
+    release.kubectl(
+        "debug", POD, "--copy-to=reset", "--container=bleepstore", "--profile=restricted", "--", "sleep", "3600"
+    )
+    release.kubectl("scale", "statefulset", NAME, "--replicas=0")
+    release.wait("pod/reset", "condition=Ready")
+    assert keys[0] in release.exec("bleepstore", "reset-identity-key", pod="reset")
+    release.kubectl("delete", "pod", "reset", "--now")
+    release.kubectl("scale", "statefulset", NAME, "--replicas=1")
+    release.assert_serves([])
+
+    release.upgrade(
+        "--set=extraEnv[0].name=BLEEPSTORE_AUTH_FORMER_IDENTITY_KEY,extraEnv[0].value=the-secret-that-gets-lost"
+    )
+    release.assert_serves(keys)
+
+
+def test_a_renewed_certificate_is_served_without_a_signal(release: Release, tmp_path: Path) -> None:
+    def issue() -> str:
+        pem = self_signed(tmp_path)
+        flags = (f"--from-file=tls.crt={pem}", f"--from-file=tls.key={pem}", "--dry-run=client", "--output=json")
+        release.kubectl("apply", "-f-", stdin=release.kubectl("create", "secret", "generic", "certificate", *flags))
+        return pem.read_text().partition("-----BEGIN CERTIFICATE-----")[2]
+
+    def wait_for(certificate: str) -> None:
+        for port in (9000, 9003):
+            program = f"import ssl; print(ssl.get_server_certificate(('127.0.0.1', {port})))"
+            release.until(certificate, "exec", POD, "--", "python", "-c", program)
+
+    first = issue()
+    release.upgrade("--set=tls.enabled=true,tls.existingSecret=certificate,grpc.enabled=true")
+    release.wait_for_rollout()
+    wait_for(first)
+    second = issue()
+    release.kubectl("annotate", "pod", POD, "renewed=true")  # the kubelet updates the files now, not within a minute
+    wait_for(second)
+    release.helm("test", "s3", f"--filter=name={NAME}-test-presign")
+    release.wait_for_rollout()
+
+
+def test_four_workers_run_locust_and_select_within_the_default_memory_limit(release: Release, locust: str) -> None:
+    release.upgrade(f"--set={locust},loadtest.enabled=true,loadtest.runTime=10s,config.server.workers=4")
+    release.wait_for_rollout()
+    job = f"job/{NAME}-loadtest-1"
+    release.wait(job, "jsonpath={.status.conditions[0].status}=True")
+    assert not release.get(job)["status"].get("failed"), release.kubectl("logs", job)
+    assert "Aggregated" in release.kubectl("logs", job)
+    release.client("select")
+    # The first file is that of cgroup v2, and the second that of v1.
+    assert "oom_kill 0" in release.exec(
+        "sh", "-c", "cd /sys/fs/cgroup; cat memory.events || cat memory/memory.oom_control"
+    )
+    release.wait_for_rollout()
