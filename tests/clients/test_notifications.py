@@ -70,7 +70,7 @@ def test_mc_adds_lists_and_removes_rules(mc: Mc, s3: Any, receiver: Receiver) ->
     bucket = mc.bucket()
     mc("event", "add", f"b/{bucket}", ARN, "--suffix", ".jpg")
     mc("event", "add", f"b/{bucket}", ARN, "--event", "put,ilm,replica,scanner", "--prefix", "logs/")
-    mc("event", "add", f"b/{bucket}", ARN, "--suffix", ".jpg", expect=1)
+    mc("event", "add", f"b/{bucket}", ARN, "--suffix", ".jpg")
     mc("event", "add", f"b/{bucket}", ARN, "--suffix", ".jpg", "--ignore-existing")
     listed = [json.loads(line) for line in mc("event", "ls", "--json", f"b/{bucket}").splitlines()]
     assert [(each["arn"], each["prefix"], each["suffix"]) for each in listed] == [(ARN, "", ".jpg"), (ARN, "logs/", "")]

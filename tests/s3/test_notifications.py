@@ -18,8 +18,9 @@ from botocore.exceptions import ClientError
 from urllib3 import encode_multipart_formdata
 
 from bleepstore.core.notifications.notifier import REFUSALS_MAX
+from bleepstore.domain.config.names import NOTIFICATION
 from bleepstore.domain.config.notifications import AWS_EVENTS, RULES_MAX
-from bleepstore.domain.names import canonical_id
+from bleepstore.domain.names import canonical_id, new_op_id
 from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.naming import fresh_name, refusal
@@ -28,6 +29,7 @@ from tests.support.commands import administered, command
 from tests.support.servers import RunningServer
 from tests.support.waiting import wait_until
 from tests.support.webhooks import Receiver
+from tests.support.workspaces import declare_bucket, in_memory
 
 pytestmark = pytest.mark.any_storage
 
@@ -169,11 +171,24 @@ def test_a_new_aws_rule_sends_the_test_event_once(s3: Any, bucket: str, receiver
     ]
 
 
-def test_a_rule_of_minio_needs_no_receiver_yet_and_cannot_be_added_twice(s3: Any, bucket: str) -> None:
+def test_a_rule_of_minio_needs_no_receiver_yet_and_is_stored_once(s3: Any, bucket: str) -> None:
     down = rule(arn=MINIO_ARN.replace("primary", "down"))
-    configure(s3, bucket, down | {"Id": "a"}, down | {"Id": "b"})
-    with pytest.raises(ClientError, match="has this rule already"):
-        configure(s3, bucket, down | {"Id": "a"}, down)
+    full = [down | {"Id": str(number)} for number in range(RULES_MAX)]
+    for sent, kept in (([down, down], [down | {"Id": ANY}]), ([down, *full, down], full)):
+        configure(s3, bucket, *sent)
+        stored = s3.get_bucket_notification_configuration(Bucket=bucket)["QueueConfigurations"]
+        assert [each["Id"] for each in stored] == [each["Id"] for each in kept]
+
+
+def test_a_stored_filter_with_too_many_wildcards_does_not_block_other_rules(receiver: Receiver) -> None:
+    """Release 0.13 had no limit, and `mc event add` sends all rules back."""
+    old = rule(arn=MINIO_ARN, prefix="dates")
+    with in_memory(webhooks(primary=receiver)) as space:
+        declare_bucket(space, "old", notifications={"QueueConfigurations": [old]})
+        document = space.store.metadata.bucket("old").documents[NOTIFICATION]
+        space.store.metadata.put_document("old", NOTIFICATION, document.replace("dates", "????-??-??/*"), new_op_id())
+        rules = [rule(arn=MINIO_ARN, prefix=prefix) for prefix in ("????-??-??/*", "new/")]
+        declare_bucket(space, "old", notifications={"QueueConfigurations": rules})
 
 
 def test_only_filters_of_minio_have_wildcards(s3: Any, bucket: str, receiver: Receiver) -> None:

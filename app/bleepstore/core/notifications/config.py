@@ -51,7 +51,9 @@ def put_configuration(store: Store, bucket: Bucket, rules: Sequence[Rule], reque
         if target_id is None:
             target = _target_of(store, rule)
             target_id = target.id
-            if not rule.is_minio:
+            if rule.is_minio:
+                notifications.check_pattern(rule.prefix, rule.suffix)
+            else:
                 unchecked[target_id, _gets_test_event(rule)] = rule, target
         stored.append(rule._replace(target=target_id, id=rule.id or str(uuid.uuid4())))
     if validates:

@@ -51,11 +51,6 @@ MINIO_EVENTS: Final = AWS_EVENTS | READ_EVENTS | frozenset(
     )
 )  # fmt: skip
 
-# `mc event add --ignore-existing` looks for these words.
-_REPEATED: Final = (
-    "The bucket has this rule already. An object key name filtering rule defined with overlapping prefixes, "
-    "overlapping suffixes, or overlapping combinations of prefixes and suffixes for the same event types."
-)
 _MINIO_ARN = re.compile(r"arn:minio:sqs:[\w-]*:(?P<name>[\w.-]+):(?P<kind>\w+)", re.ASCII)
 _AWS_ARNS = {
     element: re.compile(rf"arn:aws[a-z-]*:{service}:[\w-]*:\d*:{resource}(?P<name>[\w.-]+)", re.ASCII)
@@ -132,8 +127,6 @@ def new_rule(element: str, arn: str, rule_id: str, events: Sequence[str], filter
             raise _invalid_filter(message, "Value", value)
         values[kind] = value if is_minio else unquote_plus(value)
     prefix, suffix = values.get("prefix", ""), values.get("suffix", "")
-    if is_minio:
-        check_pattern(prefix, suffix)
     return Rule("", rule_id, names, prefix, suffix, is_minio, element, arn, tuple(filters))
 
 
@@ -160,6 +153,17 @@ def event_names(events: Sequence[str], known: Collection[str]) -> tuple[str, ...
     return tuple(event.removeprefix("s3:") for event in dict.fromkeys(events))
 
 
+def without_repeats(rules: Sequence[Rule]) -> list[Rule]:
+    """Drop each of MinIO's rules that has no id and equals another, so that `mc event add` can be repeated."""
+    seen = {rule.meaning for rule in rules if rule.id}
+    kept = []
+    for rule in rules:
+        if rule.id or not rule.is_minio or rule.meaning not in seen:
+            kept.append(rule)
+            seen.add(rule.meaning)
+    return kept
+
+
 def check_rules(rules: Sequence[Rule]) -> None:
     """Check that the rules of one configuration fit together. Raises: InvalidArgument."""
     if len(rules) > RULES_MAX:
@@ -169,10 +173,7 @@ def check_rules(rules: Sequence[Rule]) -> None:
     if repeated := next((each for each in ids if ids.count(each) > 1), None):
         message = "Same ID used for multiple configurations. IDs must be unique."
         raise InvalidArgument(message, ArgumentName="Id", ArgumentValue=repeated)
-    # MinIO lets its rules overlap, and they may even be equal if the client tells them apart by their ids.
-    meanings = [rule.meaning for rule in rules]
-    if any(rule.is_minio and not rule.id and meanings.count(rule.meaning) > 1 for rule in rules):
-        raise InvalidArgument(_REPEATED)
+    # MinIO lets its rules overlap.
     for one, other in combinations([rule for rule in rules if not rule.is_minio], 2):
         if _share_keys(one, other) and (shared := _shared_event(one, other) or _shared_event(other, one)):
             message = (

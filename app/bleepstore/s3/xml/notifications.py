@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bleepstore.domain.config.notifications import FUNCTION, QUEUE, TOPIC, Rule, check_rules, new_rule
+from bleepstore.domain.config.notifications import FUNCTION, QUEUE, TOPIC, Rule, check_rules, new_rule, without_repeats
 from bleepstore.domain.errors import MalformedXML, S3NotImplemented
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.text import document, element
@@ -21,7 +21,8 @@ def read_notification(body: bytes) -> list[Rule]:
 
     Raises: MalformedXML, InvalidArgument, S3NotImplemented.
     """
-    rules = [_rule(each) for each in parse(body, _ROOT, CONFIGURATION_MAX_BYTES, ELEMENTS_MAX).children]
+    root = parse(body, _ROOT, CONFIGURATION_MAX_BYTES, ELEMENTS_MAX)
+    rules = without_repeats([_rule(each) for each in root.children])
     check_rules(rules)
     return rules
 
