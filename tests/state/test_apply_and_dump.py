@@ -138,7 +138,8 @@ def test_a_declared_target_follows_changes_and_survives_export_and_import(server
         assert second.wait_for(1)[0]["Key"] == "site/second"
     before = dump(server, "--with-secrets")
     server.terminate()
-    command(server, "export", "--with-secrets", "all.jsonl")
+    assert "omits the stored notification targets" in command(server, "export", "public.jsonl")[1]
+    assert "notification targets" not in command(server, "export", "--with-secrets", "all.jsonl")[1]
     assert "a-secret-token" not in (tmp_path / "all.jsonl").read_text()
     server.data_dir = tmp_path / "imported"
     command(server, "import", "all.jsonl")

@@ -37,7 +37,7 @@ def add_commands(add: Add) -> None:
         "--with-secrets",
         action="store_true",
         dest="has_secrets",
-        help="include users' secret keys, encrypted as they are in the store",
+        help="include users' secret keys and stored targets, encrypted as they are in the store",
     )
     parser.set_defaults(is_anonymous=True)
     parser = add("import", import_, "Load metadata from a file written by `bleepstore export`. Stop all servers first.")
@@ -63,6 +63,7 @@ def export(invocation: Invocation) -> int:
     from bleepstore.cli.store import opened
     from bleepstore.core.export.exporter import Exporter
     from bleepstore.core.export.import_state import require_finished
+    from bleepstore.core.identities.sealing_key import TARGETS_NOTE
     from bleepstore.domain.errors import S3Error
 
     options, config = invocation.options, invocation.config
@@ -89,10 +90,16 @@ def export(invocation: Invocation) -> int:
             else:
                 export_target.write_file(exporter.lines(), scratch, path)
             omitted = _undelivered(store)
+            has_targets = store.metadata.keeps_notes and store.metadata.note(TARGETS_NOTE)
         except (OSError, S3Error) as error:
             return print_error(error)
         display.end()
     print(f"export: {exporter.versions} versions are in {options.file}", file=sys.stderr)
+    if has_targets and not options.has_secrets:
+        print(
+            "export: warning: the file omits the stored notification targets. To keep them, use --with-secrets.",
+            file=sys.stderr,
+        )
     if omitted:
         print(
             f"export: warning: the file omits {' and '.join(omitted)}. To keep them, run the server until "
