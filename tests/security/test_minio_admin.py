@@ -17,6 +17,7 @@ from botocore.httpsession import URLLib3Session
 from bleepstore.admin.minio import encryption as minio_sealing
 from bleepstore.admin.minio.call import BODY_MAX_BYTES
 from bleepstore.admin.minio.operations import OPERATIONS
+from bleepstore.admin.minio.targets import LINE_MAX_CHARS
 from bleepstore.domain.identities import new_secret
 from tests.support.servers import RunningServer
 
@@ -142,6 +143,32 @@ def test_a_field_that_cannot_be_honoured_is_refused(
 def test_oversized_body_is_rejected(server: RunningServer, root: Key) -> None:
     status, error = ask(server, root, "PUT", "add-user?accessKey=odd", b"x" * (BODY_MAX_BYTES + 1))
     assert (status, error["Code"]) == (400, "MaxMessageLengthExceeded")
+
+
+@pytest.mark.full
+def test_a_setting_is_one_line_of_limited_length(server: RunningServer, root: Key) -> None:
+    line = "notify_webhook:long comment="
+    for text, said in (
+        (line.ljust(LINE_MAX_CHARS, "x"), "endpoint is missing"),
+        (line.ljust(LINE_MAX_CHARS + 1, "x"), "one line of at most"),
+        (f"{line}\n{line}", "one line of at most"),
+    ):
+        status, error = ask(server, root, "PUT", "set-config-kv", minio_sealing.seal(text.encode(), root.secret))
+        assert (status, said in error["Message"]) == (400, True), error
+
+
+@pytest.mark.full
+def test_a_restart_needs_its_own_permission(server: RunningServer, root: Key) -> None:
+    operator = Key("operator", new_secret())
+    body = minio_sealing.seal(json.dumps({"secretKey": operator.secret}).encode(), root.secret)
+    assert ask(server, root, "PUT", "add-user?accessKey=operator", body)[0] == 200
+    for action, status in (("admin:ServiceStop", 403), ("admin:ServiceRestart", 200)):
+        policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": [action]}]}
+        assert ask(server, root, "PUT", "add-canned-policy?name=service", json.dumps(policy).encode())[0] == 200
+        assert ask(server, root, "PUT", "set-user-or-group-policy?userOrGroup=operator&policyName=service")[0] == 200
+        assert ask(server, operator, "POST", "service?action=restart")[0] == status
+    assert ask(server, root, "DELETE", "remove-user?accessKey=operator")[0] == 200
+    assert ask(server, root, "DELETE", "remove-canned-policy?name=service")[0] == 200
 
 
 def test_missing_parameter_and_wrong_method_are_rejected(server: RunningServer, root: Key) -> None:
