@@ -28,7 +28,7 @@ def keys(line):
         (
             "kafka",
             "brokers=a.invalid:1,b.invalid:1 topic=t sasl=on sasl_username=u sasl_password=s3cret "
-            "sasl_mechanism=sha512 compression_codec=gzip",
+            "sasl_mechanism=sha512 compression_codec=gzip tls=off tls_skip_verify=on",
             {"sasl_mechanism": "scram-sha-512", "compression": "gzip"},
         ),
     ],
@@ -57,7 +57,8 @@ def test_a_target_reads_back_without_secrets_for_mc_and_for_a_state_file(kind, l
         ("webhook", HOOK, "endpoint=https://b.invalid", "give auth_token again"),
         ("webhook", HOOK, "endpoint=https://b.invalid auth_token=********", "give auth_token again"),
         ("webhook", HOOK | {"signing_secret": "s3cret"}, "auth_token=new", "cannot keep the target's signing_secret"),
-        ("kafka", None, "tls_skip_verify=on", "tls_skip_verify is not supported"),
+        ("kafka", None, "tls=on tls_skip_verify=on", "tls_skip_verify is not supported"),
+        ("nats", None, "address=tls://a.invalid:1 tls_skip_verify=on", "tls_skip_verify is not supported"),
         ("kafka", None, "sasl_mechanism=gssapi", "sasl_mechanism: expected"),
     ],
 )

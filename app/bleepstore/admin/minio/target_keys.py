@@ -59,9 +59,10 @@ _SECRET_KEYS: Final = ("auth_token", "password", "sasl_password", "token")
 
 def changed(kind: str, name: str, old: Entry | None, given: Mapping[str, str]) -> Entry:
     """Return the entry that results from setting some keys. A masked value stays as it is. Raises: ValueError."""
-    for key, value in given.items():
-        _check(KINDS[kind], key, value)
     kept = {} if old is None else _keys(kind, old)
+    for key, value in given.items():
+        if key != "tls_skip_verify" or _may_use_tls(kind, {**kept, **given}):
+            _check(KINDS[kind], key, value)
     before = _entry(kind, name, kept)
     if old is not None:
         _require_same(old, before)
@@ -86,6 +87,11 @@ def public_keys(kind: str, target: TargetSettings) -> dict[str, str]:
     masked = {option for option, value in target.described().items() if value == SECRET_MASK}
     keys = _keys(kind, dict(target.options))
     return {key: SECRET_MASK if KINDS[kind].options[key] in masked else value for key, value in keys.items()}
+
+
+def _may_use_tls(kind: str, keys: Mapping[str, str]) -> bool:
+    """Return False only for a kind that has the key `tls`, if neither that key nor the address asks for TLS."""
+    return "tls" not in KINDS[kind].options or is_on("tls", keys.get("tls", "")) or "://" in keys.get("address", "")
 
 
 def _check(kind: Kind, key: str, value: str) -> None:
