@@ -59,6 +59,7 @@ def test_each_value_has_its_own_type(condition: str, expected: list[object]) -> 
         ('SELECT s."name" FROM S3Object s LIMIT 1', "another case", b'{"name":1}'),
         ("SELECT s.id FROM S3Object s", "byte order mark", b'{"ID":1}'),
         ('SELECT COUNT(*) FROM S3Object WHERE name = "Ann"', "single quotes", b'{"Ann":1}'),
+        ('SELECT name || "!" FROM S3Object', "single quotes", b'{"!":1}'),
         ("SELECT name AS who FROM S3Object WHERE who = 'Ann'", "given with AS", b'{"who":1}'),
         ("SELECT p.n FROM S3Object[*].parts p", "records are arrays", b'{"parts":{"n":1}}'),
     ],
@@ -74,6 +75,11 @@ def test_a_mistaken_name_fails_unless_some_record_has_it(sql: str, hint: str, re
 def test_an_optional_attribute_is_missing_even_if_no_record_has_it() -> None:
     sql = 'SELECT s.error, error AS error, error.code, s.x.a, COALESCE(s."A", s."a") AS a FROM S3Object s'
     assert run(sql, b'{"a":1}', JsonInput()) == '{"a":1}'
+
+
+def test_an_optional_attribute_may_be_quoted() -> None:
+    sql = """SELECT "a", "user-id", LOWER("b") AS b FROM S3Object WHERE "c" = 'x' OR "d" IS NULL OR "user-id" = a"""
+    assert run(sql, b'{"a":1}', JsonInput()) == '{"a":1,"b":null}'
 
 
 def test_a_failed_cast_names_the_record(monkeypatch: pytest.MonkeyPatch) -> None:

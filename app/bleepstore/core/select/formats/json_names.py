@@ -48,7 +48,7 @@ def _doubt(statement: Statement, written: Path, sample: Sequence[Any]) -> tuple[
         return None
     if rest and _any_has(sample, rest[:1], _resembles):
         return (first,), f"If it is meant as an alias, the FROM clause calls the record {statement.aliases[0]}."
-    if not rest and first.is_quoted:
+    if not rest and first.is_quoted and path not in statement.lone_references:
         return path, "Write a string in straight single quotes, and an optional attribute after the alias."
     if statement.is_result_name(first):
         return (first,), "A name given with AS cannot be used in an expression."

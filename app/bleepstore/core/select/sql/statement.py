@@ -97,8 +97,18 @@ class Statement:
         # A longer path without the alias does not count, because it may begin with a wrong one.
         return {self.without_alias(path) for path in paths if len(path) == 1 or self.is_alias(path[0])}
 
-    def _reference_nodes(self) -> Iterator[Node]:
+    @cached_property
+    def lone_references(self) -> set[Path]:
+        """The paths that are the only one in some comparison or result column, where a string would be pointless."""
+        groups: dict[int, set[Path]] = {}
         for root in filter(None, (*self.projections, self.where)):
+            for node in self._reference_nodes(root):
+                for group in (root, node.find_ancestor(exp.Predicate) or root):
+                    groups.setdefault(id(group), set()).add(path_of(node))
+        return {paths.pop() for paths in groups.values() if len(paths) == 1}
+
+    def _reference_nodes(self, *roots: Node) -> Iterator[Node]:
+        for root in roots or filter(None, (*self.projections, self.where)):
             for node in root.walk(prune=lambda each: isinstance(each, _REFERENCES)):
                 if isinstance(node, _REFERENCES) and not is_missing(node):
                     yield node

@@ -71,7 +71,8 @@ class ParquetTable:
             raise InvalidKeyPath("A path into a Parquet record must begin with the name of a column.")
         index = _index(step, self.names)
         if index is None or index >= len(self.names):
-            raise no_such_column(step, f"Check the alias and the name. The file has {list(self.names)}.")
+            advice = "Check the alias and the name, or test an optional column with IS MISSING."
+            raise no_such_column(step, f"{advice} The file has {list(self.names)}.")
         return self._column(index)
 
     def _column(self, index: int) -> Field:
