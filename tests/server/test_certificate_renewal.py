@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.config import load_config
+from bleepstore.config import ConfigError, load_config
+from bleepstore.server.certificate import Certificate
 from bleepstore.server.placeholder import Placeholder
 from tests.conftest import StartServer
 from tests.server.certificates import LOOPBACK, signed
@@ -95,3 +96,21 @@ def test_a_waiting_node_presents_the_renewed_certificate(tmp_path: Path) -> None
         assert not presents(port, mount.new)
         mount.switch(cert=mount.new, key=mount.new)
         assert presents(port, mount.new)
+
+
+def test_the_error_says_which_file_is_wrong(tmp_path: Path) -> None:
+    mount, cert_file, key_file = Mount(tmp_path), tmp_path / "cert", tmp_path / "key"
+    key, begin, rest = mount.old.read_bytes().partition(b"-----BEGIN CERTIFICATE")
+    cert = begin + rest
+    for cert_data, key_data, cause in (
+        (key, cert, "the first holds no"),
+        (ssl.PEM_cert_to_DER_cert(cert.decode()), key, "the first holds no"),
+        (cert + cert[:200], key, "the first holds no"),
+        (cert, b"", "the second holds no"),
+        (cert.decode().encode("utf-16"), key[:100], "the second holds no"),
+        (cert, mount.new.read_bytes(), "the key belongs to another certificate"),
+    ):
+        cert_file.write_bytes(cert_data)
+        key_file.write_bytes(key_data)
+        with pytest.raises(ConfigError, match=cause):
+            Certificate(str(cert_file), str(key_file), ssl.SSLContext)

@@ -79,8 +79,22 @@ class Certificate:
             with plain_path(cert_file) as cert, plain_path(key_file) as key:
                 context.load_cert_chain(cert, key, no_password)
         except OSError as error:  # includes SSLError
-            raise ConfigError(f"server.tls: {cert_file} and {key_file} do not work together: {error}") from None
+            cause = self._cause(error)
+            raise ConfigError(f"server.tls: {cert_file} and {key_file} do not work together: {cause}") from None
         return context
+
+    def _cause(self, error: OSError) -> str:
+        """Explain a failed load. OpenSSL reports most faults of either file as "PEM lib"."""
+        from ssl import PROTOCOL_TLS_SERVER
+
+        if getattr(error, "reason", None) in ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):
+            return "the key belongs to another certificate"
+        try:
+            with plain_path(self.files[0]) as cert:
+                self._context_class(PROTOCOL_TLS_SERVER).load_verify_locations(cert)
+        except OSError:
+            return "the first holds no complete certificate chain in PEM format"
+        return "the second holds no complete private key in PEM format" if "PEM lib" in str(error) else str(error)
 
 
 def check_certificate(config: Config) -> Certificate | None:
