@@ -160,9 +160,11 @@ def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> typ
         raise ConfigError(f"{setting}: {name} does not exist; choose one of {', '.join(names(group))}")
     module_name, _, class_name = entry.target.partition(":")
     try:
-        plugin = getattr(importlib.import_module(module_name), class_name)
+        plugin = getattr(importlib.import_module(module_name), class_name, None)
     except ImportError as error:
         raise ConfigError(_missing(setting, name, entry, error)) from error
+    if plugin is None:
+        raise ConfigError(f"{setting}: {name} cannot be loaded: {module_name} has no class {class_name!r}")
     if not hasattr(plugin, "from_config"):
         raise ConfigError(f"{setting}: {entry.target} has no from_config(config)")
     return cast("type", plugin)

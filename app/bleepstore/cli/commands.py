@@ -446,7 +446,9 @@ def _unknown(arguments: Sequence[str]) -> str:
     known = ["--config", "--data-dir", *SHORT_FLAGS.values(), *(setting.flag for setting in all_settings().values())]
     if not flag.startswith("-"):
         return f"unrecognized arguments: {flag}; the form is `bleepstore COMMAND [OPTION …]`"
-    near = nearest(flag, known) if flag.startswith("--") else None
+    near = nearest(flag, [*known, "--help", "--version"]) if flag.startswith("--") else None
+    if near == "--version":  # no command has this flag
+        near = "`bleepstore --version`"
     return f"unrecognized arguments: {flag}" + (f"; did you mean {near}?" if near else "")
 
 

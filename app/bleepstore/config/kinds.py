@@ -128,6 +128,8 @@ def unknown(source: str, name: str, known: Iterable[str]) -> ConfigError:
     names = sorted(known)
     near = nearest(name, names)
     hint = f"did you mean {near}?" if near else f"the known names are {', '.join(names)}"
+    if near == "cluster.data_dir" and not name.startswith("cluster."):  # that setting does not move a single store
+        hint = "use --data-dir or BLEEPSTORE_DATA_DIR, or set metadata.sqlite.path and storage.local.root_dir"
     return ConfigError(f"{source}: {without_value(name)} is not a setting; {hint}")
 
 

@@ -61,6 +61,8 @@ def test_the_error_for_a_mistyped_flag_suggests_the_closest_match(capsys: pytest
     for given, meant in (
         ("--server.prot", "--server.port"),
         ("--prot=1", "--port"),
+        ("--verison", "`bleepstore --version`"),
+        ("--hlep", "--help"),
         ("--auth.tls.cert_file", "--server.tls.cert_file"),
     ):
         with pytest.raises(SystemExit):

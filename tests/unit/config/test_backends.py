@@ -11,7 +11,7 @@ import yaml
 from bleepstore.cli import main
 from bleepstore.config import Config, ConfigError, load_config
 from bleepstore.config.backend_checks import config_of
-from bleepstore.registry import object_storages
+from bleepstore.registry import object_storage, object_storages
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.multi import MultiBackend
 
@@ -148,3 +148,11 @@ def test_config_show_prints_named_backends_without_secrets(capsys: pytest.Captur
 def test_config_check_reports_an_invalid_named_backend(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["config", "check", "--storage.backends", '{"cold": {"backend": "local"}}']) == 2
     assert "cold.local.root_dir is missing" in capsys.readouterr().err
+
+
+def test_an_entry_point_with_a_misspelt_class_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (package := tmp_path / "mine-1.dist-info").mkdir()
+    (package / "entry_points.txt").write_text("[bleepstore.storage]\nmine = json:Misspelt\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    with pytest.raises(ConfigError, match="mine cannot be loaded: json has no class 'Misspelt'"):
+        object_storage("mine", load_config(environ={}))

@@ -243,6 +243,9 @@ def test_settings_and_variables_named_in_the_documentation_exist() -> None:
     [
         ("server: {prot: 9000}", "server.prot is not a setting; did you mean server.port?"),
         ("sever: {port: 9000}", "sever is not a setting; did you mean server?"),
+        ("data_dir: /srv", "data_dir is not a setting; use --data-dir"),
+        ("storage: {data_dir: /srv}", "storage.data_dir is not a setting; use --data-dir"),
+        ("cluster: {datadir: /srv}", "did you mean cluster.data_dir?"),
         ("port: 9000", "port is not a setting; did you mean server.port?"),
         ("storage: {root_dir: x}", "did you mean storage.local.root_dir?"),
         ("server: {tls: {cert: x}}", "did you mean server.tls.cert_file?"),
