@@ -24,21 +24,24 @@ RUN python -m venv --without-pip /opt/bleepstore \
  && $PIP install --require-hashes --no-compile -r requirements-slim.lock
 # Remove unused files: botocore's models for all but a few AWS services, alternative async and event loop
 # implementations, build-only packages, symbols, C sources and tests. Bundled libraries may not load once stripped.
+# The bytecode omits column numbers, and some large modules that only a plug-in might use.
 RUN apt-get update -q && apt-get install -q -y --no-install-recommends binutils \
  && rm -rf /opt/bleepstore/include \
  && cd /opt/bleepstore/lib/python3*/site-packages \
  && find botocore/data -mindepth 1 -maxdepth 1 -type d ! -name s3 ! -name dynamodb ! -name kms ! -name sns ! -name sqs ! -name sts ! -name sso ! -name sso-oidc ! -name signin -exec rm -rf {} + \
  && find apsw/sqlite_extra_binaries -type f ! -name 'cksumvfs.*' -delete \
  && rm -rf azure/storage/blob/aio azure/storage/blob/_generated/aio azure/identity/aio google/cloud/_storage_v2 boto3/examples boto3/data zope/interface/tests \
+ && rm -rf azure/cosmos/aio google/cloud/storage/asyncio apsw/fts* apsw/shell.py apsw/speedtest.py apsw/trace.py \
  && rm -rf cffi pycparser \
  && rm -rf lxml/objectify* lxml/html lxml/includes lxml/isoschematron \
  && find gevent greenlet zope apsw lxml -type f \( -name '*.c' -o -name '*.cpp' -o -name '*.h' -o -name '*.pyx' -o -name '*.px[di]' \) -delete \
  && rm -rf gevent/tests gevent/testing gevent/libuv gevent/resolver/ares.py gevent/resolver/cares* greenlet/tests apsw/tests \
  && find botocore/data -name 'examples-*' -delete \
  && find pyasn1_modules -name 'rfc*' ! -name 'rfc2251.py' ! -name 'rfc2459.py' ! -name 'rfc5208.py' -delete \
- && find . -name '*.pyi' -delete \
+ && gzip -n botocore/data/endpoints.json \
+ && find . \( -name '*.pyi' -o -name '*.proto' \) -delete \
  && find . -name '*.so*' ! -path './pyeclib*' -exec strip --strip-unneeded {} + \
- && $COMPILE .
+ && PYTHONNODEBUGRANGES=1 $COMPILE -x 'semconv/_incubating|redis/commands/(search|timeseries)|gunicorn/asgi' .
 # The build backend goes into the base image's Python. Keeping the bytecode of this run speeds up the later ones.
 RUN env -u PYTHONDONTWRITEBYTECODE python -m pip install hatchling
 
