@@ -113,6 +113,14 @@ def test_the_secret_of_a_cluster_is_random_and_is_kept(major: int, cluster: Any)
     assert len({secret_key(major, url, mode, entry="secret") for _ in range(2)}) == 2
 
 
+@pytest.mark.parametrize("major", MAJORS)
+def test_a_rendering_without_kubernetes_adds_nothing_that_an_existing_release_would_reject(major: int) -> None:
+    assert "podManagementPolicy" not in rendered(major).workload["spec"]
+    assert "podManagementPolicy" in rendered(major, None, "--set=podManagementPolicy=Parallel").workload["spec"]
+    gateways = rendered(major, "gateway-redis", "--set=auth.existingSecret=,auth.secretKey=a-long-random-text")
+    assert not any(each.get("immutable") for each in gateways.of("Secret"))
+
+
 def test_explicit_secret_key_replaces_the_generated_key(cluster: Any) -> None:
     key = secret_key(4, cluster(has_secret=True), "--set=auth.secretKey=a-new-one")
     assert base64.b64decode(key) == b"a-new-one"

@@ -133,7 +133,9 @@ def test_four_workers_run_locust_and_select_within_the_default_memory_limit(rele
     assert not release.get(job)["status"].get("failed"), release.kubectl("logs", job)
     assert "Aggregated" in release.kubectl("logs", job)
     release.client("select")
-    # The first file is that of cgroup v2, and the second that of v1.
+    # In each pair, the first file is that of cgroup v2, and the second that of v1.
+    peak = release.exec("sh", "-c", "cd /sys/fs/cgroup; cat memory.peak || cat memory/memory.max_usage_in_bytes || :")
+    print("peak bytes, with the page cache:", peak)
     assert "oom_kill 0" in release.exec(
         "sh", "-c", "cd /sys/fs/cgroup; cat memory.events || cat memory/memory.oom_control"
     )
