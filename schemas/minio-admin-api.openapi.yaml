@@ -473,14 +473,61 @@ paths:
             application/json: {schema: {$ref: '#/components/schemas/Info'}}
         default: {$ref: '#/components/responses/Error'}
 
+  /set-config-kv:
+    put:
+      operationId: MinioSetConfigKv
+      description: Create or change a notification target. The caller also needs admin:SetBucketTarget.
+      x-iam-action: [admin:ConfigUpdate]
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: {schema: {$ref: '#/components/schemas/TargetLines'}}
+      responses:
+        '200':
+          description: Done.
+        default: {$ref: '#/components/responses/Error'}
+
+  /get-config-kv:
+    get:
+      operationId: MinioGetConfigKv
+      description: Return one notification target, or all of a kind, without their secrets.
+      x-iam-action: [admin:ConfigUpdate]
+      parameters:
+        - {name: key, in: query, required: true, schema: {type: string}}
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/octet-stream: {schema: {$ref: '#/components/schemas/TargetLines'}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /del-config-kv:
+    delete:
+      operationId: MinioDelConfigKv
+      description: Remove a notification target, or clear the named keys. The caller also needs admin:SetBucketTarget.
+      x-iam-action: [admin:ConfigUpdate]
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: {schema: {$ref: '#/components/schemas/TargetLines'}}
+      responses:
+        '200':
+          description: Done.
+        default: {$ref: '#/components/responses/Error'}
+
   /service:
     post:
       operationId: MinioService
-      description: Always returns 501, with a message that says what to do instead.
+      description: Confirm the action restart without restarting, because changes apply at once. Other actions get 501.
       x-iam-action: [admin:ServiceRestart, admin:ServiceStop]
       parameters:
-        - {name: action, in: query, required: false, schema: {type: string}}
+        - {name: action, in: query, required: true, schema: {type: string}}
+        - {name: dry-run, in: query, required: false, schema: {type: string}}
       responses:
+        '200':
+          description: Confirmed.
+          content:
+            application/json: {schema: {type: object}}
         default: {$ref: '#/components/responses/Error'}
 
 components:
@@ -503,6 +550,11 @@ components:
         RequestId: {type: string}
         HostId: {type: string}
       required: [Code, Message, Resource, RequestId, HostId]
+
+    TargetLines:
+      type: string
+      description: Encrypted text instead of JSON, with one line for each target. A request has one line.
+      examples: ['notify_webhook:primary endpoint=https://example.com/events']
 
     NewUser:
       type: object
@@ -689,6 +741,7 @@ components:
           type: object
           properties:
             size: {type: integer, minimum: 0}
+        sqsARN: {type: array, items: {type: string}}
         backend: {type: object}
         servers: {type: array, items: {type: object}}
       required: [mode, backend, servers]
