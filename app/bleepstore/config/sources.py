@@ -81,8 +81,6 @@ def gather(
     `file` is empty if there is no configuration file. `defaults` holds command-specific defaults. Raises: ConfigError.
     """
     given = {name: Given(value, "the command's default", DEFAULT) for name, value in defaults.items()}
-    if spare := environ.get(CHART_SPARE_VARIABLE):
-        given["auth.spare_identity_key_file"] = Given(spare, CHART_SPARE_VARIABLE, DEFAULT)
     given |= _from_file(settings, file) if file else {}
     referred = {name for entry in given.values() for name in names_in(entry.value)}
     given |= {
@@ -94,6 +92,10 @@ def gather(
     given |= variables
     given |= _from_flags(settings, overrides)
     _apply_data_dir(given, overrides, environ)
+    # The chart cannot see an identity key in extraEnvFrom. A spare would undo its separation from the volume.
+    has_own_key = any(given[name].value for name in given.keys() & {"auth.identity_key", "auth.identity_key_file"})
+    if (spare := environ.get(CHART_SPARE_VARIABLE)) and not has_own_key:
+        given.setdefault("auth.spare_identity_key_file", Given(spare, CHART_SPARE_VARIABLE, DEFAULT))
     return given
 
 

@@ -521,3 +521,14 @@ def test_several_domains_may_be_written_with_commas() -> None:
 
 def test_the_region_may_be_empty() -> None:
     assert load_config({"server.region": ""}, {}).server.region == ""
+
+
+def test_the_charts_spare_key_is_off_if_the_operator_has_an_identity_key(tmp_path: Path) -> None:
+    def spare(**auth: str) -> str:
+        environ = {f"BLEEPSTORE_AUTH_{name.upper()}": value for name, value in auth.items()}
+        return load_config(environ=environ | {"CHART_SPARE_IDENTITY_KEY_FILE": "/chart"}).auth.spare_identity_key_file
+
+    (tmp_path / "key").write_text("passphrase")
+    assert spare() == spare(identity_key="") == "/chart"
+    assert spare(identity_key="passphrase") == spare(identity_key_file=str(tmp_path / "key")) == ""
+    assert spare(identity_key="passphrase", spare_identity_key_file="/own") == "/own"
