@@ -65,3 +65,41 @@ def test_a_spare_that_cannot_be_used_does_not_stop_the_server(
     (tmp_path / "short").write_text("guessable")
     for name in ("short", "missing/spare"):
         assert "no spare identity key" in start_server("--auth.spare_identity_key_file", str(tmp_path / name)).log()
+
+
+def test_a_second_reset_undoes_one_with_a_mistyped_secret(start_server: Callable[..., RunningServer]) -> None:
+    server = start_server()
+    right = server.secret_key
+    user = Account(server, Account(server, None).client(ACCESS_KEY, right)).user("AmazonS3FullAccess")
+    server.kill9()
+    server.secret_key = OTHER
+    assert user.keys[0] in reset(server)
+
+    server.secret_key = right
+    assert "If the reset was a mistake" in refusal(server)
+    for flags in (["--dry-run"], []):
+        report = reset(server, *flags)
+        assert "opens an earlier identity key" in report
+        assert user.keys[0] not in report
+    server.start()
+    user.s3.list_buckets()
+
+
+def test_a_spare_or_a_former_key_that_does_not_help_is_named(
+    start_server: Callable[..., RunningServer], tmp_path: Path
+) -> None:
+    spare = tmp_path / "spare"
+    server = start_server(environ={"BLEEPSTORE_AUTH_SPARE_IDENTITY_KEY_FILE": str(spare)})
+    lost = server.secret_key
+    Account(server, Account(server, None).client(ACCESS_KEY, lost)).user("AmazonS3FullAccess")
+    server.kill9()
+    server.secret_key = OTHER
+    for content, problem in (("", "is missing, unreadable or too short"), ("x" * 64, "does not fit")):
+        spare.write_text(content)
+        assert f"{spare} {problem}" in refusal(server)
+
+    reset(server)
+    for former in ("a-wrong-guess", lost):
+        server.environ = {"BLEEPSTORE_AUTH_FORMER_IDENTITY_KEY": former}
+        assert server.start().log().count("auth.former_identity_key does not open") == 1
+        server.kill9()

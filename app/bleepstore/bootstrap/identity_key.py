@@ -29,6 +29,8 @@ def prepare_identity_key(config: Config, store: Store, warn: Callable[[str], obj
     has_key, path = store.metadata.note("identity_key") is not None, config.auth.spare_identity_key_file
     if has_key:
         store.identities().key.check()
+        if config.auth.former_identity_key and (name := _first_lost_key(store)):
+            warn(f"auth.former_identity_key does not open every lost access key: {name} still cannot be used")
     if not path:
         return
     try:
@@ -49,6 +51,15 @@ def read_spare(path: str) -> bytes:
         if len(spare := file.read(SPARE_MAX_BYTES).strip()) >= SPARE_MIN_BYTES:
             return spare
     return b""
+
+
+def _first_lost_key(store: Store) -> str:
+    """Return the name of an access key that a reset gave up and that is still unusable, or ""."""
+    from bleepstore.domain.identities import AccessKey
+
+    identities = store.identities()
+    keys = () if all(identities.key.open_retired()) else identities.all(AccessKey)
+    return next((key.name for key in keys if not identities.key.can_unseal(key.sealed, key.name)), "")
 
 
 def _create_spare(path: str) -> None:

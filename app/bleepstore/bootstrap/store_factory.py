@@ -242,7 +242,14 @@ def _identities(
             from bleepstore.bootstrap.identity_key import read_spare
 
             spare = read_spare(auth.spare_identity_key_file)
-        key = IdentityKey(metadata, text, auth.former_identity_key, auth.literal_identity_keys, spare)
+        key = IdentityKey(
+            metadata,
+            text,
+            auth.former_identity_key,
+            auth.literal_identity_keys,
+            spare,
+            spare_file=auth.spare_identity_key_file,
+        )
         configured = credentials(config)
         fixed = {known.principal.name: known for known in configured.values() if not known.principal.is_root}
         openid = OpenId(

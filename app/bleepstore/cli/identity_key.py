@@ -20,6 +20,10 @@ _KEPT: Final = (
     "Objects, buckets, users and policies stay, and nothing is deleted. If you find the old secret, start once with it "
     "in auth.former_identity_key, and everything that you have not replaced works again."
 )
+_FOUND: Final = (
+    "This configuration opens an earlier identity key. The keys, targets and sessions from that key's time work after "
+    "this reset, so the list applies only to the others."
+)
 
 
 def add_command(add: Callable[..., argparse.ArgumentParser]) -> None:
@@ -46,6 +50,7 @@ def reset(invocation: Invocation) -> int:
             if not (store.metadata.keeps_identities and store.identities().key.is_lost()):
                 print("Nothing was changed, because the identity key does not keep this configuration from starting.")
                 return OK
+            is_found = any(store.identities().key.open_retired())
             losses = list(_losses(store))
             if not is_dry:
                 if config.data_dir is not None:  # a server that runs has the right secret, so this command has not
@@ -57,6 +62,8 @@ def reset(invocation: Invocation) -> int:
         return print_error(error)
     print("These would stop working:" if is_dry else "The server can start now. These have stopped working:")
     print(*(printable_lines(f"  {each}") for each in losses), _KEPT, sep="\n")
+    if is_found:
+        print(_FOUND)
     return OK
 
 
@@ -68,7 +75,8 @@ def _losses(store: Store) -> Iterator[str]:
 
     yield "temporary credentials, and the console's logins and shared links"
     for key in store.identities().all(AccessKey):
-        yield f"the access key {key.name} of {key.user}: set its secret again, unless a state file does so"
+        if not store.identities().key.can_unseal(key.sealed, key.name):
+            yield f"the access key {key.name} of {key.user}: set its secret again, unless a state file does so"
     for name in bucket_names(store.metadata):
         if store.metadata.bucket(name).documents.get(REMOTE_TARGETS):
             yield f"the replication targets of the bucket {name}: register them again"

@@ -48,6 +48,10 @@ _WAS_LITERAL: Final = (
     "with the variable's value. If that literal was root's secret key, others may have guessed it: check the users and "
     "their access keys, and run `bleepstore admin users revoke-sessions root`, because root's sessions are still valid"
 )
+_WAS_RESET: Final = (
+    "This configuration opens an earlier identity key, which has been replaced, as `bleepstore reset-identity-key` does. "
+    "If the reset was a mistake, run that command with this configuration."
+)
 
 _log = getLogger("bleepstore.identities")
 
@@ -88,7 +92,7 @@ class IdentityKey:
      * `former`: the previous passphrase.
      * `literal`: passphrases as written in the configuration file, with their ${NAME} variables unexpanded. Earlier
        releases used them in that form.
-     * `spare`: a random passphrase that stays the same when the configured one changes.
+     * `spare`: a random passphrase that stays the same when the configured one changes. Errors name its `spare_file`.
 
     If only an older passphrase works, the key is encrypted again with the current one.
     """
@@ -100,12 +104,15 @@ class IdentityKey:
         former: str = "",
         literal: Sequence[str] = (),
         spare: bytes = b"",
+        *,
+        spare_file: str = "",
     ) -> None:
         self._metadata = metadata
         self._configured = configured
         self._former = former
         self._literal = literal
         self._spare = spare
+        self._spare_file = spare_file
         self._note: str | None = None  # the system property as last read
         self._key: bytes | None = None  # the current key, if this process can decrypt it
         self._known: dict[str, bytes] = {}  # every key that this process has decrypted, by id
@@ -158,7 +165,7 @@ class IdentityKey:
             entries = [entry for entry, _ in opened]
             if opened[0][1] is None:
                 if has_secrets:
-                    raise IdentityKeyUnknown
+                    raise self._refusal()
                 entries = [self._new_entry(), *(each._replace(spares=()) for each in entries[:RETIRED_MAX])]
             if entries == stored or self._metadata.put_note(NOTE, _dump(entries), note):
                 self._learn(opened)
@@ -173,7 +180,22 @@ class IdentityKey:
     def require_decryptable(self) -> None:
         """Raise IdentityKeyUnknown if `check()` would, but never write to the metadata."""
         if self.is_lost():
-            raise IdentityKeyUnknown
+            raise self._refusal()
+
+    def open_retired(self) -> list[bool]:
+        """Decrypt the retired keys, and return for each whether that worked. Nothing is written."""
+        note = self._metadata.note(NOTE)
+        opened = [self._recovered(each) for each in _load(note)[1:]] if note else []
+        self._learn(opened)
+        return [key is not None for _, key in opened]
+
+    def can_unseal(self, sealed: str, purpose: str) -> bool:
+        """Return whether one of the keys that this process has already decrypted opens a secret."""
+        try:
+            self._unseal(sealed, purpose)
+        except WrongKey:
+            return False
+        return True
 
     def reset(self) -> None:
         """If the key is lost, retire it and create a new one, in one commit. All earlier keys and secrets are kept."""
@@ -205,6 +227,15 @@ class IdentityKey:
         if key is None:
             raise IdentityKeyUnknown
         return key
+
+    def _refusal(self) -> IdentityKeyUnknown:
+        sentences = [IdentityKeyUnknown.default]
+        if any(self.open_retired()):
+            sentences.append(_WAS_RESET)
+        elif self._spare_file:
+            problem = "does not fit this store" if self._spare else "is missing, unreadable or too short"
+            sentences.append(f"The spare key in {self._spare_file} {problem}.")
+        return IdentityKeyUnknown(" ".join(sentences))
 
     def _is_lost(self, note: str | None) -> bool:
         return note is not None and self._has_secrets(stored := _load(note)) and self._recovered(stored[0])[1] is None
