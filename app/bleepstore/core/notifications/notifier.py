@@ -100,7 +100,9 @@ class Notifier(Consumer):
     def _send(self, messages: Sequence[Message]) -> int:
         if self._target is None:
             if self._settings is None:
-                raise NotConfigured(f"The target {self._target_id} is not in notifications.targets.")
+                raise NotConfigured(
+                    f"The target {self._target_id} is not in notifications.targets, and no stored target has that name."
+                )
             self._target = build_target(self._settings)
         count = self._target.send(messages)
         self._accepted = messages[count - 1]
