@@ -31,7 +31,7 @@ from typing import Any, Self
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.support.components import TOOLS, WITH_CONDA, require, require_database, require_path, require_python
 from tests.support.ports import free_port
-from tests.support.process_tree import tree
+from tests.support.process_tree import is_stopped, tree
 from tests.support.waiting import PATIENCE_S, attempts
 
 USER, PASSWORD = "tester", "password-of-a-test"
@@ -88,8 +88,12 @@ class Broker(ABC):
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:
         """Suspend the broker. The kernel still accepts connections, so clients get neither a reply nor an error."""
-        self._signal(signal.SIGSTOP)
+        assert self._process is not None, "not started"
         try:
+            for _ in attempts(PATIENCE_S):
+                self._signal(signal.SIGSTOP)  # repeated for any child that has just started
+                if is_stopped(self._process.pid):
+                    break
             yield
         finally:
             self._signal(signal.SIGCONT)

@@ -27,6 +27,16 @@ def tree(pid: int) -> list[int]:
     return found
 
 
+def is_stopped(pid: int) -> bool:
+    """Return whether SIGSTOP has reached every thread of a process tree. Until then, some can still answer."""
+    for each in tree(pid):
+        with suppress(FileNotFoundError, ProcessLookupError):  # the process has just exited
+            states = {path.read_text().rpartition(") ")[2][0] for path in Path(f"/proc/{each}/task").glob("*/stat")}
+            if states - set("TZX"):
+                return False
+    return True
+
+
 def pss_bytes(pid: int) -> int:
     """Return a process tree's proportional set size, which divides each shared page among the processes using it."""
     return sum(_pss_bytes(each) for each in tree(pid))
