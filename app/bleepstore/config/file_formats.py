@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 
 from bleepstore.config.kinds import ConfigError
-from bleepstore.config.yaml_file import parse_yaml
 from bleepstore.util.text_files import decoded, position, read_bytes, with_newlines
 
 _TOML_START = re.compile(r"\s*+(?:#.*+\s*+)*+(?:\[\[?[\w. ]+\]|[\w.]+ *=)")  # a table or an assignment, after comments
@@ -13,6 +12,8 @@ _TOML_START = re.compile(r"\s*+(?:#.*+\s*+)*+(?:\[\[?[\w. ]+\]|[\w.]+ *=)")  # a
 
 def read_document(path: str) -> object:
     """Parse a configuration file or pipe as YAML or TOML. Raises: ConfigError."""
+    from bleepstore.config.yaml_file import parse_yaml
+
     try:
         text = with_newlines(decoded(read_bytes(path)))
     except OSError as error:

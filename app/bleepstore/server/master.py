@@ -24,7 +24,6 @@ from bleepstore.observe import logging
 from bleepstore.observe.metrics import registry as metrics
 from bleepstore.s3 import xml
 from bleepstore.server.bind_errors import bind_problem
-from bleepstore.server.certificate import Certificate
 from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.listeners import names_of
@@ -37,6 +36,7 @@ from bleepstore.util import syscalls
 if TYPE_CHECKING:
     from bleepstore.cluster.forker import Supervision
     from bleepstore.config import Config
+    from bleepstore.server.certificate import Certificate
     from bleepstore.server.grpc_process import GrpcProcess
     from bleepstore.server.worker import BleepWorker
 
@@ -204,7 +204,11 @@ class MasterHooks:
 
 def _load_certificate(server: Any) -> None:
     """Raises: ConfigError."""
-    certificate = Certificate.for_workers(server.cfg.certfile, server.cfg.keyfile) if server.cfg.is_ssl else None
+    certificate = None
+    if server.cfg.is_ssl:
+        from bleepstore.server.certificate import Certificate
+
+        certificate = Certificate.for_workers(server.cfg.certfile, server.cfg.keyfile)
     server.master_state = replace(server.master_state, certificate=certificate)
 
 

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.config.kinds import ConfigError, walk
 from bleepstore.config.minio import check_env_file_remains
-from bleepstore.server.certificate import check_certificate
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -61,6 +60,7 @@ def reload(
     configuration that the server started with, and `in_force` is the one from the last successful reload.
     """
     from bleepstore.bootstrap.app_factory import create_app
+    from bleepstore.server.certificate import check_certificate
     from bleepstore.server.key_check import check_in_child
 
     try:
@@ -93,6 +93,8 @@ def reload(
 
 def reread_or_keep(at_startup: Config, reread: Reread) -> Config:
     """Return the configuration that a reload would apply, or log why it is unusable and return `at_startup`."""
+    from bleepstore.server.certificate import check_certificate
+
     try:
         wanted = _with_former_key(at_startup, reread())
         check_env_file_remains(at_startup, wanted)

@@ -28,7 +28,6 @@ from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.s3.routing.service_paths import CONSOLE, WEBSITE
 from bleepstore.s3.wsgi_app import WsgiApp
-from bleepstore.server.certificate import Certificate
 from bleepstore.server.http.accept import Acceptor, fitting_limits
 from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
@@ -37,6 +36,7 @@ from bleepstore.server.listeners import CONSOLE_CONNECTIONS_MAX, CONSOLE_WEIGHT,
 from bleepstore.server.locks import DataLock
 
 if TYPE_CHECKING:
+    from bleepstore.server.certificate import Certificate
     from bleepstore.server.grpc_process import GrpcProcess
 
 HEARTBEAT_S = 1.0
@@ -114,6 +114,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     def run(self) -> None:
         lifecycle = _lifecycle_of(self.wsgi)
         if self.cfg.is_ssl and self.certificate is None:
+            from bleepstore.server.certificate import Certificate
+
             self.certificate = Certificate.for_workers(self.cfg.certfile, self.cfg.keyfile)
         services = self._services(lifecycle)
         if self.certificate is not None:

@@ -10,7 +10,6 @@ from bleepstore.core.objects.write import DeleteTarget
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import AccessDenied, InvalidRequest, NoSuchVersion, S3Error
 from bleepstore.domain.names import check_key, is_version_id
-from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.types import Condition, Removed
 from bleepstore.runtime import paced
 from bleepstore.s3 import xml
@@ -24,6 +23,7 @@ from bleepstore.s3.routing.rule import Needs
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
+    from bleepstore.domain.policy.patterns import Values
     from bleepstore.s3 import access_logs
 else:
     access_logs = LazyModule("bleepstore.s3.access_logs")

@@ -13,7 +13,6 @@ from bleepstore.server.http.congestion import disable_pacing_if_local, is_paced
 from bleepstore.server.http.connection import READABLE, Connection
 from bleepstore.server.http.environ import base_environ
 from bleepstore.server.http.limits import WireLimits
-from bleepstore.server.http.tls_connection import SecureConnection
 from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import S3
 
@@ -50,6 +49,11 @@ class Acceptor:
     ) -> None:
         self._sock = sock
         self._service = service
+        self._connection_class = Connection
+        if service.tls is not None:
+            from bleepstore.server.http.tls_connection import SecureConnection
+
+            self._connection_class = SecureConnection
         self._is_ahead = is_ahead
         self._is_paced = is_paced(sock)
         self._yields = 0
@@ -131,8 +135,7 @@ class Acceptor:
             return error.errno == errno.ECONNABORTED
         if self._is_paced:
             disable_pacing_if_local(sock, address)
-        kind = Connection if self._service.tls is None else SecureConnection
-        kind(sock, address, self._base_environ, self._service).start()
+        self._connection_class(sock, address, self._base_environ, self._service).start()
         return True
 
 
