@@ -445,7 +445,7 @@ def _unknown(arguments: Sequence[str]) -> str:
     flag = masked(arguments[0]).partition("=")[0]  # the value of a mistyped flag may be a secret
     known = ["--config", "--data-dir", *SHORT_FLAGS.values(), *(setting.flag for setting in all_settings().values())]
     if not flag.startswith("-"):
-        return f"unrecognized arguments: {flag}; the form is `bleepstore COMMAND [OPTION …]`"
+        return f"unrecognized arguments: {flag}; a command must come before its options"
     near = nearest(flag, [*known, "--help", "--version"]) if flag.startswith("--") else None
     if near == "--version":  # no command has this flag
         near = "`bleepstore --version`"
