@@ -8,19 +8,29 @@ import time
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
-import freezegun
 import pytest
 import requests
-import time_machine
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
 from bleepstore.testing import Server, client_clock
+from tests.support.components import require_python
+
+pytestmark = pytest.mark.full
 
 PAST, FUTURE = datetime(2012, 1, 14, tzinfo=UTC), datetime(2090, 1, 1, tzinfo=UTC)
 KEY = {"Bucket": "abc", "Key": "k"}
-travel = partial(time_machine.travel, tick=False)
-freezers = pytest.mark.parametrize("freeze", [freezegun.freeze_time, travel], ids=["freezegun", "time-machine"])
+
+
+def freeze_time(moment, **options):
+    return require_python("freezegun").freeze_time(moment, **options)
+
+
+def travel(moment):
+    return require_python("time_machine", "time-machine").travel(moment, tick=False)
+
+
+freezers = pytest.mark.parametrize("freeze", [freeze_time, travel], ids=["freezegun", "time-machine"])
 moments = pytest.mark.parametrize("moment", [PAST, FUTURE], ids=["past", "future"])
 
 
@@ -73,7 +83,7 @@ def test_presigned_requests_expire_by_the_clock_of_the_test(server, freeze, mome
 @pytest.mark.parametrize("version", ["s3", "s3v4"])
 def test_a_frozen_time_zone_does_not_expire_a_url(server, version, hours):
     s3 = server.client(config=Config(signature_version=version))
-    with freezegun.freeze_time(PAST, tz_offset=hours):
+    with freeze_time(PAST, tz_offset=hours):
         assert requests.get(s3.generate_presigned_url("get_object", KEY)).ok
 
 
