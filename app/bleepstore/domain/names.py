@@ -106,6 +106,11 @@ def shown(text: str, max_chars: int = 100) -> str:
     return "".join(char if char.isprintable() else "?" for char in text[:max_chars])
 
 
+def capitalised(header: str) -> str:
+    """Spell a header as Go and MinIO do: with a capital letter only at the start and after each hyphen."""
+    return "-".join(map(str.capitalize, header.split("-")))
+
+
 def check_key(key: str) -> None:
     """Validate an object key.
 

@@ -15,6 +15,7 @@ from urllib.parse import quote, urlencode
 from bleepstore.auth.authz import resource as access
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import AccessDenied, InvalidArgument
+from bleepstore.domain.names import capitalised
 from bleepstore.domain.types import Listed, Page, Version
 from bleepstore.runtime import paced
 from bleepstore.s3.access.authorize import PolicyContext
@@ -93,8 +94,8 @@ def _fields(request: S3Request, version: Version) -> list[tuple[str, str]]:
     """Return a version's headers. The names have MinIO's capitalisation, because clients compare them exactly."""
     attributes, lock = version.attributes, version.lock
     fields = [(name.lower(), value) for name, value in attributes.headers]
-    fields += [(_capitalised(f"x-amz-meta-{name}"), value) for name, value in attributes.user_metadata]
-    fields += [(_capitalised(name), value) for name, value in encryption_headers(request, version.encryption)]
+    fields += [(capitalised(f"x-amz-meta-{name}"), value) for name, value in attributes.user_metadata]
+    fields += [(capitalised(name), value) for name, value in encryption_headers(request, version.encryption)]
     if attributes.storage_class != DEFAULT_STORAGE_CLASS:
         fields.append(("x-amz-storage-class", attributes.storage_class))
     if attributes.replication:
@@ -105,10 +106,6 @@ def _fields(request: S3Request, version: Version) -> list[tuple[str, str]]:
         if lock.legal_hold is not None and _may(request, "s3:GetObjectLegalHold", version):
             fields.append((HOLD, "ON" if lock.legal_hold else "OFF"))
     return fields
-
-
-def _capitalised(name: str) -> str:
-    return "-".join(word.capitalize() for word in name.split("-"))
 
 
 def _xml_name(name: str) -> str:

@@ -22,7 +22,7 @@ from bleepstore.domain.config.notifications import covers
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.events import MIRROR_MARK, Event, EventRule
-from bleepstore.domain.names import HOST_ID
+from bleepstore.domain.names import HOST_ID, capitalised
 from bleepstore.domain.types import NULL_VERSION, Version
 
 SERVER: Final = "s3.amazonaws.com"  # the principal and the address that AWS shows for its own actions
@@ -123,8 +123,7 @@ def _metadata(version: Version, permits: Permits) -> dict[str, str]:
 
 
 def _metadata_name(name: str) -> str:
-    """Spell a header as Go does, with a capital letter only after each hyphen."""
-    return "X-Amz-Meta-" + "-".join(map(str.capitalize, name.split("-")))
+    return capitalised(f"x-amz-meta-{name}")
 
 
 def _aws_record(store: Store, event: Event, name: str, key: str, rule_id: str) -> Record:
