@@ -19,9 +19,9 @@ WORKDIR /src
 ENV PYTHONDONTWRITEBYTECODE=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_ROOT_USER_ACTION=ignore \
     PIP="python -m pip --python /opt/bleepstore/bin/python" \
     COMPILE="python -m compileall -q -j 0 --invalidation-mode unchecked-hash"
-COPY requirements-slim.lock ./
+COPY requirements/slim.lock requirements/
 RUN python -m venv --without-pip /opt/bleepstore \
- && $PIP install --require-hashes --no-compile -r requirements-slim.lock
+ && $PIP install --require-hashes --no-compile -r requirements/slim.lock
 # Remove unused files: botocore's models for all but a few AWS services, alternative async and event loop
 # implementations, build-only packages, symbols, C sources and tests. Bundled libraries may not load once stripped.
 # The bytecode omits column numbers, and some large modules that only a plug-in might use.
@@ -53,14 +53,14 @@ RUN python -m hatchling build --target wheel \
 # Check that the application needs none of the removed files.
 RUN cd /out/opt/bleepstore/lib/python3*/site-packages \
  && /opt/bleepstore/bin/python -c "import apsw, argon2, cryptography.hazmat.primitives.ciphers.aead, joserfc.jwt, lxml.etree, bleepstore.server.worker, bleepstore.storage.aws.backend, bleepstore.storage.gcp.backend, bleepstore.storage.azure.backend, boto3, requests, bleepstore.metadata.engines.postgres, bleepstore.metadata.engines.cosmos; boto3.client('kms', region_name='eu-west-1')" \
- && /opt/bleepstore/bin/python -c "import botocore.session; from bleepstore.core.targets import aws, nats, rabbitmq, redis; [botocore.session.Session().get_service_model(name) for name in ('sqs', 'sns')]" \
+ && /opt/bleepstore/bin/python -c "import botocore.session; from bleepstore.events.targets import aws, nats, rabbitmq, redis; [botocore.session.Session().get_service_model(name) for name in ('sqs', 'sns')]" \
  && /opt/bleepstore/bin/python -c "from bleepstore.storage.erasure import code, codec; codec.encode(code.Code(2, 2), b'data')"
 
 # Adds the extras named in EXTRAS, at their locked versions. pip cannot check hashes for a part of a lock file.
 FROM application AS extras
 ARG EXTRAS=""
 RUN if [ -n "$EXTRAS" ]; then \
-      grep -o '^[a-z][^\\]*' requirements-image.lock > versions.txt \
+      grep -o '^[a-z][^\\]*' requirements/image.lock > versions.txt \
    && $PIP install --no-compile --root /out --constraint versions.txt "$(echo dist/*.whl)[$EXTRAS]" \
    && $COMPILE /out; fi
 
@@ -98,8 +98,8 @@ ARG REVISION=unknown
 LABEL org.opencontainers.image.version="${VERSION}" org.opencontainers.image.revision="${REVISION}"
 
 FROM packages AS large-packages
-COPY requirements-image.lock ./
-RUN $PIP install --require-hashes --no-compile --root /out -r requirements-image.lock \
+COPY requirements/image.lock requirements/
+RUN $PIP install --require-hashes --no-compile --root /out -r requirements/image.lock \
  && $COMPILE /out
 
 FROM base AS server

@@ -97,11 +97,11 @@ compare: $(VENV)/.dev ## Benchmark the server against other stores: MINIO_BIN, G
 
 .PHONY: compare-cluster
 compare-cluster: $(VENV)/.dev ## Benchmark three nodes against three Garage nodes: GARAGE_BIN
-	@exec $(BIN)/python -m loadtests.cluster $(ARGS)
+	@exec $(BIN)/python -m loadtests.clusters.cluster $(ARGS)
 
 .PHONY: compare-events
 compare-events: $(VENV)/.dev ## Measure the cost and the delay of a webhook, beside MinIO: MINIO_BIN
-	@exec $(BIN)/python -m loadtests.events $(ARGS)
+	@exec $(BIN)/python -m loadtests.features.events $(ARGS)
 
 .PHONY: growth
 growth: $(VENV)/.dev ## Measure how cost grows with keys, buckets, users and clients
@@ -136,24 +136,24 @@ COMPILE = uv pip compile --quiet --universal --python-version 3.11 --generate-ha
 
 .PHONY: lock
 lock: ## Upgrade the dependencies and regenerate the lock files; with UPGRADE= the pinned versions stay
-	@$(COMPILE) $(UPGRADE) --output-file requirements.lock
-	@$(COMPILE) $(UPGRADE) --constraint requirements.lock --extra dev --output-file requirements-dev.lock
-	@$(COMPILE) --constraint requirements-dev.lock --extra test --output-file requirements-test.lock
-	@$(COMPILE) --constraint requirements-dev.lock --extra standard --output-file requirements-run.lock
-	@$(COMPILE) --constraint requirements-dev.lock --extra all --output-file requirements-slim.lock
-	@$(COMPILE) --constraint requirements-dev.lock --extra all --extra standard --output-file requirements-image.lock
+	@$(COMPILE) $(UPGRADE) --output-file requirements/base.lock
+	@$(COMPILE) $(UPGRADE) --constraint requirements/base.lock --extra dev --output-file requirements/dev.lock
+	@$(COMPILE) --constraint requirements/dev.lock --extra test --output-file requirements/test.lock
+	@$(COMPILE) --constraint requirements/dev.lock --extra standard --output-file requirements/run.lock
+	@$(COMPILE) --constraint requirements/dev.lock --extra all --output-file requirements/slim.lock
+	@$(COMPILE) --constraint requirements/dev.lock --extra all --extra standard --output-file requirements/image.lock
 
 .PHONY: sbom
 sbom: $(VENV)/.run ## Write sbom.json, the bill of materials (CycloneDX) of the image's Python packages
-	@$(BIN)/python -m tests.support.sbom requirements-image.lock > sbom.json
+	@$(BIN)/python -m tests.support.sbom requirements/image.lock > sbom.json
 
 .PHONY: sbom-slim
 sbom-slim: $(VENV)/.run ## Write sbom.json for the image's target slim
-	@$(BIN)/python -m tests.support.sbom requirements-slim.lock > sbom.json
+	@$(BIN)/python -m tests.support.sbom requirements/slim.lock > sbom.json
 
 .PHONY: sbom-cluster
 sbom-cluster: $(VENV)/.run ## Write sbom.json for the image's target cluster, with rqlited's Go modules (needs Go)
-	@$(BIN)/python -m tests.support.sbom requirements-image.lock rqlite > sbom.json
+	@$(BIN)/python -m tests.support.sbom requirements/image.lock rqlite > sbom.json
 
 .PHONY: clean
 clean: ## Remove the environment, caches and build output, but keep ./data
@@ -166,14 +166,14 @@ $(VENV)/bin/python:
 	@if [ -z "$(PYTHON)" ]; then echo "Python 3.11 or newer is needed: make $(MAKECMDGOALS) PYTHON=/path/to/python3" >&2; exit 1; fi
 	@if [ -n "$(UV)" ]; then $(UV) venv --quiet --allow-existing --seed --python "$(PYTHON)" $(VENV); else "$(PYTHON)" -m venv $(VENV); fi
 
-$(VENV)/.run: requirements.lock | $(VENV)/bin/python
+$(VENV)/.run: requirements/base.lock | $(VENV)/bin/python
 	@echo "Installing what the server needs …"
-	$(call install,requirements.lock)
+	$(call install,requirements/base.lock)
 	@touch $@
 
-$(VENV)/.standard: requirements-run.lock | $(VENV)/bin/python
+$(VENV)/.standard: requirements/run.lock | $(VENV)/bin/python
 	@echo "Installing the server and its usual extras. With MINIMAL=1, make leaves the extras out …"
-	$(call install,requirements-run.lock)
+	$(call install,requirements/run.lock)
 	@touch $(VENV)/.run $@
 
 # The bleepstore command, as an editable install of this checkout. Add extras with `.venv/bin/pip install -e '.[gcp]'`.
@@ -183,14 +183,14 @@ $(BIN)/bleepstore: pyproject.toml app/bleepstore/version.py app/_bleepstore_form
 	@touch $@
 
 # All lock files agree on versions, so each set of packages also marks the sets that it includes as installed.
-$(VENV)/.test: requirements-test.lock | $(VENV)/bin/python
+$(VENV)/.test: requirements/test.lock | $(VENV)/bin/python
 	@echo "Installing what make test needs …"
-	$(call install,requirements-test.lock)
+	$(call install,requirements/test.lock)
 	@touch $(VENV)/.run $@
 
-$(VENV)/.dev: requirements-dev.lock | $(VENV)/bin/python
+$(VENV)/.dev: requirements/dev.lock | $(VENV)/bin/python
 	@echo "Installing what development needs …"
-	$(call install,requirements-dev.lock)
+	$(call install,requirements/dev.lock)
 	@touch $(VENV)/.run $(VENV)/.standard $(VENV)/.test $@
 
 # The installers are not quiet, so that a first run shows its progress.

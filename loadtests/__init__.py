@@ -4,3 +4,6 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "app"))
+
+# A benchmark also runs without its folder's name: `python -m loadtests.erasure` is `loadtests.storage.erasure`.
+__path__ += [str(Path(__file__).with_name(folder)) for folder in ("clusters", "features", "metadata", "storage")]

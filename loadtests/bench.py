@@ -26,9 +26,9 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from bleepstore.version import __version__
-from loadtests.conditions import file_system
-from loadtests.measure import Result, Target, measure, median_of
-from loadtests.prepare import LIST_KEYS, PUTS_PER_S_MAX, Signer, others, puts
+from loadtests.support.conditions import file_system
+from loadtests.support.measure import Result, Target, measure, median_of
+from loadtests.support.prepare import LIST_KEYS, PUTS_PER_S_MAX, Signer, others, puts
 from tests import ROOT
 from tests.support.process_tree import pss_bytes, tree
 from tests.support.servers import RunningServer

@@ -20,11 +20,11 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from loadtests import cases, conditions, interrupts, peers, report, results, wrk
-from loadtests.peers import OURS, PeerFailed, Server
-from loadtests.results import OTHERS_SHARE_MAX, Comparison, ServerFacts
-from loadtests.stage import Stage, StageFailed
-from loadtests.turns import CLIENT_PROCESSES, Turns, pss_mb
+from loadtests.support import cases, conditions, interrupts, peers, report, results, wrk
+from loadtests.support.peers import OURS, PeerFailed, Server
+from loadtests.support.results import OTHERS_SHARE_MAX, Comparison, ServerFacts
+from loadtests.support.stage import Stage, StageFailed
+from loadtests.support.turns import CLIENT_PROCESSES, Turns, pss_mb
 from tests import ROOT
 from tests.support.servers import ServerDied
 
@@ -123,7 +123,7 @@ def _tell(comparison: Comparison, stem: Path, options: argparse.Namespace) -> in
     """Print the table and write the plots. Return the exit code: 1 if a request failed."""
     print(report.text(comparison))
     if options.plots:
-        from loadtests import plots
+        from loadtests.support import plots
 
         for path in plots.write(comparison, stem):
             _say(f"written: {path}")

@@ -25,13 +25,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from loadtests import conditions, interrupts, ladder, questions, wrk
-from loadtests.filling import fill, user_of
-from loadtests.ladder import Growth, Measured, Size
-from loadtests.measure import Answers, Job, Result, Target, run_clients, watched
-from loadtests.peers import ACCESS_KEY, REGION
-from loadtests.prepare import Signer
-from loadtests.questions import Question
+from loadtests.support import conditions, interrupts, ladder, questions, wrk
+from loadtests.support.filling import fill, user_of
+from loadtests.support.ladder import Growth, Measured, Size
+from loadtests.support.measure import Answers, Job, Result, Target, run_clients, watched
+from loadtests.support.peers import ACCESS_KEY, REGION
+from loadtests.support.prepare import Signer
+from loadtests.support.questions import Question
 from tests import ROOT
 from tests.support.process_tree import cpu_s, pss_bytes
 from tests.support.servers import RunningServer, ServerDied
@@ -249,7 +249,7 @@ def _users_yaml(count: int) -> str:
 def _tell(growth: Growth, path: Path, options: argparse.Namespace) -> int:
     print(ladder.text(growth))
     if options.plots:
-        from loadtests import growth_plots
+        from loadtests.support import growth_plots
 
         for picture in growth_plots.write(growth, path.with_suffix("")):
             _say(f"written: {picture}")

@@ -28,7 +28,7 @@ from urllib.parse import quote, urlencode
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import Pairs, sign_headers
 from bleepstore.domain.principals import Principal
-from loadtests.interrupts import end_in_order
+from loadtests.support.interrupts import end_in_order
 from tests.support.process_tree import own_bytes, tree
 from tests.support.servers import RunningServer
 

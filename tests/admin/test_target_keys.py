@@ -2,11 +2,11 @@
 
 import pytest
 
-from bleepstore.admin.declared import catalogue, plan
 from bleepstore.admin.minio.target_keys import changed, public_keys
-from bleepstore.config.state.schema import conformed
+from bleepstore.admin.state_file import catalogue, plan
+from bleepstore.config.state_file.schema import conformed
 from bleepstore.config.targets import TYPES, parse_target
-from bleepstore.core.notifications import targets
+from bleepstore.events.notifications import targets
 from tests.support.components import require_python
 from tests.support.workspaces import in_memory
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import subprocess
 
-from loadtests import peers
+from loadtests.support import peers
 from tests import ROOT
 from tests.iam.conftest import Account
 from tests.support.comparer import assert_alike, differences

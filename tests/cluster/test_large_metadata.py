@@ -18,7 +18,7 @@ from bleepstore.cluster import hello
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
 from bleepstore.metadata.sqlite import rqlite_format
-from loadtests.large_metadata import compare, generate, prove, traffic
+from loadtests.clusters.large_metadata import compare, generate, prove, traffic
 from tests.cluster.operating import Objects, assert_serves, fails, fill, kill_at, status, succeeds
 from tests.cluster.test_one_machine import Machine
 from tests.support.advice import advised

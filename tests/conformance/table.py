@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from bleepstore.s3.views import unconfigured
+from bleepstore.s3.views.buckets import unconfigured
 from tests.conformance.model import LISTED_WITHOUT, Operation, operations
 
 ROOT = Path(__file__).parents[2]

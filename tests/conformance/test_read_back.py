@@ -17,7 +17,7 @@ from botocore import xform_name
 from botocore.response import StreamingBody
 
 from bleepstore.iam.actions import ACTIONS
-from bleepstore.s3.views import resource_tags, unconfigured
+from bleepstore.s3.views.buckets import resource_tags, unconfigured
 from tests.conformance import read_back
 from tests.conformance.model import operations
 from tests.conformance.read_back import BODY, LOGS, NOT_STORED, Example, Members

@@ -12,7 +12,7 @@ import requests
 
 from bleepstore.console.objects import sorting
 from bleepstore.metadata.sqlite.connections import open_writer
-from loadtests import filling
+from loadtests.support import filling
 from tests.console.site import ROOT, at, names
 from tests.support.jobs import allow
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from bleepstore.backup import format as backup_format
 from bleepstore.cli.backup import repo_s3
-from bleepstore.core.backup import format as backup_format
 from bleepstore.domain.types import BlobRef
 from tests.support.servers import RunningServer
 

@@ -18,7 +18,7 @@ import atheris
 with atheris.instrument_imports(include=["bleepstore", "joserfc"]):
     import joserfc.jwt  # noqa: F401 - the server imports it lazily, for the first token
 
-    import bleepstore.core.select.engine.execution  # noqa: F401 - its targets import it lazily
+    import bleepstore.select.engine.execution  # noqa: F401 - its targets import it lazily
     from tests.fuzz.targets import TARGETS
 
 

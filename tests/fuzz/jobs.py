@@ -10,14 +10,14 @@ from functools import cache
 from types import SimpleNamespace
 from typing import Any, Final
 
-from bleepstore.core.batch import manifests, progress, reports
-from bleepstore.core.batch.session import Block
 from bleepstore.domain.batch import JobFailed, Location, Manifest, Task, TaskResult
 from bleepstore.domain.errors import S3Error
+from bleepstore.jobs.batch import manifests, progress, reports
+from bleepstore.jobs.batch.session import Block
 from bleepstore.s3.batch import definitions
 from bleepstore.s3.xml.tree import parse
-from tests.unit.core.batch.test_runner import ARN, GENERATOR, MANIFEST, TAG
 from tests.unit.core.world import World
+from tests.unit.jobs.batch.test_runner import ARN, GENERATOR, MANIFEST, TAG
 
 _ROWS: Final = b'"photos","a%%2Cb+c",""\nphotos,%%C3%%A9,null\nphotos,%%C3%%A9,%032d\n' % 1
 _FILE: Final = {"key": "rows", "MD5checksum": hashlib.md5(_ROWS, usedforsecurity=False).hexdigest()}

@@ -13,7 +13,8 @@ from typing import Any, Final
 from arro3.core import Array, DataType, Field, Table, struct_array
 from arro3.io import write_parquet
 
-from bleepstore.core.select.query import (
+from bleepstore.domain.errors import S3Error
+from bleepstore.select.query import (
     CsvInput,
     CsvOutput,
     Dialect,
@@ -23,9 +24,8 @@ from bleepstore.core.select.query import (
     Query,
     ScanRange,
 )
-from bleepstore.domain.errors import S3Error
 from tests.support.select import require_select
-from tests.unit.core.select.engine import ALL, source_of
+from tests.unit.select.engine import ALL, source_of
 
 _QUERIES: Final = (
     Query(ALL, CsvInput(header="USE"), JsonOutput()),
@@ -63,7 +63,7 @@ def read_sql(data: bytes) -> int:
     require_select()
     import duckdb
 
-    from bleepstore.core.select.sql import fields, plan, statement, tables
+    from bleepstore.select.sql import fields, plan, statement, tables
 
     translations = []
     with suppress(S3Error, RecursionError):  # `execute` reports the latter
@@ -83,8 +83,8 @@ def read_sql(data: bytes) -> int:
 def read_records(data: bytes) -> bool:
     """Return whether the bytes are valid CSV or JSON. The first byte selects the format."""
     query, source = _QUERIES[sum(data[:1]) % len(_QUERIES)], source_of(data[1:])
-    from bleepstore.core.select.formats import csv_grammar, csv_reader, json_reader, text
-    from bleepstore.core.select.sql.statement import parse
+    from bleepstore.select.formats import csv_grammar, csv_reader, json_reader, text
+    from bleepstore.select.sql.statement import parse
 
     with suppress(S3Error), text.locating_errors(source, query):
         if isinstance(query.input, CsvInput):
@@ -101,8 +101,8 @@ def read_parquet(data: bytes) -> bool:
     source, query = source_of(data), Query(ALL, ParquetInput(), JsonOutput(), scan_range=ScanRange(0, 100))
     import duckdb
 
-    from bleepstore.core.select.formats import parquet_reader
-    from bleepstore.core.select.sql.statement import parse
+    from bleepstore.select.formats import parquet_reader
+    from bleepstore.select.sql.statement import parse
 
     session = _session()
     with suppress(S3Error, duckdb.OutOfMemoryException, MemoryError):
@@ -122,7 +122,7 @@ def parquet_seed(rows_per_group: int) -> bytes:
 
 @cache
 def _session() -> Any:
-    from bleepstore.core.select.engine.database import open_sessions
+    from bleepstore.select.engine.database import open_sessions
 
     stack = ExitStack()
     atexit.register(stack.close)

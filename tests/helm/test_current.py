@@ -75,7 +75,7 @@ def test_the_app_version_and_image_tag_match_the_release() -> None:
 
 def test_the_load_test_image_matches_the_locked_locust_version() -> None:
     tag = yaml.safe_load((CHART / "values.yaml").read_text())["loadtest"]["image"]["tag"]
-    assert f"\nlocust=={tag} " in (ROOT / "requirements-dev.lock").read_text()
+    assert f"\nlocust=={tag} " in (ROOT / "requirements/dev.lock").read_text()
 
 
 def test_the_pod_sets_every_bleepstore_variable_of_the_image() -> None:

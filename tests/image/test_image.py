@@ -55,7 +55,7 @@ def test_the_licence_label_and_the_bill_of_materials_cover_the_installed_package
     installed = json.loads(docker("run", "--rm", "--network=none", "--entrypoint=python", image, "-c", code))
     label = docker("inspect", "--format", '{{index .Config.Labels "org.opencontainers.image.licenses"}}', image)
     assert {word for _, _, licence in installed for word in licence.split()} <= {*label.split(), "OR"}
-    bill = sbom.bill_of_materials((ROOT / "requirements-image.lock").read_text())
+    bill = sbom.bill_of_materials((ROOT / "requirements/image.lock").read_text())
     listed = {(each["name"], each["version"]) for each in (bill["metadata"]["component"], *bill["components"])}
     assert {(canonicalize_name(name), version) for name, version, _ in installed} <= listed
 

@@ -1,4 +1,4 @@
-"""The targets of verified reads and of the scrub, which loadtests/integrity.py measures."""
+"""The targets of verified reads and of the scrub, which loadtests/features/integrity.py measures."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from loadtests.integrity import PARTS
+from loadtests.features.integrity import PARTS
 from tests.limits.conftest import Figure
 
 

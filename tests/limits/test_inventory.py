@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from bleepstore.domain.config.reports import OPTIONAL_FIELDS
-from loadtests import filling
+from loadtests.support import filling
 from tests.limits.conftest import Figure
 from tests.limits.peak_memory import MemoryWatch
 from tests.limits.standstill import Probes

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from bleepstore.core.archives.tar_reader import EXTENDED_MAX_BYTES, RECORDS_MAX, TarReader
 from bleepstore.domain.errors import InvalidRequest
-from bleepstore.s3.views.downloads import LIST_MAX_BYTES, _keys_in
+from bleepstore.s3.views.objects.downloads import LIST_MAX_BYTES, _keys_in
 from tests.limits.conftest import Figure
 from tests.limits.cost import cost_s
 from tests.s3.tars import entry

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from bleepstore.config.targets import parse_target
-from bleepstore.core.targets.factory import build_target
-from loadtests import sink
+from bleepstore.events.targets.factory import build_target
+from loadtests.support import sink
 from tests.contract.targets.contract import numbered, padded, send_all
 from tests.limits.conftest import Figure
 from tests.support.brokers import Broker, Entry, Kafka, Nats, RabbitMq, RedisStreams

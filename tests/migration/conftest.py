@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from loadtests import peers
+from loadtests.support import peers
 from tests.clients.conftest import certificate  # noqa: F401 - a fixture
 from tests.support.commands import MASTER_KEY, administered
 from tests.support.components import require

@@ -14,9 +14,9 @@ from bleepstore.cli.migrate.service import Service
 from bleepstore.cli.migrate.transfer import BUFFERED_MAX_BYTES, Transfer
 from bleepstore.cli.migrate.versions import read_stored
 from bleepstore.config import ConfigError
-from bleepstore.core.replication.client import Client
-from bleepstore.core.replication.destination import Rejected
-from loadtests import peers
+from bleepstore.replication.client import Client
+from bleepstore.replication.destination import Rejected
+from loadtests.support import peers
 from tests.migration.sides import client_of, migrate, put_parts, refusal, rewrite
 from tests.migration.test_later_runs import destination
 from tests.migration.test_other_services import ENABLED, MIB, seaweedfs  # noqa: F401 - a fixture

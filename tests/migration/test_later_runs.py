@@ -16,7 +16,7 @@ from types import SimpleNamespace
 import pytest
 from botocore.exceptions import ClientError
 
-from loadtests import peers
+from loadtests.support import peers
 from tests.migration.sides import client_of, keys_of, migrate, noted, put_parts, refusal, rewrite
 from tests.support.commands import administered, start_command
 from tests.support.comparer import assert_alike, assert_holds, snapshot

@@ -13,8 +13,8 @@ import pytest
 from bleepstore.cli.migrate import inventory
 from bleepstore.cli.migrate.report import Report
 from bleepstore.cli.migrate.service import Service
-from bleepstore.core.replication.client import Client
-from loadtests import peers
+from bleepstore.replication.client import Client
+from loadtests.support import peers
 from tests.migration.sides import client_of, migrate, noted, put_parts, refusal, rewrite
 from tests.support.comparer import assert_alike
 from tests.support.components import WITH_CONDA, require

@@ -38,7 +38,8 @@ from bleepstore.s3.access import authorize
 from bleepstore.s3.parsing import body, copy_source, headers
 from bleepstore.s3.request import Query, Target
 from bleepstore.s3.routing import target
-from bleepstore.s3.views import common, listing
+from bleepstore.s3.views import common
+from bleepstore.s3.views.buckets import listing
 from bleepstore.s3.web import cors_headers
 from bleepstore.s3.xml import read, tree
 from bleepstore.server.http import body as wire

@@ -50,7 +50,7 @@ def installation(tmp_path_factory):
     """Return a function that gives the interpreter of a virtual environment with the wheel."""
     folder = tmp_path_factory.mktemp("pythons")
     (wheel,) = install(folder).parent.glob("*.whl")
-    locked = pins((ROOT / "requirements-dev.lock").read_text())
+    locked = pins((ROOT / "requirements/dev.lock").read_text())
     (folder / "pins").write_text("\n".join(f"{pin.name}=={pin.version}" for pin in locked if pin.marker is None))
 
     @cache

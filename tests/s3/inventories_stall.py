@@ -8,7 +8,7 @@ from tests.support.waiting import NEVER_S
 
 if __name__ == "__main__":
     from bleepstore import cli, runtime
-    from bleepstore.core.reports import inventory
+    from bleepstore.jobs.reports import inventory
 
     inventory._manifest = lambda *_: runtime.sleep(NEVER_S)  # type: ignore[assignment, return-value]
     sys.exit(cli.main(sys.argv[1:]))

@@ -22,7 +22,7 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
 from bleepstore.core.archives.download import INCOMPLETE
-from bleepstore.s3.views.downloads import KEPT_MAX, KEYS_MAX, LIST_MAX_BYTES
+from bleepstore.s3.views.objects.downloads import KEPT_MAX, KEYS_MAX, LIST_MAX_BYTES
 from tests.s3 import on_cluster, raw
 from tests.s3.conftest import Crowd, Person
 from tests.s3.endpoint import own_server_only

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from bleepstore.core.feed.tail import KEPT_MAX
-from bleepstore.core.notifications.listeners import LISTENERS_PER_CALLER_MAX
+from bleepstore.events.notifications.listeners import LISTENERS_PER_CALLER_MAX
 from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.naming import fresh_name

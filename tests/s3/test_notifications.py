@@ -17,10 +17,10 @@ import pytest
 from botocore.exceptions import ClientError
 from urllib3 import encode_multipart_formdata
 
-from bleepstore.core.notifications.notifier import REFUSALS_MAX
 from bleepstore.domain.config.names import NOTIFICATION
 from bleepstore.domain.config.notifications import AWS_EVENTS, RULES_MAX
 from bleepstore.domain.names import canonical_id, new_op_id
+from bleepstore.events.notifications.notifier import REFUSALS_MAX
 from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.naming import fresh_name, refusal

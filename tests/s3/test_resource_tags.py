@@ -13,7 +13,7 @@ import pytest
 from botocore.config import Config
 
 from bleepstore.domain.policy.actions import ON_BUCKETS
-from bleepstore.s3.views import resource_tags
+from bleepstore.s3.views.buckets import resource_tags
 from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.conftest import Crowd, Person

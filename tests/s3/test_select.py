@@ -1,4 +1,4 @@
-"""SelectObjectContent over HTTP. tests/unit/core/select has the SQL and the formats."""
+"""SelectObjectContent over HTTP. tests/unit/select has the SQL and the formats."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ from urllib.parse import quote
 
 from bleepstore.s3.routing.rule import Rule
 from bleepstore.s3.routing.service_paths import SERVICE_PATHS
-from bleepstore.s3.views import unconfigured
+from bleepstore.s3.views.buckets import unconfigured
 from tests.security.auth_matrix import MODES, RULES, Mode, Scene, draft_of, wire_of
 from tests.security.conftest import make_scene
 from tests.security.odd_names import KEYS, NO_NAMES

@@ -37,8 +37,8 @@ def test_client_input_is_never_executed_as_sql(start_server: StartServer, engine
 @pytest.mark.full
 def test_sql_statements_are_built_only_at_import_time() -> None:
     """S-27: Statements are built before any request arrives. Values from a request are bound as parameters."""
-    # S3 Select translates its clients' statements, for a database of their own. See tests/unit/core/select.
-    modules = {path: text for path, text in sources().items() if not path.startswith("bleepstore/core/select/")}
+    # S3 Select translates its clients' statements, for a database of their own. See tests/unit/select.
+    modules = {path: text for path, text in sources().items() if not path.startswith("bleepstore/select/")}
     assert composed_at_run_time(modules) == NAMING_THE_SCHEMA
 
 

@@ -55,9 +55,9 @@ def test_image_is_configured_to_run_as_a_non_root_user() -> None:
 
 def test_a_bill_of_materials_lists_every_package_of_the_image() -> None:
     """S-30."""
-    command = [sys.executable, "-m", "tests.support.sbom", "requirements-image.lock"]
+    command = [sys.executable, "-m", "tests.support.sbom", "requirements/image.lock"]
     document = json.loads(subprocess.run(command, cwd=ROOT, capture_output=True, check=True, timeout=60).stdout)
-    pinned = {f"pkg:pypi/{pin.name}@{pin.version}" for pin in _installed("requirements-image.lock")}
+    pinned = {f"pkg:pypi/{pin.name}@{pin.version}" for pin in _installed("requirements/image.lock")}
     assert {component["purl"] for component in document["components"]} == pinned
     needed = {url for entry in document["dependencies"] for url in entry["dependsOn"]}
     assert needed == pinned, "something needs each package"

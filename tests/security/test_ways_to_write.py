@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 import pytest
 
-from bleepstore.s3.views import resource_tags
+from bleepstore.s3.views.buckets import resource_tags
 from tests.iam.conftest import Account, User
 from tests.s3 import raw
 from tests.security import ways_to_write as ways

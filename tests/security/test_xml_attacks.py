@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.s3.views import unconfigured
+from bleepstore.s3.views.buckets import unconfigured
 from tests.security.auth_matrix import RULES, Scene
 from tests.security.document_check import bait, check_hostile_documents
 from tests.security.xml_attacks import READ_NO_DOCUMENT, ROOTS

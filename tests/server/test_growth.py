@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from loadtests.ladder import AXES
+from loadtests.support.ladder import AXES
 from tests import ROOT
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1_800)]

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core.export.file_reader import ImportRefused, open_checked
-from bleepstore.core.export.importer import Importer
+from bleepstore.backup.export.file_reader import ImportRefused, open_checked
+from bleepstore.backup.export.importer import Importer
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataStore

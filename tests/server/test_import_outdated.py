@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core.export.file_reader import ImportRefused
-from bleepstore.core.export.importer import Importer
+from bleepstore.backup.export.file_reader import ImportRefused
+from bleepstore.backup.export.importer import Importer
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.contract.metadata.exchange import load, whole, written

@@ -76,7 +76,7 @@ def test_a_query_ends_with_its_worker(start_server: StartServer) -> None:
 
 
 def test_queries_wait_for_a_slot_which_a_killed_query_frees(start_server: StartServer) -> None:
-    server, s3 = started(start_server, environ=real_timeouts("core.select.runner"))
+    server, s3 = started(start_server, environ=real_timeouts("select.runner"))
     stream, pid = long_query(server, s3)
     os.kill(pid, signal.SIGSTOP)
     with takes_at_least(10), pytest.raises(ClientError, match="SlowDown.*select.queries_max"):

@@ -10,7 +10,7 @@ import pytest
 import yaml
 from botocore.exceptions import ClientError
 
-from bleepstore.config.state import schema
+from bleepstore.config.state_file import schema
 from tests.support.commands import administered, command
 from tests.support.comparer import assert_alike, assert_holds, differences, snapshot
 from tests.support.ports import free_port

@@ -10,7 +10,7 @@ import boto3
 import pytest
 import yaml
 
-from bleepstore.config.state import schema
+from bleepstore.config.state_file import schema
 from tests.admin.api import Admin, Keys
 from tests.support.replication import TOKEN, settings
 from tests.support.servers import RunningServer, boto_client

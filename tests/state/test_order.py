@@ -9,12 +9,12 @@ from itertools import count
 import pytest
 import yaml
 
-from bleepstore.admin.declared import catalogue, plan
-from bleepstore.admin.declared.workspace import Workspace, unrecorded
+from bleepstore.admin.state_file import catalogue, plan
+from bleepstore.admin.state_file.workspace import Workspace, unrecorded
 from bleepstore.auth.disabled import DisabledAuthenticator
 from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.config import load_config
-from bleepstore.config.state.schema import conformed
+from bleepstore.config.state_file.schema import conformed
 from bleepstore.core.identities import sealing_key
 from bleepstore.core.identities.sessions import Session
 from bleepstore.domain.identities import Actor

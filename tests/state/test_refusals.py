@@ -6,10 +6,10 @@ import json
 
 import pytest
 
-from bleepstore.admin.declared.workspace import unrecorded
+from bleepstore.admin.state_file.workspace import unrecorded
 from bleepstore.bootstrap import state_file, worker_hooks
-from bleepstore.config.state.file import StateFile
-from bleepstore.config.state.schema import BUCKET_MAX_CHARS, ENTRY_MAX_CHARS, Invalid, conformed
+from bleepstore.config.state_file.file import StateFile
+from bleepstore.config.state_file.schema import BUCKET_MAX_CHARS, ENTRY_MAX_CHARS, Invalid, conformed
 from bleepstore.core import background
 from bleepstore.domain.types import Versioning
 from tests.support.waiting import POLL_S, wait_until

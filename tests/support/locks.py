@@ -15,12 +15,12 @@ from packaging.utils import canonicalize_name
 from tests import ROOT
 
 EXTRAS = {
-    "requirements.lock": (),
-    "requirements-test.lock": ("test",),
-    "requirements-dev.lock": ("dev",),
-    "requirements-run.lock": ("standard",),
-    "requirements-slim.lock": ("all",),
-    "requirements-image.lock": ("all", "standard"),
+    "requirements/base.lock": (),
+    "requirements/test.lock": ("test",),
+    "requirements/dev.lock": ("dev",),
+    "requirements/run.lock": ("standard",),
+    "requirements/slim.lock": ("all",),
+    "requirements/image.lock": ("all", "standard"),
 }
 NAMES = tuple(EXTRAS)
 

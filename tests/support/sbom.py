@@ -1,6 +1,6 @@
 """Generates a software bill of materials (CycloneDX 1.6, JSON) from a lock file.
 
-    python -m tests.support.sbom requirements-image.lock [rqlite]
+    python -m tests.support.sbom requirements/image.lock [rqlite]
 
 It lists the packages that apply to this Python. Their dependencies come from the comments that `make lock` writes. The
 second argument is the Go module from which rqlited is built. It adds that program and the modules in it.

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from bleepstore.admin.declared import plan
-from bleepstore.admin.declared.workspace import Workspace, unrecorded
+from bleepstore.admin.state_file import plan
+from bleepstore.admin.state_file.workspace import Workspace, unrecorded
 from bleepstore.bootstrap.store_factory import build_store
 from bleepstore.config import load_config
-from bleepstore.config.state.schema import conformed
+from bleepstore.config.state_file.schema import conformed
 from bleepstore.core.identities import sealing_key
 from bleepstore.domain.identities import Actor
 

@@ -1,4 +1,4 @@
-"""Keeps the engines' own deadlines from failing a test on a busy machine."""
+"""The embedded engines for unit tests, with deadlines that cannot fail a test on a busy machine."""
 
 from __future__ import annotations
 
@@ -7,7 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.sqlite import writer
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.contract.patience import lift_common_timeouts
 
 
@@ -25,3 +28,16 @@ def still_writer_clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     clock = SimpleNamespace(monotonic=lambda: 0.0, perf_counter=lambda: 0.0)
     monkeypatch.setattr(writer, "time", clock)
     return clock
+
+
+@pytest.fixture(params=["memory", "sqlite"])
+def metadata(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[MetadataStore]:
+    """Yield an empty, open engine, and close it when the test ends."""
+    if request.param == "memory":
+        yield MemoryStore()
+        return
+    store = SqliteStore(str(tmp_path_factory.mktemp("metadata") / "metadata.db"), reserve_bytes=0)
+    store.migrate()
+    store.open()
+    yield store
+    store.close()

@@ -24,17 +24,17 @@ from bleepstore.admin import (
     credentials,
     events,
     groups,
+    monitoring,
     policies,
     replication,
     reports,
-    state,
     users,
 )
 from bleepstore.admin.call import Call, call
 from bleepstore.admin.callers import AdminAuthenticator
-from bleepstore.admin.declared import views as declared
 from bleepstore.admin.errors import NotFound
 from bleepstore.admin.server import Server
+from bleepstore.admin.state_file import views as declared
 from bleepstore.domain.errors import InternalError, MethodNotAllowed, S3Error
 from bleepstore.domain.names import new_request_id
 from bleepstore.domain.principals import ANONYMOUS
@@ -43,7 +43,7 @@ from bleepstore.s3.outcome import Outcome
 from bleepstore.s3.routing.service_paths import ADMIN_METHODS, path_of
 
 BLUEPRINTS: Final = (
-    state.bp, cluster.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp, replication.bp, events.bp, reports.bp,
+    monitoring.bp, cluster.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp, replication.bp, events.bp, reports.bp,
     access.bp, audit.bp, declared.bp,
 )  # fmt: skip
 _FALLBACK: Final = "nothing_here"

@@ -13,7 +13,7 @@ from bleepstore.admin.server import Server
 from bleepstore.auth import payload_mode
 from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
-from bleepstore.config.state.schema import SEED_MAX_BYTES
+from bleepstore.config.state_file.schema import SEED_MAX_BYTES
 from bleepstore.domain.errors import InvalidRequest, MaxMessageLengthExceeded
 from bleepstore.domain.principals import Principal
 from bleepstore.s3.parsing.body import RequestPayload, Wire, read_all

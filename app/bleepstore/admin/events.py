@@ -11,11 +11,11 @@ import flask
 from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.admin.errors import NotFound
 from bleepstore.core.feed import descriptions, status, subscriptions
-from bleepstore.core.queue import CONSUMER, backlog, dead_letters
-from bleepstore.core.queue.envelope import envelopes, source_of
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import shown
+from bleepstore.events.queue import CONSUMER, backlog, dead_letters
+from bleepstore.events.queue.envelope import envelopes, source_of
 
 if TYPE_CHECKING:
     from bleepstore.config.targets import TargetSettings
@@ -103,9 +103,9 @@ def list_dead_letters() -> dict[str, Any]:
 @bp.post("/dead-letters/<position>/resend")
 @allowed("admin:ResendEvents")
 def resend_dead_letter(position: str) -> tuple[str, int]:
-    from bleepstore.core.notifications.refused import messages_of
-    from bleepstore.core.queue.broker import Broker
-    from bleepstore.core.targets.base import TargetError
+    from bleepstore.events.notifications.refused import messages_of
+    from bleepstore.events.queue.broker import Broker
+    from bleepstore.events.targets.base import TargetError
 
     consumer, letter = _letter(position)
     try:
@@ -146,7 +146,7 @@ def _letter(text: str) -> tuple[str, dead_letters.DeadLetter]:
 
 def _target_of(consumer: str) -> TargetSettings:
     from bleepstore.config.queue_target import target_of
-    from bleepstore.core.notifications import config, targets
+    from bleepstore.events.notifications import config, targets
 
     if consumer == CONSUMER:
         if not (queue := call().server.config.queue).enabled:

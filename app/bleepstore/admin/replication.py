@@ -11,11 +11,11 @@ from bleepstore.core import lookup
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.core.replication import status, targets
-    from bleepstore.core.replication.progress import Scan
+    from bleepstore.core.replication_progress import Scan
+    from bleepstore.replication import status, targets
 else:
-    status = LazyModule("bleepstore.core.replication.status")
-    targets = LazyModule("bleepstore.core.replication.targets")
+    status = LazyModule("bleepstore.replication.status")
+    targets = LazyModule("bleepstore.replication.targets")
 
 bp = flask.Blueprint("replication", __name__)
 

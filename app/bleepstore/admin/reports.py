@@ -9,11 +9,11 @@ import flask
 
 from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.core import lookup
-from bleepstore.core.reports import configurations
-from bleepstore.core.reports.status import Status, Statuses
 from bleepstore.domain.config.reports import SCHEDULED, Configuration, Kind
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.types import Bucket
+from bleepstore.jobs.reports import configurations
+from bleepstore.jobs.reports.status import Status, Statuses
 
 bp = flask.Blueprint("reports", __name__)
 

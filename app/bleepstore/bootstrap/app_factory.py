@@ -230,7 +230,7 @@ def _health_checks(config: Config, store: Store) -> HealthChecks:
     checks = {"metadata": store.metadata.check, **{names[name]: each.check for name, each in backends.items()}}
     optional, status = [names[name] for name in backends if name != needed], store.cluster_status
     if config.queue.enabled:
-        from bleepstore.core.queue.backlog import health
+        from bleepstore.events.queue.backlog import health
 
         checks["queue"] = partial(health, store)
         optional.append("queue")  # its events wait in the feed, so the server can still accept writes
@@ -296,7 +296,7 @@ def _pipeline(
         return rules
 
     return make_pipeline(
-        Router(rules_of(*BLUEPRINTS), lambda: rules_of(LazyModule("bleepstore.s3.views.replicas").bp)),
+        Router(rules_of(*BLUEPRINTS), lambda: rules_of(LazyModule("bleepstore.s3.views.objects.replicas").bp)),
         authenticator if config.auth.enabled else DisabledAuthenticator(root(config)),
         store,
         settings,

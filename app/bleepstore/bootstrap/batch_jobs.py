@@ -6,10 +6,10 @@ from functools import partial
 
 from bleepstore.bootstrap.store_factory import root
 from bleepstore.config import Config
-from bleepstore.core.batch.metrics import JobCollector
-from bleepstore.core.batch.records import TASK
-from bleepstore.core.batch.runner import JobRunner
 from bleepstore.core.store import Store
+from bleepstore.jobs.batch.metrics import JobCollector
+from bleepstore.jobs.batch.records import TASK
+from bleepstore.jobs.batch.runner import JobRunner
 from bleepstore.observe.metrics.registry import Metrics
 from bleepstore.s3.batch.requests import RoleSession, Server
 from bleepstore.s3.outcome import Recorder

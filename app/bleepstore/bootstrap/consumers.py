@@ -13,7 +13,7 @@ from bleepstore.core.feed.consumer import Consumer
 from bleepstore.core.feed.history import History
 from bleepstore.core.feed.subscriptions import HISTORY
 from bleepstore.core.feed.supervisor import Factory, Supervisor
-from bleepstore.core.queue import CONSUMER as QUEUE, backlog
+from bleepstore.events.queue import CONSUMER as QUEUE, backlog
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -45,13 +45,13 @@ def run(config: Config, store: Store, metrics: Metrics | None) -> None:
 
 
 def _notifier(store: Store, target: str) -> Consumer:
-    from bleepstore.core.notifications.notifier import Notifier
+    from bleepstore.events.notifications.notifier import Notifier
 
     return Notifier(store, target)
 
 
 def _replication(store: Store, argument: str) -> Consumer:
-    from bleepstore.core.replication.consumer import ReplicationConsumer
+    from bleepstore.replication.consumer import ReplicationConsumer
 
     return ReplicationConsumer(store, argument)
 
@@ -62,6 +62,6 @@ class _ReplicationCollector:
 
     def collect(self) -> Iterator[Metric]:
         if any(name.startswith("replicate:") for name in self._store.feed.known):
-            from bleepstore.core.replication import status
+            from bleepstore.replication import status
 
             yield from status.collect(self._store)

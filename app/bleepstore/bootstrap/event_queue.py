@@ -7,9 +7,9 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from bleepstore.core.queue.confirmation import Confirmations
-from bleepstore.core.queue.envelope import OPERATIONS
-from bleepstore.core.queue.publisher import Publisher
+from bleepstore.events.queue.confirmation import Confirmations
+from bleepstore.events.queue.envelope import OPERATIONS
+from bleepstore.events.queue.publisher import Publisher
 from bleepstore.observe.metrics.feed import QueueMetrics
 
 if TYPE_CHECKING:

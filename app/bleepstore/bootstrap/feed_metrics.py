@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from bleepstore.core.feed import status
 from bleepstore.core.feed.consumer import FeedObserver
-from bleepstore.core.queue import CONSUMER, backlog, dead_letters
+from bleepstore.events.queue import CONSUMER, backlog, dead_letters
 from bleepstore.observe.metrics.feed import FeedMetrics, feed_gauges, notification_gauge, queue_gauges
 from bleepstore.observe.metrics.store_collector import collect_or_skip
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from bleepstore.core.reports.metrics import ReportCollector
-from bleepstore.core.reports.runner import ReportRunner
 from bleepstore.core.store import Store
 from bleepstore.core.tasks import REPORTS
+from bleepstore.jobs.reports.metrics import ReportCollector
+from bleepstore.jobs.reports.runner import ReportRunner
 from bleepstore.observe.metrics.registry import Metrics
 
 

@@ -21,11 +21,11 @@ from pathlib import Path
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.admin.declared import plan, seeds
-from bleepstore.admin.declared.workspace import Workspace, unrecorded
+from bleepstore.admin.state_file import plan, seeds
+from bleepstore.admin.state_file.workspace import Workspace, unrecorded
 from bleepstore.config import Config, ConfigError
-from bleepstore.config.state.file import StateFile
-from bleepstore.config.state.schema import Entry, State
+from bleepstore.config.state_file.file import StateFile
+from bleepstore.config.state_file.schema import Entry, State
 from bleepstore.core.buckets import defaults
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error

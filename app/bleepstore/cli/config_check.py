@@ -20,11 +20,11 @@ from bleepstore.cli import config_show
 from bleepstore.cli.failures import reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.config.queue_target import target_of
-from bleepstore.core.export.import_state import require_finished
+from bleepstore.core.import_state import require_finished
 from bleepstore.core.ownership.monitor import OwnershipMonitor
-from bleepstore.core.targets.base import TargetError
-from bleepstore.core.targets.factory import build_target
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
+from bleepstore.events.targets.base import TargetError
+from bleepstore.events.targets.factory import build_target
 from bleepstore.metadata.base import STORE_NOTE, MetadataDenied, MetadataMissing, MetadataStore
 from bleepstore.metadata.sqlite.connections import SchemaOutdated
 from bleepstore.server import bind_errors, permission_errors, startup_log

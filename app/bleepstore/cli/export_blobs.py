@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from functools import cached_property, partial
 
 from bleepstore import registry
+from bleepstore.backup.workers import PROBLEMS_MAX, Workers
 from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
-from bleepstore.core.backup.workers import PROBLEMS_MAX, Workers
 from bleepstore.core.ownership.check import blob_exists
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef

@@ -15,8 +15,8 @@ from bleepstore.config.kinds import ConfigError
 if TYPE_CHECKING:
     import argparse
 
+    from bleepstore.backup.export.importer import Report
     from bleepstore.cli.invocation import Invocation
-    from bleepstore.core.export.importer import Report
     from bleepstore.core.store import Store
 
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
@@ -58,12 +58,12 @@ def add_commands(add: Add) -> None:
 
 
 def export(invocation: Invocation) -> int:
+    from bleepstore.backup.export.exporter import Exporter
     from bleepstore.cli import export_target
     from bleepstore.cli.failures import print_error
     from bleepstore.cli.store import opened
-    from bleepstore.core.export.exporter import Exporter
-    from bleepstore.core.export.import_state import require_finished
     from bleepstore.core.identities.sealing_key import TARGETS_NOTE
+    from bleepstore.core.import_state import require_finished
     from bleepstore.domain.errors import S3Error
 
     options, config = invocation.options, invocation.config
@@ -112,7 +112,7 @@ def export(invocation: Invocation) -> int:
 def _undelivered(store: Store) -> list[str]:
     """Describe the events that have not reached their targets."""
     from bleepstore.core.feed import status
-    from bleepstore.core.queue import dead_letters
+    from bleepstore.events.queue import dead_letters
 
     metadata, found = store.metadata, []
     consumers = status.consumers(store) if metadata.lists_consumers and metadata.keeps_notes else []
@@ -125,12 +125,12 @@ def _undelivered(store: Store) -> list[str]:
 
 def import_(invocation: Invocation) -> int:
     from bleepstore import registry
+    from bleepstore.backup.export.file_reader import ImportRefused, open_checked
+    from bleepstore.backup.export.import_checks import blobs_in
+    from bleepstore.backup.export.importer import Importer, abandon, bucket_being_filled
     from bleepstore.cli.exclusive import exclusive_use
     from bleepstore.cli.export_blobs import BlobFinder, report_missing
     from bleepstore.cli.failures import print_error
-    from bleepstore.core.export.file_reader import ImportRefused, open_checked
-    from bleepstore.core.export.import_checks import blobs_in
-    from bleepstore.core.export.importer import Importer, abandon, bucket_being_filled
     from bleepstore.domain.errors import S3Error
     from bleepstore.server.locks import DataLocked
 
@@ -192,7 +192,7 @@ def _print(report: Report) -> None:
 
 
 def _progress_callback(display: Display, step: str) -> Callable[[float], object]:
-    from bleepstore.core.backup.workers import BackupReport
+    from bleepstore.backup.workers import BackupReport
 
     report = BackupReport()
     report.begin(step)

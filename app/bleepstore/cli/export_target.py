@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from bleepstore.backup.export.file_reader import GZIP_MAGIC
 from bleepstore.config.kinds import ConfigError
-from bleepstore.core.export.file_reader import GZIP_MAGIC
 from bleepstore.storage.local.files import sync_directory
 from bleepstore.util import syscalls
 

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Final
 
 from bleepstore.cluster import state
-from bleepstore.cluster.lifetime import bound_to_caller
+from bleepstore.runtime.lifetime import bound_to_caller
 from bleepstore.util import file_modes, syscalls
 
 NODES: Final = ("node1", "node2", "node3")

@@ -11,7 +11,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Final, Self
 
 if TYPE_CHECKING:
-    from bleepstore.core.backup.workers import BackupReport
+    from bleepstore.backup.workers import BackupReport
 
 DRAW_EVERY_S: Final = 0.2
 LINE_EVERY_S: Final = 10.0

@@ -22,16 +22,16 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
+from bleepstore.backup.restore import notes_for_full_restore
 from bleepstore.cluster import state
 from bleepstore.cluster.nodes import rqlite_of
 from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.voters import voter
 from bleepstore.config.kinds import chosen
 from bleepstore.core.access_logs.spool import DIRECTORY_NAME as SPOOL
-from bleepstore.core.backup.restore import notes_for_full_restore
 from bleepstore.core.gc import quarantine
 from bleepstore.core.ownership import marker
-from bleepstore.core.replication.progress import RESTORED_NOTE
+from bleepstore.core.replication_progress import RESTORED_NOTE
 from bleepstore.metadata.sqlite import rqlite_format
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import MAIN, MARK_NAME

@@ -19,9 +19,9 @@ from logging import ERROR, INFO, WARNING, getLogger
 from typing import Any, Final, Protocol
 
 from bleepstore.cluster import forker, hello
-from bleepstore.cluster.back_off import BackOff
 from bleepstore.cluster.state import Refusal, Waiting
 from bleepstore.domain.errors import S3Error
+from bleepstore.runtime.back_off import BackOff
 from bleepstore.storage.erasure.disk import PoolRefused
 
 STEP_S: Final = 1.0

@@ -129,7 +129,7 @@ class Job:
     writer_id: str  # the creator, whose quota is charged for the job's writes
     priority: int
     created_ms: int
-    epoch: str = ""  # see core/batch/records.py
+    epoch: str = ""  # see jobs/batch/records.py
     description: str = ""
     tags: Tags = ()
     needs_confirmation: bool = False
@@ -139,7 +139,7 @@ class Job:
     suspended_cause: str = ""
     ended_ms: int | None = None
     total: int = 0  # the number of tasks, known once the job is prepared
-    counts: Counts = Counts()  # set when the job ends; until then, see core/batch/progress.py
+    counts: Counts = Counts()  # set when the job ends; until then, see jobs/batch/progress.py
     failures: tuple[Failure, ...] = ()
 
 

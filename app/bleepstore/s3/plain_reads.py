@@ -13,7 +13,7 @@ from bleepstore.domain.types import Bucket, Version
 from bleepstore.s3.parsing.headers import object_headers
 from bleepstore.s3.request import S3Response
 from bleepstore.s3.routing.routed import TAGS_FORM
-from bleepstore.s3.views.writing import checksum_headers
+from bleepstore.s3.views.objects.writing import checksum_headers
 
 # These bucket configurations add a header to a read, or have to record it.
 _NEED_THE_VIEW: Final = frozenset(

@@ -8,13 +8,13 @@ from typing import Any
 
 from bleepstore.auth.authz import admin_actions
 from bleepstore.auth.authz.identity import IamIdentity
-from bleepstore.core.replication import config, status
-from bleepstore.core.replication.progress import Counts, Depth, Scan
-from bleepstore.core.replication.status import Status
+from bleepstore.core.replication_progress import Counts, Depth, Scan
 from bleepstore.domain.config.replication import Rule
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import AccessDenied, InvalidStorageClass, S3NotImplemented
 from bleepstore.domain.types import Bucket
+from bleepstore.replication import config, status
+from bleepstore.replication.status import Status
 from bleepstore.s3.access import policy_context
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.parsing.headers import STORAGE_CLASSES

@@ -7,10 +7,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from bleepstore.core.reports import configurations
 from bleepstore.domain.config.reports import PAGE_MAX, Kind
 from bleepstore.domain.errors import AccessDenied, InvalidArgument
 from bleepstore.domain.types import Bucket, Version
+from bleepstore.jobs.reports import configurations
 from bleepstore.s3.access.authorize import reauthorise
 from bleepstore.s3.access.log_target import may_deliver
 from bleepstore.s3.parsing.body import read_all

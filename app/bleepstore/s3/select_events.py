@@ -16,8 +16,8 @@ from itertools import chain
 from typing import Final
 
 from bleepstore.core.objects.blobs import OpenBody
-from bleepstore.core.select.runner import Progress
 from bleepstore.domain.errors import S3Error
+from bleepstore.select.runner import Progress
 
 _STRING_TYPE: Final = 7
 _FRAMING_BYTES: Final = 16

@@ -10,7 +10,7 @@ from contextlib import suppress
 from logging import getLogger
 from typing import Any
 
-from bleepstore.cluster.back_off import BackOff
+from bleepstore.runtime.back_off import BackOff
 
 _log = getLogger("bleepstore.server")
 

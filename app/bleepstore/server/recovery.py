@@ -22,7 +22,7 @@ from bleepstore.bootstrap.store_factory import (
     ensure_default_buckets,
 )
 from bleepstore.config.kinds import ConfigError
-from bleepstore.core.export.import_state import require_finished
+from bleepstore.core.import_state import require_finished
 from bleepstore.core.ownership.check import PlaceForeign
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
@@ -74,7 +74,7 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
         require_finished(store.metadata)
         check_tiered(config, store)
         if store.metadata.is_remote:
-            from bleepstore.core.backup.restore_marker import require_no_restore
+            from bleepstore.backup.restore_marker import require_no_restore
 
             require_no_restore(store.metadata)
         if config.is_cluster:
@@ -185,7 +185,7 @@ def recover_in_child(config: Config, server_id: str, *, is_supervised: bool = Fa
         status = EXIT_REFUSED
         try:
             if is_supervised:
-                from bleepstore.cluster.lifetime import end_with_parent
+                from bleepstore.runtime.lifetime import end_with_parent
 
                 end_with_parent(master_pid)
             use_data_dir_for_temp_files(config)

@@ -24,7 +24,7 @@ from bleepstore.testing.faults import FaultyPipeline, Injection
 from bleepstore.testing.signatures import AnyDateAuthenticator
 
 if TYPE_CHECKING:
-    from bleepstore.config.state.file import StateFile
+    from bleepstore.config.state_file.file import StateFile
 
 DAY_MS: Final = 86_400_000
 AHEAD_MAX_MS: Final = 200 * 365 * DAY_MS
@@ -53,7 +53,7 @@ class Controls:
         self._config, self._store, self._clock = config, store, clock
         self._file: StateFile | None = None
         if state_path:
-            from bleepstore.config.state import file
+            from bleepstore.config.state_file import file
 
             self._file = file.StateFile(state_path)
         self._injections: list[Injection] = []

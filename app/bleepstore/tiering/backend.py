@@ -12,8 +12,8 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Final, Self
 
 from bleepstore import registry, runtime
+from bleepstore.backup.blob_copy import Damaged, readable, verified
 from bleepstore.config.locations import describe_locations
-from bleepstore.core.backup.blob_copy import Damaged, readable, verified
 from bleepstore.core.integrity.expected import ExpectedContent
 from bleepstore.core.integrity.readers import verifying
 from bleepstore.core.objects.read import chunks

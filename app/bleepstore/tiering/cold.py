@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from typing import Final, TypeVar
 
-from bleepstore.core.backup.blob_copy import Damaged, verified
+from bleepstore.backup.blob_copy import Damaged, verified
 from bleepstore.core.objects.read import chunks
 from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable
 from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobWriter

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from logging import getLogger
 from typing import Final
 
-from bleepstore.core.backup.blob_copy import Damaged
+from bleepstore.backup.blob_copy import Damaged
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.gc.pins import is_pinned
 from bleepstore.domain.errors import BlobMissing

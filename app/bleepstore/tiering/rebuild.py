@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 import apsw
 
-from bleepstore.core.backup.blob_copy import Damaged
-from bleepstore.core.backup.restore import notes_for_metadata_restore
+from bleepstore.backup.blob_copy import Damaged
+from bleepstore.backup.restore import notes_for_metadata_restore
 from bleepstore.core.ownership.marker import record_key
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable
 from bleepstore.metadata.sqlite import checksums, snapshot

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import closing, suppress
 from logging import getLogger
 
-from bleepstore.core.backup.blob_copy import Damaged, readable, verified
+from bleepstore.backup.blob_copy import Damaged, readable, verified
 from bleepstore.core.objects.read import chunks
 from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable
 from bleepstore.domain.types import FileSpan

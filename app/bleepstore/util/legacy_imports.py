@@ -76,9 +76,7 @@ def forward_missing_names(package: str) -> Callable[[str], object]:
 
 def accept_former_name() -> None:
     """Make `app`, the package's former name, an alias of `bleepstore` in this process. This includes submodules."""
-    if _FORMER_NAME_FINDER not in sys.meta_path:
-        sys.meta_path.insert(0, _FORMER_NAME_FINDER)
-    sys.modules[FORMER_NAME] = sys.modules[PACKAGE]
+    sys.modules[FORMER_NAME] = _alias_package(FORMER_NAME, PACKAGE)
 
 
 def warn(stacklevel: int) -> None:
@@ -103,7 +101,11 @@ def _moved_module(name: str) -> ModuleType | None:
     If members of the module were renamed, their old names are added to the module as aliases.
     """
     package, _, old = name.partition(".")
-    if package != PACKAGE or old not in legacy_paths():
+    if package != PACKAGE:
+        return None
+    if current := legacy_paths().get(f"{old}.*"):
+        return _alias_package(name, f"{PACKAGE}.{current}")
+    if old not in legacy_paths():
         return None
     module = import_module(f"{PACKAGE}.{legacy_paths()[old]}")
     for old_path, current_path in legacy_paths().items():
@@ -136,17 +138,22 @@ def _accepting_keyword(function: Callable[..., object], old: str, current: str) 
     return renaming
 
 
-def _module_under_former_name(name: str) -> ModuleType | None:
-    package, dot, rest = name.partition(".")
-    if package != FORMER_NAME or rest == "__main__":  # `python -m app` runs __main__ under its own name
-        return None
-    current = PACKAGE + dot + rest
-    try:
-        return import_module(current)
-    except ModuleNotFoundError as error:
-        if error.name != current:
-            raise
-        return None
+@cache  # each finder is added once
+def _alias_package(old: str, current: str) -> ModuleType:
+    """Return the package `current`, and make its modules importable below the name `old`."""
 
+    def resolve(name: str) -> ModuleType | None:
+        # `python -m app` runs __main__ under its own name.
+        if not f"{name}.".startswith(f"{old}.") or name.endswith(".__main__"):
+            return None
+        wanted = current + name.removeprefix(old)
+        try:
+            return import_module(wanted)
+        except ModuleNotFoundError as error:
+            if error.name != wanted:
+                raise
+            return None
 
-_FORMER_NAME_FINDER = AliasFinder(_module_under_former_name)
+    # Python's own finder must come later. It would load the package's files a second time, under the old name.
+    sys.meta_path.insert(0, AliasFinder(resolve))
+    return import_module(current)

@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.export.exporter import Exporter
-from bleepstore.core.export.file_reader import CheckedFile, open_checked
-from bleepstore.core.export.importer import Importer, Report
+from bleepstore.backup.export.exporter import Exporter
+from bleepstore.backup.export.file_reader import CheckedFile, open_checked
+from bleepstore.backup.export.importer import Importer, Report
 from bleepstore.domain import acl, annotations, quotas
 from bleepstore.domain.encryption import Encryption, Seal
 from bleepstore.domain.identities import AccessKey, Kind, User

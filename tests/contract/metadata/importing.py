@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.export.import_state import is_unfinished
-from bleepstore.core.export.importer import Importer, ImportRefused, abandon
+from bleepstore.backup.export.importer import Importer, ImportRefused, abandon
+from bleepstore.core.import_state import is_unfinished
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.multipart import runs_of
 from bleepstore.domain.object_lock import LockChange

@@ -1,1 +1,1 @@
-"""The tests of the drivers in core/targets, against real receivers and brokers."""
+"""The tests of the drivers in events/targets, against real receivers and brokers."""

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.targets.base import Unreachable
+from bleepstore.events.targets.base import Unreachable
 from tests.contract.targets.contract import Open, TargetContract, bodies, numbered, send_all
 from tests.support.brokers import Entry, Sns, Sqs
 from tests.support.webhooks import Receiver

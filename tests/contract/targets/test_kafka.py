@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.targets.base import Refused
+from bleepstore.events.targets.base import Refused
 from tests.contract.targets.contract import Open, TargetContract, bodies, numbered, padded, send_all
 from tests.support.brokers import Entry, Kafka
 

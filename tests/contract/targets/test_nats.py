@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.targets.base import Refused, Unreachable
+from bleepstore.events.targets.base import Refused, Unreachable
 from tests.contract.targets.contract import Open, TargetContract, bodies, numbered, padded, send_all
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.support.brokers import Nats

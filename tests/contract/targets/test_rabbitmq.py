@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.targets.base import Refused, Unreachable
+from bleepstore.events.targets.base import Refused, Unreachable
 from tests.contract.targets.contract import Open, TargetContract, bodies, numbered, send_all
 from tests.support.brokers import RabbitMq
 from tests.support.waiting import let_pass

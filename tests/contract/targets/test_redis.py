@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.targets.base import Message, Unreachable
+from bleepstore.events.targets.base import Message, Unreachable
 from tests.contract.targets.contract import Open, TargetContract, bodies, numbered, send_all
 from tests.support.brokers import RedisStreams
 

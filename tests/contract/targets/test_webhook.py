@@ -13,7 +13,7 @@ from typing import Any, Self
 
 import pytest
 
-from bleepstore.core.targets.base import Message, Refused, Unreachable
+from bleepstore.events.targets.base import Message, Refused, Unreachable
 from tests.contract.targets.contract import Open, TargetContract, numbered, send_all
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.support.brokers import MESSAGE_MAX_BYTES, PASSWORD, Entry

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore.core.batch.execution import BATCH_TASKS
+from bleepstore.jobs.batch.execution import BATCH_TASKS
 from tests.s3.naming import fresh_name
 from tests.support.comparer import HISTORY, IDS_AND_TIMES, assert_alike, assert_holds, snapshot
 from tests.support.jobs import Jobs, generated, outcome, rows

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.batch import records
+from bleepstore.jobs.batch import records
 from tests.conftest import StartServer
 from tests.reliability.aftermath import run
 from tests.s3 import raw
@@ -119,4 +119,4 @@ def test_a_server_imports_nothing_for_jobs_until_it_is_asked_about_them(start_se
     jobs = Jobs(start_server(environ={"PYTHONPROFILEIMPORTTIME": "1"}))
     assert not re.search(r"bleepstore\.\w+\.batch", jobs.server.log())
     assert jobs.control.list_jobs(AccountId=ACCOUNT)["Jobs"] == []
-    assert "bleepstore.core.batch" in jobs.server.log()
+    assert "bleepstore.jobs.batch" in jobs.server.log()

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from loadtests import peers
+from loadtests.support import peers
 from tests.support.components import require
 from tests.support.replication import Service, Site, settings
 from tests.support.servers import RunningServer

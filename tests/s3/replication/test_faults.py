@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.replication.progress import Counts, Depth, Scan, Watch
-from bleepstore.core.replication.watcher import next_retry_ms
+from bleepstore.core.replication_progress import Counts, Depth, Scan, Watch
+from bleepstore.replication.watcher import next_retry_ms
 from tests.conftest import StartServer
 from tests.reliability.aftermath import run
 from tests.support.comparer import assert_alike

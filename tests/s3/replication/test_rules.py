@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore.core.replication.config import CONSUMERS_MAX
 from bleepstore.domain.config.replication import DESTINATIONS_MAX
+from bleepstore.replication.config import CONSUMERS_MAX
 from tests.admin.conftest import user_with
 from tests.conftest import StartServer
 from tests.support.nowhere import ADDRESS

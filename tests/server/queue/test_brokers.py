@@ -13,7 +13,7 @@ from itertools import count
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
-from bleepstore.core.queue.dead_letters import DEAD_LETTERS_MAX
+from bleepstore.events.queue.dead_letters import DEAD_LETTERS_MAX
 from tests.server.queue.conftest import Channel, Node, StartNode, checked
 from tests.support.brokers import MESSAGE_MAX_BYTES, Broker, Kafka, RabbitMq, RedisStreams
 from tests.support.waiting import eventually, let_pass, wait_until

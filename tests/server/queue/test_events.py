@@ -14,8 +14,8 @@ import pytest
 
 from bleepstore.config import ConfigError, load_config
 from bleepstore.config.queue_target import EVENT_TYPES
-from bleepstore.core.queue.envelope import OBJECTS_MAX_BYTES, OPERATIONS, encode, envelopes
 from bleepstore.domain.events import Event
+from bleepstore.events.queue.envelope import OBJECTS_MAX_BYTES, OPERATIONS, encode, envelopes
 from bleepstore.s3.views import BLUEPRINTS
 from tests.admin.conftest import user_with
 from tests.server.queue.conftest import Node, StartNode, environment, variables

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from bleepstore.backup.workers import BackupReport
 from bleepstore.cli import main
 from bleepstore.cli.progress import Display, share_of, size
-from bleepstore.core.backup.workers import BackupReport
 
 
 @pytest.mark.parametrize(

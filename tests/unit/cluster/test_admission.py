@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from bleepstore.cluster import admission
-from bleepstore.cluster.back_off import STABLE_S, BackOff
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.neighbours import Rejection
 from bleepstore.cluster.state import NodeState, Refusal, Waiting
+from bleepstore.runtime.back_off import STABLE_S, BackOff
 
 A, B, C = (Hello(name, name * 32, f"{name}:9300", run=f"run-{name}") for name in "abc")
 OF_FIVE = NodeState("a", A.incarnation, voters=tuple(f"{name}-{name * 8}" for name in "abcde"))

@@ -16,7 +16,7 @@ from bleepstore.config.display import shown
 from bleepstore.config.kinds import fill, walk
 from bleepstore.config.paths import FilePath
 from bleepstore.config.targets import TYPES, TargetSettings
-from bleepstore.core.targets.base import Unreachable
+from bleepstore.events.targets.base import Unreachable
 from bleepstore.observe.logging import EventHandler
 from bleepstore.util.logins import masked, masked_in
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bleepstore.config.state.lines import line_of
+from bleepstore.config.state_file.lines import line_of
 
 TEXT = '''# name = "a comment"
 [[buckets]]

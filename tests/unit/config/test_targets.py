@@ -11,7 +11,7 @@ import pytest
 
 from bleepstore.config import Config, ConfigError, load_config, load_with_sources, targets
 from bleepstore.config.display import shown
-from bleepstore.core.targets.factory import DRIVERS, build_target
+from bleepstore.events.targets.factory import DRIVERS, build_target
 from bleepstore.server.startup_log import config_warnings
 
 VARIABLE = "BLEEPSTORE_NOTIFICATIONS_TARGETS"

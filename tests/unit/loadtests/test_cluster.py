@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from loadtests.cluster import ROWS, Pair, RequestsFailed, Sample, sample_of, table
-from loadtests.measure import Answers
+from loadtests.clusters.cluster import ROWS, Pair, RequestsFailed, Sample, sample_of, table
+from loadtests.support.measure import Answers
 
 
 def answers(requests: int, elapsed_s: float = 2.0, errors: int = 0) -> Answers:

@@ -9,11 +9,11 @@ import pytest
 
 from bleepstore.config import load_config
 from bleepstore.metadata.sqlite.cache import ENTRY_BYTES
-from loadtests import cases, peers, report, results, wrk
 from loadtests.compare import main
-from loadtests.measure import Job
-from loadtests.prepare import Signer
-from loadtests.results import Cell, Comparison, Memory, Round, ServerFacts, ratios
+from loadtests.support import cases, peers, report, results, wrk
+from loadtests.support.measure import Job
+from loadtests.support.prepare import Signer
+from loadtests.support.results import Cell, Comparison, Memory, Round, ServerFacts, ratios
 from tests.support.components import require_python
 
 LENGTH_DIGITS = 8

@@ -9,10 +9,10 @@ import pytest
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import ListQuery
 from bleepstore.metadata.sqlite.store import SqliteStore
-from loadtests import filling, ladder
 from loadtests.growth import main
-from loadtests.ladder import Growth, Measured, Size, growth_of
-from loadtests.measure import Result
+from loadtests.support import filling, ladder
+from loadtests.support.ladder import Growth, Measured, Size, growth_of
+from loadtests.support.measure import Result
 from tests.support.components import require_python
 
 

@@ -12,7 +12,7 @@ import yaml
 
 from bleepstore.iam.actions import ACTIONS
 from bleepstore.s3.batch import views as jobs
-from bleepstore.s3.views import resource_tags
+from bleepstore.s3.views.buckets import resource_tags
 from bleepstore.version import __version__
 from tests import ROOT
 

@@ -30,7 +30,7 @@ from bleepstore.domain.policy.model import Verdict
 from bleepstore.domain.policy.patterns import Pattern
 from bleepstore.domain.principals import Principal
 from bleepstore.metadata.engines.memory import MemoryStore
-from bleepstore.s3.views.downloads import _keys_in
+from bleepstore.s3.views.objects.downloads import _keys_in
 from bleepstore.s3.xml import tree
 
 ANN = Principal("a" * 64, "ann")

@@ -29,7 +29,10 @@ LAYERS = (
     ("observe", "metadata", "storage", "keys", "auth"),
     ("managed_rqlite",),
     ("registry", "core"),
-    ("healing", "tiering"),
+    ("events", "healing", "replication", "select"),
+    ("jobs",),
+    ("backup",),
+    ("tiering",),
     ("cluster",),
     ("s3", "cli"),
     ("iam", "admin", "grpc_api"),
@@ -54,7 +57,7 @@ GEVENT_USERS_IN = ("server/",)
 FORBIDDEN_IN_SERVER = {"click", "rich", "pydantic", "boto3", "botocore", "requests", "google", "azure", "msgspec"}
 VENDOR_ADAPTERS_IN = (
     "config/gcp_accounts.py",
-    "core/targets/aws.py",
+    "events/targets/aws.py",
     "grpc_api/",
     "testing/server.py",
     "observe/traces.py",

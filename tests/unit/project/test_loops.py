@@ -22,7 +22,7 @@ ENDS = {
         "core/ownership/monitor._tick_forever",
         "core/ownership/monitor.watch_forever",
         "core/helper_threads._run",
-        "core/queue/backlog.limit_forever",
+        "events/queue/backlog.limit_forever",
         "observe/metrics/history.record_forever",
         "observe/metrics/instruments.run_forever",
         "runtime/greenlet_pool._serve",
@@ -56,7 +56,7 @@ ENDS = {
         "metadata/engines/postgres_pool.close",
     ],
     "`Attempts.after` raises": ["storage/remote/download._read", "storage/remote/retry.run"],
-    "a destination that is silent for SILENCE_MAX_S is cut off": ["core/replication/client._patiently"],
+    "a destination that is silent for SILENCE_MAX_S is cut off": ["replication/client._patiently"],
     "WAIT_MAX_S passes": ["storage/remote/part_memory.take"],
 }
 

@@ -108,13 +108,13 @@ def test_make_installs_without_dependency_resolution() -> None:
 def test_every_lock_file_is_a_subset_of_the_development_packages() -> None:
     """They share one environment, or are layers of one image, so they have to agree on versions."""
     locked = {name: {pin[:2] for pin in locks.pins((ROOT / name).read_text())} for name in locks.NAMES}
-    assert set().union(*locked.values()) == locked["requirements-dev.lock"]
-    assert not {name for name, _ in locked["requirements-test.lock"]} & {"locust", "matplotlib", "moto", "playwright"}
+    assert set().union(*locked.values()) == locked["requirements/dev.lock"]
+    assert not {name for name, _ in locked["requirements/test.lock"]} & {"locust", "matplotlib", "moto", "playwright"}
 
 
 def test_the_default_image_has_every_extra() -> None:
     extras = set(locks.project()["optional-dependencies"]) - {"test", "dev"}
-    assert set(locks.wanted_by_extras(extras)) <= set(locks.wanted_by("requirements-image.lock"))
+    assert set(locks.wanted_by_extras(extras)) <= set(locks.wanted_by("requirements/image.lock"))
 
 
 def test_the_chart_the_schemas_and_the_manual_have_this_version() -> None:

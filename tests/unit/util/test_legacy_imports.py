@@ -37,7 +37,7 @@ def test_every_old_path_can_be_imported() -> None:
         "warnings.simplefilter('ignore')\n"
         "from bleepstore.util.legacy_imports import legacy_paths\n"
         "for old, current in legacy_paths().items():\n"
-        "    (old, _, old_name), (current, _, name) = old.partition(':'), current.partition(':')\n"
+        "    (old, _, old_name), (current, _, name) = old.removesuffix('.*').partition(':'), current.partition(':')\n"
         "    was, now = (importlib.import_module(f'bleepstore.{each}') for each in (old, current))\n"
         "    if old_name:\n"
         "        assert attrgetter(old_name.split('(')[0])(was) is attrgetter(name.split('(')[0])(now), (old, old_name)\n"
@@ -61,6 +61,19 @@ def test_each_form_of_import_gives_the_current_module(package: str) -> None:
         f"assert {package}.storage.remote_upstream is upstream and settings is kinds\n"
         "assert (MemoryStore, LocalStorage, RemoteStorage) == (memory.MemoryStore, local.LocalStorage, remote.RemoteStorage)\n"
         "assert upstream.__spec__.name == upstream.__name__ == 'bleepstore.storage.remote.upstream'\n"
+    )
+
+
+def test_the_modules_of_a_moved_package_are_loaded_only_once() -> None:
+    run(
+        "from bleepstore.core.backup.blob_copy import Damaged\n"
+        "from app.core.export.import_state import require_finished\n"
+        "from bleepstore.core.replication import progress\n"
+        "from bleepstore.core.backup import HOLD_FIRST_S\n"
+        "from bleepstore.backup import blob_copy\n"
+        "from bleepstore.core import import_state, replication_progress\n"
+        "assert (Damaged, require_finished) == (blob_copy.Damaged, import_state.require_finished)\n"
+        "assert progress is replication_progress"
     )
 
 

@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
+from bleepstore.backup.export.file_reader import ImportRefused, open_checked, parse
 from bleepstore.cli import lifecycle
 from bleepstore.config import ConfigError, load_config
 from bleepstore.config.sources import SECRET_FILES
-from bleepstore.core.export.file_reader import ImportRefused, open_checked, parse
 from bleepstore.server.certificate import Certificate, check_certificate
 from bleepstore.util.text_files import SECRET_MAX_BYTES, TEXT_MAX_BYTES, read_secret
 from tests.contract.metadata.importing import BRANCHED, appended

@@ -10,10 +10,10 @@ from bleepstore.s3.request import S3Response
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.core.replication import status, targets
+    from bleepstore.replication import status, targets
 else:
-    status = LazyModule("bleepstore.core.replication.status")
-    targets = LazyModule("bleepstore.core.replication.targets")
+    status = LazyModule("bleepstore.replication.status")
+    targets = LazyModule("bleepstore.replication.targets")
 
 
 def put(call: Call) -> S3Response:

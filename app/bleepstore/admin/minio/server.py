@@ -10,8 +10,8 @@ from typing import Any
 
 from bleepstore import runtime
 from bleepstore.admin.minio.call import Call, NoSuchOperation, json_response
-from bleepstore.core.notifications import targets
 from bleepstore.domain.names import shown
+from bleepstore.events.notifications import targets
 from bleepstore.observe.metrics.process_collector import start_time_s
 from bleepstore.s3.request import S3Response
 from bleepstore.version import __version__

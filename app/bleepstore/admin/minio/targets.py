@@ -15,9 +15,9 @@ from bleepstore.admin.minio import target_keys
 from bleepstore.admin.minio.call import Call, NoSuchOperation
 from bleepstore.admin.minio.target_keys import KINDS
 from bleepstore.config.targets import TargetSettings, parse_target
-from bleepstore.core.notifications import targets
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import shown
+from bleepstore.events.notifications import targets
 from bleepstore.s3.request import S3Response
 
 LINE_MAX_CHARS: Final = 16_384

@@ -14,8 +14,8 @@ from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import Add, Options, print_rows, prints_json
 from bleepstore.cli.terminal import printable_lines
 from bleepstore.config import ConfigError
-from bleepstore.config.state.file import StateFile
-from bleepstore.config.state.schema import root, with_escapes
+from bleepstore.config.state_file.file import StateFile
+from bleepstore.config.state_file.schema import root, with_escapes
 
 PAUSE_S: Final = 1.0  # between attempts to reach a server that is not responding yet
 WAIT_MAX_S: Final = 3_600

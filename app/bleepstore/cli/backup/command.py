@@ -17,16 +17,16 @@ from bleepstore.config.kinds import ConfigError
 if TYPE_CHECKING:
     import argparse
 
+    from bleepstore.backup.format import Manifest
+    from bleepstore.backup.prune import Pruned
+    from bleepstore.backup.workers import BackupReport
     from bleepstore.cli.invocation import Invocation
     from bleepstore.config import Config
-    from bleepstore.core.backup.format import Manifest
-    from bleepstore.core.backup.prune import Pruned
-    from bleepstore.core.backup.workers import BackupReport
 
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
 
 NICE = 10  # lowers the CPU priority, so that a server on this machine takes precedence
-RESTORE_STATE_FILE = "restore.json"  # see core/backup/restore_marker.py
+RESTORE_STATE_FILE = "restore.json"  # see backup/restore_marker.py
 
 
 def add_commands(add: Add) -> None:
@@ -105,12 +105,12 @@ def restore(invocation: Invocation) -> int:
 
 
 def _back_up(options: argparse.Namespace, config: Config) -> int:
+    from bleepstore.backup.create import Backup
+    from bleepstore.backup.prune import prune
+    from bleepstore.backup.repository import RepositoryError
     from bleepstore.cli.backup import engines
     from bleepstore.cli.backup.repo_factory import open_repository, reject_data_directory, reject_own_bucket, scratch
     from bleepstore.cli.store import opened
-    from bleepstore.core.backup.create import Backup
-    from bleepstore.core.backup.prune import prune
-    from bleepstore.core.backup.repository import RepositoryError
 
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
@@ -155,9 +155,9 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
 
 
 def _list(options: argparse.Namespace) -> int:
+    from bleepstore.backup import format as backup_format
+    from bleepstore.backup.repository import BackupError
     from bleepstore.cli.backup.repo_factory import open_repository
-    from bleepstore.core.backup import format as backup_format
-    from bleepstore.core.backup.repository import BackupError
 
     with open_repository(options.repository, options.endpoint_url, makes=False) as target:
         snapshots = backup_format.complete(backup_format.snapshot_files(target))
@@ -173,9 +173,9 @@ def _list(options: argparse.Namespace) -> int:
 
 def _verify(options: argparse.Namespace, config: Config) -> int:
     from bleepstore import registry
+    from bleepstore.backup.restore import SnapshotReader, find
     from bleepstore.cli.backup import engines
     from bleepstore.cli.backup.repo_factory import locked_for_reading, open_repository, require_room
-    from bleepstore.core.backup.restore import SnapshotReader, find
 
     with ExitStack() as stack:
         display = stack.enter_context(Display())
@@ -200,11 +200,11 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
 
 def _restore(options: argparse.Namespace, config: Config) -> int:
     from bleepstore import registry
+    from bleepstore.backup.restore import Restore, find
+    from bleepstore.backup.workers import BackupReport
     from bleepstore.cli.backup import engines
     from bleepstore.cli.backup.repo_factory import locked_for_reading, open_repository
     from bleepstore.cli.exclusive import exclusive_use
-    from bleepstore.core.backup.restore import Restore, find
-    from bleepstore.core.backup.workers import BackupReport
     from bleepstore.server.recovery import run_recovery
 
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
@@ -261,8 +261,8 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
 
 def _run_and_report(work: Callable[[], int]) -> int:
     """Return the result of `work`. If it fails, print the reason and return 1."""
+    from bleepstore.backup.repository import BackupError
     from bleepstore.cli.failures import print_error
-    from bleepstore.core.backup.repository import BackupError
     from bleepstore.domain.errors import S3Error
     from bleepstore.server.locks import DataLocked
 
@@ -277,7 +277,7 @@ def _require_no_metadata(config: Config) -> None:
 
     This runs first, so that the restore does not fail after hours of copying.
     """
-    from bleepstore.core.backup.repository import BackupError
+    from bleepstore.backup.repository import BackupError
 
     path = config.metadata.path
     if path and os.path.lexists(path):
@@ -288,7 +288,7 @@ def _require_no_metadata(config: Config) -> None:
 
 
 def _require_own_cold_tier(config: Config, manifest: Manifest, *, writes: bool) -> None:
-    from bleepstore.core.backup.repository import BackupError
+    from bleepstore.backup.repository import BackupError
     from bleepstore.tiering.backend import TieredStorage
     from bleepstore.tiering.ownership import read_marker
 

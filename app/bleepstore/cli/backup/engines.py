@@ -13,8 +13,8 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 
 if TYPE_CHECKING:
+    from bleepstore.backup.restore import Load
     from bleepstore.config import Config
-    from bleepstore.core.backup.restore import Load
 
 RQLITE_COPIES: Final = 2  # the snapshot, and its conversion
 

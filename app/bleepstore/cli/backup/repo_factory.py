@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
+from bleepstore.backup.repo_lock import RepositoryLock
+from bleepstore.backup.repository import BackupError, Repository, RepositoryError
 from bleepstore.cli.progress import size
 from bleepstore.config.kinds import ConfigError
-from bleepstore.core.backup.repo_lock import RepositoryLock
-from bleepstore.core.backup.repository import BackupError, Repository, RepositoryError
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.local import files as local_files, temp_dir

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from bleepstore.core.backup.repository import Entry, FileMissing, Repository, RepositoryError
+from bleepstore.backup.repository import Entry, FileMissing, Repository, RepositoryError
 from bleepstore.util import file_modes, syscalls
 
 READ_BYTES: Final = 1 << 20

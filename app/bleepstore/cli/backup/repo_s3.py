@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Final, NoReturn
 
+from bleepstore.backup import format as backup_format
+from bleepstore.backup.repository import Entry, FileMissing, Repository, RepositoryError
+from bleepstore.backup.workers import AT_ONCE
 from bleepstore.config.storage import Aws
-from bleepstore.core.backup import format as backup_format
-from bleepstore.core.backup.repository import Entry, FileMissing, Repository, RepositoryError
-from bleepstore.core.backup.workers import AT_ONCE
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.aws.backend import S3Upstream

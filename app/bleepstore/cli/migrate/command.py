@@ -31,11 +31,11 @@ from bleepstore.cli.migrate.service import Service, checked_url, open_source
 from bleepstore.cli.migrate.settings import SettingsMerge, read_bucket
 from bleepstore.cli.trust import trusting
 from bleepstore.config import Config, ConfigError
-from bleepstore.config.state.bucket_settings import SETTINGS
-from bleepstore.config.state.file import StateFile
-from bleepstore.config.state.schema import Entry
-from bleepstore.core.replication.client import Client
+from bleepstore.config.state_file.bucket_settings import SETTINGS
+from bleepstore.config.state_file.file import StateFile
+from bleepstore.config.state_file.schema import Entry
 from bleepstore.domain.errors import S3Error
+from bleepstore.replication.client import Client
 
 ADMIN_WAIT_MAX_S: Final = 3_600
 

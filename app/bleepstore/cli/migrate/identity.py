@@ -14,9 +14,9 @@ from bleepstore.cli.migrate.journal import SOURCE, Journal
 from bleepstore.cli.migrate.report import Report
 from bleepstore.cli.migrate.service import Service
 from bleepstore.config import ConfigError
-from bleepstore.core.replication.destination import Rejected, Unavailable
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.names import HOST_ID
+from bleepstore.replication.destination import Rejected, Unavailable
 
 BUCKET_PAGES_MAX: Final = 1_000
 

@@ -14,10 +14,10 @@ from urllib.parse import parse_qsl, unquote_plus
 from bleepstore import runtime
 from bleepstore.cli.migrate.service import Service
 from bleepstore.cli.migrate.versions import CUSTOMER_KEY, Listed, Properties, encoded_tags
-from bleepstore.config.state.bucket_settings import Element, parse
-from bleepstore.core.replication import headers
-from bleepstore.core.replication.client import Pairs
-from bleepstore.core.replication.destination import Rejected
+from bleepstore.config.state_file.bucket_settings import Element, parse
+from bleepstore.replication import headers
+from bleepstore.replication.client import Pairs
+from bleepstore.replication.destination import Rejected
 
 POLL_S: Final = 0.01
 VERSIONS: Final = ("versions", "")

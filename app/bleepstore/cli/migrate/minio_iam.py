@@ -10,11 +10,11 @@ from typing import Any, Final
 from bleepstore.cli.migrate.report import Report
 from bleepstore.cli.migrate.service import Service
 from bleepstore.config import ConfigError
-from bleepstore.config.state.schema import Entry, State
+from bleepstore.config.state_file.schema import Entry, State
 from bleepstore.core.identities.directory import BUILT_IN
-from bleepstore.core.replication.destination import Rejected
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.identities import ROOT
+from bleepstore.replication.destination import Rejected
 from bleepstore.util.text_files import TEXT_MAX_BYTES, read_bytes
 
 _FILES: Final = ("policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings")

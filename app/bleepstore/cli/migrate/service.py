@@ -13,8 +13,8 @@ from urllib.parse import unquote
 from bleepstore import runtime
 from bleepstore.cli.trust import trusting
 from bleepstore.config import ConfigError
-from bleepstore.core.replication.client import Client, Pairs, Response
-from bleepstore.core.replication.destination import Rejected, Unavailable
+from bleepstore.replication.client import Client, Pairs, Response
+from bleepstore.replication.destination import Rejected, Unavailable
 
 DOCUMENT_MAX_BYTES: Final = 64 << 20
 PAUSES_S: Final = (0.5, 2.0, 5.0, 10.0)  # between the attempts at a request

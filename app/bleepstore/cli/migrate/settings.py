@@ -16,11 +16,11 @@ from bleepstore.cli.migrate.journal import Journal
 from bleepstore.cli.migrate.minio_iam import tidied
 from bleepstore.cli.migrate.report import ONLY_HERE, Report
 from bleepstore.cli.migrate.service import Service
-from bleepstore.config.state import bucket_settings
-from bleepstore.config.state.schema import Entry, Invalid, Location, State, conformed, name_of
-from bleepstore.core.replication.client import Pairs
-from bleepstore.core.replication.destination import Rejected
+from bleepstore.config.state_file import bucket_settings
+from bleepstore.config.state_file.schema import Entry, Invalid, Location, State, conformed, name_of
 from bleepstore.domain.config.names import MINIO_VERSIONING_ELEMENTS
+from bleepstore.replication.client import Pairs
+from bleepstore.replication.destination import Rejected
 
 _NOUNS: Final = {"keys": "key", "users": "user", "groups": "group", "policies": "policy", "buckets": "bucket"}
 _CREATED: Final = "(created)"  # journalled before an identity is created

@@ -19,13 +19,13 @@ from bleepstore import runtime
 from bleepstore.cli.migrate.journal import Journal
 from bleepstore.cli.migrate.service import Service, patiently
 from bleepstore.cli.migrate.versions import ACCEPT_GZIP, METADATA, Listed, read_properties, read_stored
-from bleepstore.core.replication.client import Download, Pairs, Response, Stream
-from bleepstore.core.replication.destination import Rejected
-from bleepstore.core.replication.headers import ENCRYPTION, Headers, exact_date
-from bleepstore.core.replication.remote import PARTS_AT_ONCE, REPLICA, REPLICATING, completion
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES
 from bleepstore.domain import digests
 from bleepstore.domain.errors import S3Error
+from bleepstore.replication.client import Download, Pairs, Response, Stream
+from bleepstore.replication.destination import Rejected
+from bleepstore.replication.headers import ENCRYPTION, Headers, exact_date
+from bleepstore.replication.remote import PARTS_AT_ONCE, REPLICA, REPLICATING, completion
 
 BUFFERED_MAX_BYTES: Final = 1 << 20  # a larger object is streamed
 PART_BYTES: Final = 1 << 30  # if the source does not tell the sizes of its parts

@@ -11,13 +11,13 @@ from typing import Final, NamedTuple
 from urllib.parse import quote, urlencode
 
 from bleepstore.cli.migrate.service import Service, TooLarge
-from bleepstore.core.replication import headers
-from bleepstore.core.replication.client import Response
-from bleepstore.core.replication.destination import Rejected
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.names import VERSION_TIME_DIGITS, has_version_time, is_version_id
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import NULL_VERSION
+from bleepstore.replication import headers
+from bleepstore.replication.client import Response
+from bleepstore.replication.destination import Rejected
 
 CUSTOMER_KEY: Final = "SSE-C"
 ACCEPT_GZIP: Final = ("accept-encoding", "gzip")

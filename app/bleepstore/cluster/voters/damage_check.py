@@ -12,9 +12,9 @@ from contextlib import suppress
 from logging import getLogger
 from typing import Final
 
-from bleepstore.cluster.lifetime import bound_to_caller
 from bleepstore.cluster.voters import rqlite_files, voter_reports
 from bleepstore.cluster.voters.voter_reports import OBJECT, UNCHECKED, Report
+from bleepstore.runtime.lifetime import bound_to_caller
 from bleepstore.util import voter_flags
 
 EVERY_S: Final = 24 * 3_600.0

@@ -15,14 +15,14 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.cluster import state
-from bleepstore.cluster.back_off import STABLE_S, BackOff
-from bleepstore.cluster.lifetime import bound_to_caller
 from bleepstore.cluster.state import Refusal, Waiting
 from bleepstore.cluster.voters import hung_disk, rqlite_files
 from bleepstore.cluster.voters.rqlite_api import RaftMember, RqliteApi
 from bleepstore.cluster.voters.rqlited_log import LogRelay
 from bleepstore.cluster.voters.voter_space import VoterSpace
 from bleepstore.managed_rqlite import USER, certificates, http_address, raft_address
+from bleepstore.runtime.back_off import STABLE_S, BackOff
+from bleepstore.runtime.lifetime import bound_to_caller
 from bleepstore.storage.peers import credentials
 from bleepstore.util.sqlite_files import has_bytes
 

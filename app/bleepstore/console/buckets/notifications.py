@@ -9,8 +9,8 @@ from bleepstore.console.buckets.rules import Setting
 from bleepstore.console.context import config
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.pages import done, render
-from bleepstore.core.notifications.config import send_test
-from bleepstore.core.notifications.targets import available
+from bleepstore.events.notifications.config import send_test
+from bleepstore.events.notifications.targets import available
 
 bp = flask.Blueprint("notifications", __name__)
 

@@ -14,7 +14,7 @@ from bleepstore.console.errors import Failure
 from bleepstore.console.forms import CHANGED, fingerprint
 from bleepstore.console.objects.properties import only
 from bleepstore.console.pages import done
-from bleepstore.s3.views.lifecycle import SMALL_OBJECTS
+from bleepstore.s3.views.buckets.lifecycle import SMALL_OBJECTS
 
 bp = flask.Blueprint("rules", __name__)
 

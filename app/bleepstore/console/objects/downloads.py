@@ -16,7 +16,7 @@ from bleepstore.console.objects import kinds, paths, selection
 from bleepstore.console.objects.address import Address
 from bleepstore.console.objects.properties import only
 from bleepstore.s3.routing.subresources import ARCHIVE
-from bleepstore.s3.views.downloads import KEYS_MAX
+from bleepstore.s3.views.objects.downloads import KEYS_MAX
 
 bp = flask.Blueprint("downloads", __name__)
 

@@ -52,6 +52,6 @@ class FeedState:
         self.known: frozenset[str] = frozenset()
         self.is_on = bool(required)
         self.on_stop: Callable[[], object] | None = None  # set while this worker runs consumers
-        self.listeners: Any = None  # the `Listeners` of core/notifications, created for the first listener
+        self.listeners: Any = None  # the `Listeners` of events/notifications, created for the first listener
         self.listened_until_ms = 0  # until then, some worker may have a listener
         self.is_stopping = False  # the worker is finishing its last requests, so listeners must end

@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 
 from bleepstore import runtime
-from bleepstore.core.export import import_state
+from bleepstore.core import import_state
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.storage.base import MAIN, ObjectStorage

@@ -41,15 +41,15 @@ from bleepstore.metadata.features.lifecycle import Reminder
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
+    from bleepstore.core import replication_progress as progress
     from bleepstore.core.access_logs import config as access_logs
     from bleepstore.core.lifecycle import transitions
     from bleepstore.core.maintenance import move_copy
-    from bleepstore.core.replication import progress
     from bleepstore.domain.config import replication
 else:
     transitions = LazyModule("bleepstore.core.lifecycle.transitions")
     move_copy = LazyModule("bleepstore.core.maintenance.move_copy")
-    progress = LazyModule("bleepstore.core.replication.progress")
+    progress = LazyModule("bleepstore.core.replication_progress")
     access_logs = LazyModule("bleepstore.core.access_logs.config")
     replication = LazyModule("bleepstore.domain.config.replication")
 

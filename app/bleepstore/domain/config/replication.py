@@ -20,7 +20,7 @@ from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.domain.types import Bucket, Tags, Version
 
 DOCUMENT: Final = names.REPLICATION  # key in `Bucket.documents`; the value is written by `dump`
-TARGETS_DOCUMENT: Final = names.REMOTE_TARGETS  # written by core/replication/targets.py
+TARGETS_DOCUMENT: Final = names.REMOTE_TARGETS  # written by replication/targets.py
 CONSUMER_KIND: Final = "replicate"
 RULES_MAX: Final = 1_000
 DESTINATIONS_MAX: Final = 10  # per bucket; each version's row has an entry for each

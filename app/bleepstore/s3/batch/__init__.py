@@ -1,4 +1,4 @@
 """The S3 Control operations on batch jobs, and the S3 requests that a job makes as its role.
 
-`core/batch/` stores and schedules the jobs. Source: specs/batch-jobs.md.
+`jobs/batch/` stores and schedules the jobs. Source: specs/batch-jobs.md.
 """

@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
-from bleepstore.core.batch import reports
 from bleepstore.core.store import Store
 from bleepstore.domain.batch import BadJobRequest, Job, Location, Manifest, Report, Selection
 from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.domain.names import is_version_id
+from bleepstore.jobs.batch import reports
 from bleepstore.s3.batch import elements, operations
 from bleepstore.s3.batch.elements import bucket_of, choice, flag, members, need, only, optional
 from bleepstore.s3.parsing.headers import STORAGE_CLASSES

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from bleepstore.core.batch import roles
 from bleepstore.domain.batch import SERVICE_NAME, BadJobRequest, Job
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import shown
 from bleepstore.domain.types import Tags
+from bleepstore.jobs.batch import roles
 from bleepstore.s3.access import policy_context
 from bleepstore.s3.request import S3Request
 

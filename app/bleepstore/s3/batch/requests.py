@@ -15,12 +15,12 @@ from urllib.parse import quote
 
 from bleepstore.auth.disabled import DisabledAuthenticator
 from bleepstore.core import lookup
-from bleepstore.core.batch import roles
-from bleepstore.core.batch.session import Block, RequestFailed, Target
 from bleepstore.core.store import Store
 from bleepstore.domain.batch import REPLICATE, Job, JobFailed, Location, Report, Task, TaskResult
 from bleepstore.domain.errors import NoSuchKey, NoSuchVersion, S3Error
 from bleepstore.domain.principals import Principal
+from bleepstore.jobs.batch import roles
+from bleepstore.jobs.batch.session import Block, RequestFailed, Target
 from bleepstore.s3.batch import definitions
 from bleepstore.s3.batch.operations import Header
 from bleepstore.s3.outcome import Recorder
@@ -48,7 +48,7 @@ class Server(NamedTuple):
 
 
 class RoleSession:
-    """Implements `core.batch.session.Session`."""
+    """Implements `jobs.batch.session.Session`."""
 
     def __init__(self, server: Server, job: Job) -> None:
         try:
@@ -132,7 +132,7 @@ class RoleSession:
 
 
 def _initiate_replication(request: S3Request) -> S3Response:
-    from bleepstore.core.replication.sender import replicate_version  # most jobs do not need the replication client
+    from bleepstore.replication.sender import replicate_version  # most jobs do not need the replication client
 
     # The route does not look up the version, because the pipeline would not check the action on a delete marker.
     found = lookup.version(request.store, request.bucket.name, request.key, request.version_id)

@@ -11,7 +11,6 @@ from itertools import chain
 from typing import Final
 
 from bleepstore.core import tasks
-from bleepstore.core.batch import progress, records, roles
 from bleepstore.domain.batch import (
     REASON_MAX_CHARS,
     BadJobRequest,
@@ -26,6 +25,7 @@ from bleepstore.domain.errors import AccessDenied, InvalidTag, NoSuchBucket, S3N
 from bleepstore.domain.names import ACCOUNT_ID, shown
 from bleepstore.domain.tags import validate_tags
 from bleepstore.domain.types import Tags
+from bleepstore.jobs.batch import progress, records, roles
 from bleepstore.s3.batch import definitions, elements, permissions, responses
 from bleepstore.s3.batch.permissions import EVERYTHING, Keys
 from bleepstore.s3.parsing.body import read_all

@@ -17,7 +17,7 @@ from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.routing.rule import Level, Needs, Rule
 from bleepstore.s3.routing.target import CONTROL_PREFIX, decode, parse_query
-from bleepstore.s3.views import resource_tags
+from bleepstore.s3.views.buckets import resource_tags
 from bleepstore.s3.xml import control
 
 _TAGS = f"{CONTROL_PREFIX}tags/"

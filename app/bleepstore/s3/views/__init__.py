@@ -3,40 +3,42 @@
 from __future__ import annotations
 
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.views import (
+from bleepstore.s3.views import service
+from bleepstore.s3.views.buckets import (
     access_logs,
-    attributes,
+    acl as bucket_acl,
     bucket,
-    bucket_acl,
-    bucket_policy,
-    bucket_settings,
-    bucket_tagging,
-    copy,
     cors,
-    delete_objects,
-    downloads,
     encryption,
     lifecycle,
     listing,
-    multipart,
     notifications,
-    object,  # noqa: A004  the resource's own name; nothing here builds on the builtin
-    object_acl,
-    object_annotations,
-    object_lock,
-    object_tagging,
     ownership,
-    post_object,
+    policy as bucket_policy,
     public_access,
-    rename,
     replication,
     reports,
-    restore,
-    select,
-    service,
+    settings as bucket_settings,
+    tagging as bucket_tagging,
     unconfigured,
     versioning,
     website,
+)
+from bleepstore.s3.views.objects import (
+    acl as object_acl,
+    attributes,
+    copy,
+    delete_objects,
+    downloads,
+    lock as object_lock,
+    multipart,
+    object,  # noqa: A004  the resource's own name; nothing here builds on the builtin
+    object_annotations,
+    post_object,
+    rename,
+    restore,
+    select,
+    tagging as object_tagging,
 )
 
 BLUEPRINTS: tuple[S3Blueprint, ...] = (

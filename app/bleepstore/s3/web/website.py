@@ -39,7 +39,7 @@ from bleepstore.s3.response import VARY, SentBody, start_line
 from bleepstore.s3.routing.service_paths import LISTENER, WEBSITE
 from bleepstore.s3.routing.target import parse_target
 from bleepstore.s3.settings import Settings
-from bleepstore.s3.views.object import bp as object_blueprint
+from bleepstore.s3.views.objects.object import bp as object_blueprint
 from bleepstore.s3.web.cors_headers import CrossOriginRequest
 from bleepstore.s3.web.error_page import error_page
 

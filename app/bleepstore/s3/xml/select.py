@@ -5,7 +5,9 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from bleepstore.core.select.query import (
+from bleepstore.domain import errors
+from bleepstore.s3.xml.tree import Element, parse
+from bleepstore.select.query import (
     CsvInput,
     CsvOutput,
     Dialect,
@@ -15,8 +17,6 @@ from bleepstore.core.select.query import (
     Query,
     ScanRange,
 )
-from bleepstore.domain import errors
-from bleepstore.s3.xml.tree import Element, parse
 
 REQUEST_MAX_BYTES: Final = 1 << 20
 EXPRESSION_MAX_BYTES: Final = 256 << 10

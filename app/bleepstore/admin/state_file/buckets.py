@@ -1,0 +1,187 @@
+"""The section `buckets`. S3's own views read and write the settings, so the rules are those of any client."""
+
+from __future__ import annotations
+
+import json
+import re
+from contextlib import suppress
+from functools import partial
+from itertools import count
+from typing import Any, Final
+
+from bleepstore.admin.state_file.sections import Field, InvalidState, Omitted, Section, fixed_field, quota_field
+from bleepstore.admin.state_file.targets import REMOTE_TARGETS, has_stale_rules
+from bleepstore.admin.state_file.workspace import Pairs, Refused, Workspace
+from bleepstore.auth.authz.resource import bucket_policy
+from bleepstore.config.state_file import bucket_settings
+from bleepstore.config.state_file.bucket_settings import SETTINGS, SMALL_OBJECTS, SMALL_OBJECTS_HEADER
+from bleepstore.config.state_file.schema import Entry, Invalid, Location
+from bleepstore.core import iterate
+from bleepstore.core.buckets import crud, policy, quotas
+from bleepstore.core.encryption.selection import configuration as own_encryption
+from bleepstore.domain.errors import InvalidBucketState, NoSuchBucket
+from bleepstore.domain.identities import ROOT
+from bleepstore.domain.types import Bucket
+from bleepstore.runtime import offload_scan, paced
+
+_BLOCK: Final = "public_access_block"
+_RULE_IDS: Final = {"lifecycle": "ID", "replication": "ID", "notifications": "Id"}
+
+
+def has_objects(space: Workspace, name: str) -> bool:
+    """Return whether a bucket has any version, delete marker or unfinished upload."""
+    metadata = space.store.metadata
+    return any(iterate.versions_of(metadata, name)) or any(iterate.uploads_of(metadata, name))
+
+
+def destinations(space: Workspace, declared: list[Entry]) -> set[str]:
+    """Return the buckets that get the logs, reports or replicas of another, now or according to `declared`."""
+    senders = ("logging", "inventory", "analytics", "replication")
+    settings = [entry.get(each) for entry in declared for each in senders]
+    settings += [
+        _read(each, space, name) for name in paced(iterate.bucket_names(space.store.metadata)) for each in senders
+    ]
+    return set(re.findall('Bucket": "(?:arn:aws:s3:::)?([^"]+)', json.dumps(settings)))
+
+
+def _find(space: Workspace, name: str) -> Bucket | None:
+    with suppress(NoSuchBucket):
+        return space.store.metadata.bucket(name)
+    return None
+
+
+def _create(space: Workspace, name: str, entry: Entry) -> None:
+    owners = {ROOT: space.identities.root} | {key: each.principal for key, each in space.identities.fixed.items()}
+    if (owner := owners.get(entry.get("owner", ROOT))) is None:
+        raise InvalidState(f"the owner {entry['owner']} is not a user of the server's configuration")
+    crud.create_bucket(space.store, crud.BucketSpec(name, owner.id, entry.get("location")))
+    space.identities.log(space.by, "CreateBucket", f"bucket/{name}")
+
+
+def _owner(space: Workspace, name: str) -> str | None:
+    owner = space.store.directory.display_name(space.store.metadata.bucket(name).owner_id)
+    return None if owner in (ROOT, "") else owner
+
+
+def _location(space: Workspace, name: str) -> str | None:
+    region = space.store.metadata.bucket(name).region
+    return None if space.store.region or region == crud.FIRST_REGION else region
+
+
+def _confirm_location(space: Workspace, name: str, location: str) -> None:
+    if not crud.is_at(space.store, space.store.metadata.bucket(name), location):
+        raise InvalidState("the bucket has another location, which is set only at creation; correct or remove this key")
+
+
+def _read(setting: str, space: Workspace, name: str) -> Any:
+    def get(query: Pairs) -> tuple[dict[str, str], bytes] | None:
+        try:
+            return space.s3("GET", name, query)
+        except Refused as error:
+            if error.status != 404:
+                raise
+            return None
+
+    if setting == "encryption" and own_encryption(space.store.metadata.bucket(name)) is None:
+        return None  # S3 would report the server's default
+    return bucket_settings.read(setting, get)
+
+
+def _write(setting: str, space: Workspace, name: str, value: Any) -> None:
+    subresource, _, default, is_list = SETTINGS[setting]
+    if is_list:
+        ids = set()
+        for index, each in enumerate(value or ()):
+            if each.get("Id") in ids:
+                raise Invalid((index,), f"{each['Id']} is given twice")
+            ids.add(each.get("Id"))
+            _put(setting, space, name, each, [("id", each.get("Id", ""))], (index,))
+        for gone in {each["Id"] for each in _read(setting, space, name) or ()} - ids:
+            space.s3("DELETE", name, [(subresource, ""), ("id", gone)])
+    elif value or default is not None:
+        _put(setting, space, name, value or default)
+    else:
+        space.s3("DELETE", name, [(subresource, "")])
+
+
+def _put(setting: str, space: Workspace, name: str, value: Any, query: Pairs = (), at: Location = ()) -> None:
+    # A receiver of notifications often starts after the server. Its events wait for it.
+    headers = [("x-amz-skip-destination-validation", "true")]
+    if setting == "lifecycle" and SMALL_OBJECTS in value:
+        headers.append((SMALL_OBJECTS_HEADER, value[SMALL_OBJECTS]))
+    if setting in _RULE_IDS:
+        value = {key: _with_ids(each, _RULE_IDS[setting], key) for key, each in value.items()}
+    body = offload_scan(bucket_settings.document, setting, value, space.store.metadata.bucket(name).owner_id)
+    try:
+        space.s3("PUT", name, [(SETTINGS[setting].subresource, ""), *query], body, headers)
+    except Refused as error:
+        if error.code.startswith("Malformed") and "XML" in error.message:
+            raise offload_scan(bucket_settings.likely_mistake, setting, value, at) from None
+        raise
+
+
+def _with_ids(rules: Any, id_key: str, list_name: str) -> Any:
+    """Number the rules that have no id. S3 would draw new ids each time, so that they would always seem changed."""
+    if not isinstance(rules, list):
+        return rules
+    taken = {rule.get(id_key) for rule in rules}
+    free = (name for number in count(1) if (name := f"{list_name[:-1]}-{number}") not in taken)
+    return [rule | {id_key: rule.get(id_key) or next(free)} for rule in rules]
+
+
+def _write_versioning(space: Workspace, name: str, value: bool | str) -> None:
+    if value is not False or _read("versioning", space, name):
+        _put("versioning", space, name, "Enabled" if value in (True, "Enabled") else "Suspended")
+
+
+def _write_object_lock(space: Workspace, name: str, value: bool | Entry | None) -> None:
+    """None removes only the default retention, because a bucket keeps Object Lock for ever. True leaves it alone."""
+    is_enabled = _read("object_lock", space, name) is not None
+    if value is False and is_enabled:
+        raise InvalidBucketState("Object Lock cannot be switched off.")
+    if value == {} or (value is True and is_enabled):
+        return
+    if value or is_enabled:
+        _put("object_lock", space, name, {"ObjectLockEnabled": "Enabled", **(value if isinstance(value, dict) else {})})
+
+
+def _prepare_block(space: Workspace, name: str, value: Entry | None) -> None:
+    """While the policy and the ACL change, override public access if either block does. Refuse it only if both do."""
+    old, new = (
+        {flag for flag, is_set in (each or {}).items() if is_set} for each in (_read(_BLOCK, space, name), value)
+    )
+    if (flags := (old & new) | ((old | new) & {"IgnorePublicAcls", "RestrictPublicBuckets"})) != old:
+        _write(_BLOCK, space, name, dict.fromkeys(flags, True))
+
+
+def _write_policy(space: Workspace, name: str, value: str | Entry | None) -> None:
+    old = bucket_policy(space.store.metadata.bucket(name))
+    if isinstance(value, str) and not space.prunes and old and any(each.denies for each in old.statements):
+        raise InvalidState(
+            f"{value} would remove the policy's Deny statements; give the whole document, or use --prune"
+        )
+    document = json.loads(policy.canned(value, name)) if isinstance(value, str) else value
+    if document != _read("policy", space, name):  # a public access block would refuse even the same policy
+        (_write if document is None else _put)("policy", space, name, document)
+
+
+BUCKETS: Final = Section(
+    "bucket",
+    lambda space: iterate.bucket_names(space.store.metadata),
+    _find,
+    _create,
+    lambda space, name: space.s3("DELETE", name),
+    {
+        "owner": fixed_field(_owner, ROOT),
+        "location": Field(_location, _confirm_location, Omitted.KEPT),
+        **{setting: Field(partial(_read, setting), partial(_write, setting)) for setting in SETTINGS},
+        "versioning": Field(partial(_read, "versioning"), _write_versioning, Omitted.KEPT),
+        "object_lock": Field(partial(_read, "object_lock"), _write_object_lock),
+        "acl": Field(partial(_read, "acl"), lambda space, name, grants: _put("acl", space, name, grants or [])),
+        "policy": Field(partial(_read, "policy"), _write_policy),
+        _BLOCK: Field(partial(_read, _BLOCK), partial(_write, _BLOCK), prepare=_prepare_block),
+        "replication": Field(partial(_read, "replication"), partial(_write, "replication"), is_stale=has_stale_rules),
+        "quota": quota_field(quotas.bucket_quota, quotas.set_bucket_quota),
+        "remote_targets": REMOTE_TARGETS,
+    },
+)

@@ -1,0 +1,44 @@
+"""Seed objects, which are stored only under keys that do not exist, and never hide a version that arrives later."""
+
+from __future__ import annotations
+
+import mimetypes
+from collections.abc import Collection
+from dataclasses import replace
+
+from bleepstore.admin.state_file.workspace import Refused, Workspace
+from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.domain.names import new_seed_id
+from bleepstore.runtime import paced
+
+
+def missing(space: Workspace, bucket: str, keys: Collection[str]) -> list[str]:
+    """Return the keys that have neither an object nor a delete marker."""
+    try:
+        return [key for key in paced(keys) if space.store.metadata.look_up(bucket, key).version is None]
+    except NoSuchBucket:
+        return list(keys)
+
+
+def marking(space: Workspace) -> Workspace:
+    """Return a workspace whose new objects are marked as seeds."""
+    return replace(space, store=replace(space.store, new_object_id=new_seed_id))
+
+
+def put(space: Workspace, bucket: str, key: str, content: bytes) -> bool:
+    """Store an object unless its key exists, and return whether it was stored. `space` comes from `marking`.
+
+    Raises: Refused.
+    """
+    kind, compression = mimetypes.guess_type(f"/{key}")
+    headers = [
+        ("if-none-match", "*"),
+        ("content-type", kind if kind and not compression else "application/octet-stream"),
+    ]
+    try:
+        space.s3("PUT", bucket, (), content, headers, key)
+    except Refused as error:
+        if error.status != 412:
+            raise
+        return False
+    return True

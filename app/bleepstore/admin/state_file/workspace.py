@@ -1,0 +1,130 @@
+"""A store with the caller who changes it, and the copy in memory on which a change is rehearsed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from urllib.parse import quote, urlencode
+
+from bleepstore.auth.disabled import DisabledAuthenticator
+from bleepstore.config.state_file.bucket_settings import parse
+from bleepstore.core.feed.state import FeedState
+from bleepstore.core.identities.directory import Identities
+from bleepstore.core.identities.sealing_key import NOTE as IDENTITY_KEY, TARGETS_NOTE
+from bleepstore.core.iterate import bucket_names
+from bleepstore.core.store import KnownUsers, Store
+from bleepstore.domain.errors import NoSuchBucket, S3Error
+from bleepstore.domain.identities import Actor, Kind
+from bleepstore.domain.names import new_op_id
+from bleepstore.domain.principals import Principal
+from bleepstore.domain.quotas import Limits
+from bleepstore.domain.types import NewBucket
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.engines.memory import MemoryStore
+from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
+from bleepstore.runtime import Yielder, paced, yield_now
+from bleepstore.s3.outcome import Recorder
+from bleepstore.s3.parsing.unhashed_body import ReceivedBody
+from bleepstore.s3.pipeline import Pipeline
+from bleepstore.s3.request import Headers
+from bleepstore.s3.response import SentBody
+from bleepstore.s3.routing.routed import Incoming
+from bleepstore.s3.routing.router import Router
+from bleepstore.s3.settings import Settings
+from bleepstore.s3.views import BLUEPRINTS
+
+Pairs = Sequence[tuple[str, str]]
+
+
+def unrecorded(*_: object, **__: object) -> None:
+    """Log nothing."""
+
+
+class Refused(S3Error):
+    """The error response to a request of `Workspace.s3`."""
+
+    def __init__(self, status: int, body: bytes) -> None:
+        error = parse(body)
+        super().__init__(error.findtext("Message", ""))
+        vars(self).update(status=status, code=error.findtext("Code", ""))
+
+
+@dataclass
+class Workspace:
+    """`record` logs the S3 requests that change something. Nothing here authorises the caller."""
+
+    store: Store
+    by: Actor
+    record: Recorder
+    is_rehearsal: bool = False
+    prunes: bool = False
+    _yielder: Yielder = field(default_factory=Yielder)
+
+    @property
+    def identities(self) -> Identities:
+        return self.store.identities()
+
+    def s3(
+        self, method: str, bucket: str, query: Pairs = (), body: bytes = b"", headers: Pairs = (), key: str = ""
+    ) -> tuple[dict[str, str], bytes]:
+        """Pass a request to S3's views, and return the response's headers and body. Raises: Refused."""
+        self._yielder.pause()
+        target = f"/{quote(bucket, safe='')}/{quote(key)}?{urlencode(query, quote_via=quote)}".rstrip("?")
+        incoming = Incoming(
+            method, target, Headers(list(headers)), ReceivedBody(None, body), self.by.remote_address, True
+        )
+        response, tracker = self._pipeline.handle(incoming)
+        with closing(SentBody(response, unrecorded if method == "GET" or self.is_rehearsal else tracker)) as chunks:
+            content = b"".join(chunks)
+        if response.status >= 400:
+            raise Refused(response.status, content)
+        return dict(response.headers), content
+
+    @contextmanager
+    def rehearsal(self, users: Iterable[str]) -> Iterator[Workspace]:
+        """Yield a copy of everything but the objects. Of the users' quotas, it has those of `users`."""
+        store = self.store
+        with closing(MemoryStore()) as copy:
+            copy.open()
+            _copy_settings(store.metadata, copy)
+            for name in paced(users if store.metadata.has_quotas else ()):
+                if user := self.identities.user(name):
+                    quota = store.metadata.user_quota(user.id)
+                    copy.limit_user(user.id, Limits(quota.max_bytes, quota.max_objects))
+            identities = self.identities.over(copy, unrecorded)
+            assert isinstance(store.directory, KnownUsers)
+            copied = replace(
+                store,
+                metadata=copy,
+                identities=lambda: identities,
+                directory=replace(store.directory, is_kept=identities.is_known),
+                feed=FeedState(),
+                unstarted_tasks={},
+                tiered=None,
+            )
+            yield Workspace(copied, self.by, unrecorded, is_rehearsal=True, prunes=self.prunes)
+
+    @cached_property
+    def _pipeline(self) -> Pipeline:
+        caller = Principal(self.identities.root.id, self.by.name, self.by.access_key, is_root=True)
+        router = Router([rule for blueprint in BLUEPRINTS for rule in blueprint.rules])
+        return Pipeline(router, DisabledAuthenticator(caller), self.store, Settings(enforces_access=False), self.record)
+
+
+def _copy_settings(metadata: MetadataStore, copy: MetadataStore) -> None:
+    for name in (IDENTITY_KEY, TARGETS_NOTE):
+        if text := metadata.note(name):
+            copy.put_note(name, text, None)
+    for kind in Kind:
+        after = ""
+        while page := metadata.identities(kind, after, IDENTITY_EDITS_MAX):
+            copy.change_identities([IdentityEdit(kind, name, None, text) for name, text in page])
+            after = page[-1][0]
+            yield_now()
+    for name in paced(bucket_names(metadata)):
+        with suppress(NoSuchBucket):
+            old = metadata.bucket(name)
+            new = NewBucket(name, old.owner_id, old.region, old.created_ms, old.documents, old.versioning)
+            copy.create_bucket(new, new_op_id())

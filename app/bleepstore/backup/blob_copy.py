@@ -1,0 +1,151 @@
+"""Copies a blob to or from a backup repository, or verifies it there. Its size and digest are always checked."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final, TypeVar
+
+from bleepstore.backup.format import RequiredBlob, ref_of
+from bleepstore.backup.repository import Repository, RepositoryError
+from bleepstore.core.objects import read
+from bleepstore.domain.digests import Digests
+from bleepstore.domain.encryption import CRC
+from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
+from bleepstore.storage.base import ObjectStorage
+
+PAUSES_S: Final = (0.5, 5.0, 30.0)  # delays between retries; a backup can take days, and networks have brief outages
+
+T = TypeVar("T")
+
+is_digest = re.compile(rf"[0-9a-f]{{32}}|{CRC}:[A-Za-z0-9+/=]+", re.ASCII).fullmatch
+
+
+class Damaged(Exception):
+    """A blob cannot be read, or its size or digest differs from the metadata. The message says what is wrong."""
+
+
+class Gone(Damaged):
+    """The blob does not exist."""
+
+
+def save(storage: ObjectStorage, blob: RequiredBlob, repository: Repository) -> int:
+    """Copy a blob into the repository and return its size. Raises: Gone, Damaged, RepositoryError."""
+    ref = ref_of(blob.name)
+
+    def attempt() -> int:
+        try:
+            chunks = read.chunks(storage.holder(ref).read(ref))
+        except BlobMissing:
+            raise Gone("its bytes are missing") from None
+        try:
+            repository.put(blob.name, verified(readable(chunks), blob.size_bytes, blob.digest), blob.size_bytes)
+        finally:
+            chunks.close()
+        return blob.size_bytes
+
+    return _with_retries(attempt)
+
+
+def load(repository: Repository, blob: RequiredBlob, storage: ObjectStorage) -> int:
+    """Restore a blob from the repository to its backend and return its size.
+
+    Raises: Damaged, RepositoryError, S3Error.
+    """
+    ref = ref_of(blob.name)
+
+    def attempt() -> int:
+        with storage.holder(ref).restore(ref, blob.size_bytes) as writer:
+            for chunk in verified(_stored(repository, blob.name), blob.size_bytes, blob.digest):
+                writer.write(chunk)
+            writer.commit()
+        return blob.size_bytes
+
+    return _with_retries(attempt)
+
+
+def check(repository: Repository, blob: RequiredBlob) -> int:
+    """Verify a blob in the repository and return its size. Raises: Damaged, RepositoryError."""
+
+    def attempt() -> int:
+        return sum(len(chunk) for chunk in verified(_stored(repository, blob.name), blob.size_bytes, blob.digest))
+
+    return _with_retries(attempt)
+
+
+def is_there(storage: ObjectStorage, blob: RequiredBlob) -> bool:
+    """Return whether the backend has an intact copy of a blob. A damaged copy is deleted. Raises: S3Error."""
+    ref = ref_of(blob.name)
+    holder = storage.holder(ref)
+    try:
+        chunks = read.chunks(holder.read(ref))
+    except BlobMissing:
+        return False
+    try:
+        for _ in verified(readable(chunks), blob.size_bytes, blob.digest):
+            pass
+    except Damaged:
+        holder.delete(ref)
+        return False
+    finally:
+        chunks.close()
+    return True
+
+
+def _stored(repository: Repository, name: str) -> Iterator[bytes]:
+    try:
+        yield from repository.get(name)
+    except RepositoryError as error:
+        if error.may_pass:
+            raise
+        raise Damaged(str(error)) from error
+
+
+def readable(chunks: Iterator[bytes]) -> Iterator[bytes]:
+    """Yield a blob's chunks, and convert read errors to Damaged.
+
+    A backup reads the blob and writes it to the repository in one call. The conversion lets the caller tell a failed
+    read from a failed write.
+    """
+    try:
+        yield from chunks
+    except (SlowDown, ServiceUnavailable):
+        raise
+    except (S3Error, OSError) as error:
+        raise Damaged(f"its bytes cannot be read: {error}") from error
+
+
+def verified(chunks: Iterable[bytes], size_bytes: int, digest: str) -> Iterator[bytes]:
+    """Yield a blob's chunks, and then raise Damaged if their size or digest is wrong.
+
+    The error reaches the consumer before the iteration ends, so the consumer never commits a bad copy.
+    """
+    algorithm, _, expected = digest.rpartition(":")
+    computed = Digests((algorithm,) if algorithm else ())
+    update = computed.update_others if algorithm else computed.update
+    for chunk in chunks:
+        update(chunk)
+        yield chunk
+    if computed.size_bytes != size_bytes:
+        raise Damaged(f"it has {computed.size_bytes} bytes, not {size_bytes}")
+    found = computed.checksum(algorithm) if algorithm else computed.md5_hex()
+    if expected and found != expected:
+        raise Damaged(f"its {algorithm or 'MD5'} is {found}, not {expected}")
+
+
+def _with_retries(attempt: Callable[[], T]) -> T:
+    """Call `attempt`, and retry it after transient errors."""
+    for pause_s in PAUSES_S:
+        try:
+            return attempt()
+        except RepositoryError as error:
+            if not error.may_pass:
+                raise
+        except (SlowDown, ServiceUnavailable):
+            pass
+        time.sleep(pause_s)
+    return attempt()
+
+
+__all__ = ["Damaged", "Gone", "check", "is_digest", "is_there", "load", "readable", "save", "verified"]

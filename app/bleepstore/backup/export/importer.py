@@ -1,0 +1,466 @@
+"""Imports a metadata export (see exporter.py) into any engine.
+
+Before it changes anything, the import validates the whole file (file_reader.py) and checks that any existing buckets
+can be replaced safely (import_checks.py).
+
+An interrupted import resumes when it is run again, and every line is safe to apply twice. The import saves its progress
+in the metadata, as the count and digest of the completed lines (import_state.py). A resumed import requires the
+completed lines to be unchanged, but the rest of the file may differ.
+
+By default, existing data is kept. A bucket is skipped if the store has one with the same name. The file's identities
+(users, keys and policies) are all skipped if the store has any identity. With the option `replaces`, the file's buckets
+and identities replace the existing ones.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import secrets
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import islice
+from typing import Any, Final
+
+from bleepstore import runtime
+from bleepstore.backup.export import import_checks, import_multipart
+from bleepstore.backup.export.file_reader import (
+    BackendLine,
+    CheckedFile,
+    IdentityLine,
+    ImportRefused,
+    LimitsLine,
+    NoteLine,
+    Record,
+    SettingsLine,
+    UploadLine,
+    VersionLine,
+    bucket_of,
+    parse,
+)
+from bleepstore.backup.lineage import NOTE as BACKUP_RUNS
+from bleepstore.core import tasks
+from bleepstore.core.encryption import key_checks
+from bleepstore.core.feed import subscriptions
+from bleepstore.core.identities.sealing_key import EPOCHS_NOTE, LOGOUTS_NOTE, NOTE as IDENTITY_KEY, TARGETS_NOTE
+from bleepstore.core.import_state import NOTE, ImportProgress
+from bleepstore.core.replication_progress import RESTORED_NOTE
+from bleepstore.domain.annotations import Annotation
+from bleepstore.domain.config import replication, reports
+from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, NoSuchBucket, NoSuchUpload, S3Error
+from bleepstore.domain.identities import Kind
+from bleepstore.domain.names import has_version_time, new_op_id
+from bleepstore.domain.quotas import NO_LIMITS, Limits
+from bleepstore.domain.serialize import from_plain, to_plain
+from bleepstore.domain.types import (
+    REPLICA,
+    BlobRef,
+    NewBucket,
+    NewVersion,
+    Part,
+    Removal,
+    Upload,
+    UploadQuery,
+    Version,
+    Versioning,
+    VersionQuery,
+)
+from bleepstore.metadata.base import STORE_NOTE, BlobCondemned, MetadataStore
+from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
+
+SAVE_EVERY_S: Final = 1.0
+GROUP_MAX: Final = 200  # the number of versions written together
+# The size limit for a batch of identities. A commit is limited to 2 MB in Cosmos DB and 4 MB in DynamoDB.
+EDITS_MAX_CHARS: Final = 500_000
+
+
+@dataclass(slots=True)
+class Report:
+    """The result of an import.
+
+    * `kept` names the buckets that were skipped because the store already had them.
+    * `left_out` counts access keys that were skipped because the file lacks their secrets.
+    * `aborted` counts multipart uploads in the file that could not be restored. Replacing a bucket aborts its open
+      uploads, and an aborted upload cannot be restored even if the file lists it.
+    * `identities_skipped` counts the users, keys and policies that were skipped because the store has its own
+      identities.
+    """
+
+    buckets: int = 0
+    versions: int = 0
+    uploads: int = 0
+    identities: int = 0
+    identities_skipped: int = 0
+    left_out: int = 0
+    aborted: int = 0
+    kept: list[str] = field(default_factory=list)
+
+
+class Importer:
+    """Loads an export file into `metadata`, which must be open and not in use by any server.
+
+    The constructor takes two callbacks:
+
+    * `tell` receives the progress, as the fraction of lines done.
+    * `has_blob` returns whether the storage has a given blob. The importer uses it only when it replaces buckets, or
+      when the file was exported from this same store.
+    """
+
+    def __init__(
+        self,
+        metadata: MetadataStore,
+        file: CheckedFile,
+        *,
+        replaces: bool = False,
+        has_blob: Callable[[BlobRef], bool] = lambda _: True,
+        tell: Callable[[float], object] = lambda _: None,
+    ) -> None:
+        self._metadata = metadata
+        self._file = file
+        self._replaces = replaces
+        self._has_blob = has_blob
+        self._on_progress = tell
+        self._versions: list[NewVersion] = []  # read but not yet written
+        self._edits: list[IdentityEdit] = []
+        self._digest = hashlib.sha256()  # of the completed lines
+        self._state = ImportProgress(self._digest.hexdigest())
+        self._done = 0  # the number of completed lines
+        self._longest = (0, "")  # the longest key so far: its size in bytes, and "bucket/key"
+        self._saved: str | None = None
+        self._saved_s = 0.0
+        self.report = Report()
+
+    def run(self) -> Report:
+        """Run the import, or resume an interrupted one. Raises: ImportRefused, S3Error, OSError."""
+        self._begin()
+        try:
+            self._load_lines()
+        except KeyTooLongError as error:
+            # Versions are written in batches, so the failing line is unknown. Name the longest key instead.
+            raise ImportRefused(
+                f"{error.message} Rename {self._longest[1]} in the old store, and export it again."
+            ) from error
+        except MetadataTooLarge as error:
+            raise ImportRefused(
+                f"Line {self._done + 1} of the file, or a user or policy shortly before it, "
+                f"is too large. {error.message} Then export the old store again."
+            ) from error
+        except BlobCondemned as error:
+            raise ImportRefused(
+                f"The bucket {self._state.bucket} needs bytes that this store has deleted: the file is outdated. "
+                "Abandon the import with `bleepstore import --abandon`."
+            ) from error
+        self._resume_replication()
+        _end(self._metadata, self._state, self._saved)
+        self.report.kept = list(self._state.kept)
+        return self.report
+
+    def _resume_replication(self) -> None:
+        """Register the consumers that send the waiting versions. Any earlier, the import itself would fill the feed."""
+        if self._file.buckets.keys() - self._state.kept:
+            self._metadata.put_note(RESTORED_NOTE, str(runtime.now_ms()), self._metadata.note(RESTORED_NOTE))
+        for name in self._file.buckets if self._metadata.replicates else ():
+            for destination_id in replication.rules_of(self._metadata.bucket(name)).enabled:
+                subscriptions.register(self._metadata, replication.consumer_name(name, destination_id))
+
+    def _load_lines(self) -> None:
+        for number, line in islice(self._file.numbered(), self._done, None):
+            self._load(parse(line))
+            self._digest.update(line)
+            self._done = number
+            if time.monotonic() - self._saved_s > SAVE_EVERY_S:
+                self._save()
+            self._on_progress(number / self._file.lines)
+        self._save()
+
+    def _begin(self) -> None:
+        """Start a new import, or load the saved progress of an interrupted import.
+
+        Raises: ImportRefused if the import cannot proceed. Nothing has been changed at that point.
+        """
+        self._saved = self._metadata.note(NOTE)
+        state = _parse_state(self._saved)
+        if state.digest:
+            self._resume(state)
+        else:
+            self._state = self._initial_state()
+        replaces = self._replaces or self._state.replaces
+        if replaces:
+            self._check_replacement()
+        if not state.digest and import_checks.is_own_export(self._metadata, self._file):
+            deleted = {name for name in self._file.buckets if not self._has_bucket(name)}
+            import_checks.require_blobs(self._metadata, self._file, deleted, self._has_blob)
+        self._save(replaces=replaces)
+        if replaces and not self._done:
+            self._remove_identities()
+            self._save(keeps_identities=False)
+        for user, *_ in self._state.quotas:
+            self._metadata.limit_user(user, NO_LIMITS)
+
+    def _initial_state(self) -> ImportProgress:
+        metadata = self._metadata
+        # Declared targets count too, because the file's users would bring another identity key.
+        has_secrets = bool(metadata.note(TARGETS_NOTE)) or any(metadata.identities(kind, "", 1) for kind in Kind)
+        has_identities = not self._replaces and has_secrets
+        has_buckets = metadata.usage(0).buckets > 0
+        # Lift quotas during the import. A quota may have been lowered after the objects were written, and would reject
+        # them.
+        quotas = {user: metadata.user_quota(user) for user in self._file.writers if metadata.has_quotas}
+        limits = [(user, quota.max_bytes, quota.max_objects) for user, quota in sorted(quotas.items())]
+        return self._state._replace(
+            is_new=not has_identities and not has_buckets,
+            keeps_identities=has_identities,
+            salt=secrets.token_hex(16) if metadata.scan_parts(("", 0), 1) or (has_buckets and self._replaces) else "",
+            quotas=tuple(each for each in limits if Limits(*each[1:]) != NO_LIMITS),
+        )
+
+    def _resume(self, state: ImportProgress) -> None:
+        """Skip the lines that an earlier run completed."""
+        for _, line in islice(self._file.numbered(), state.line):
+            self._digest.update(line)
+        if self._digest.hexdigest() != state.digest:
+            raise ImportRefused(
+                f"The import of another file has loaded {state.line} lines and is not complete. Finish it first, or "
+                "abandon it with `bleepstore import --abandon`."
+            )
+        self._state, self._done = state, state.line
+
+    def _check_replacement(self) -> None:
+        ahead = [name for name, number in self._file.buckets.items() if number > self._done]
+        replaced = {name for name in ahead if name != self._state.bucket and self._has_bucket(name)}
+        import_checks.require_unlocked(self._metadata, sorted(replaced))
+        import_checks.require_blobs(self._metadata, self._file, replaced, self._has_blob)
+
+    def _save(self, **changed: Any) -> None:
+        """Write all buffered changes, and record the import's progress."""
+        self._flush()
+        self._state = self._state._replace(digest=self._digest.hexdigest(), line=self._done, **changed)
+        self._saved, self._saved_s = _save_state(self._metadata, self._state, self._saved), time.monotonic()
+
+    def _load(self, record: Record) -> None:
+        if bucket_of(record) in self._state.kept:
+            return
+        if isinstance(record, VersionLine | UploadLine):
+            row = record[0]
+            self._longest = max(self._longest, (len(row.key.encode()), f"{row.bucket}/{row.key}"))
+        if not isinstance(record, VersionLine):
+            self._flush_versions()
+        match record:
+            case VersionLine():
+                self._version(*record)
+            case NoteLine():
+                self._note(*record)
+            case BackendLine():
+                self._metadata.remember_backend(record.name)
+            case IdentityLine():
+                self._identity(*record)
+            case NewBucket():
+                self._bucket(record)
+            case UploadLine():
+                self._upload(*record)
+            case SettingsLine():
+                self._settings(*record)
+            case LimitsLine():
+                self._limits(*record)
+
+    def _flush(self) -> None:
+        self._flush_versions()
+        self._flush_identities()
+
+    def _note(self, name: str, text: str) -> None:
+        """Import an internal name-value property from the file.
+
+        Two properties are imported only conditionally:
+
+        * The id of the exported store, with the list of its backups, is imported only into a new, empty store.
+        * The key that encrypts the users' secrets is imported only if the file's users are imported too. The
+          console's logouts and the declared notification targets go with it.
+        """
+        if name == key_checks.NOTE:
+            key_checks.import_check_values(self._metadata, text)
+        elif (name in (STORE_NOTE, BACKUP_RUNS) and self._state.is_new) or (
+            name in (IDENTITY_KEY, EPOCHS_NOTE, LOGOUTS_NOTE, TARGETS_NOTE) and not self._state.keeps_identities
+        ):
+            self._metadata.put_note(name, text, self._metadata.note(name))
+
+    def _identity(self, kind: Kind, name: str, record: dict[str, Any]) -> None:
+        if self._state.keeps_identities:
+            self.report.identities_skipped += 1
+            return
+        if kind is Kind.KEY and not record.get("sealed"):
+            self.report.left_out += 1
+            return
+        if kind is Kind.USER and "keys" in record:
+            self._flush_identities()
+            keys = [each for each in record.pop("keys") if self._metadata.identity(Kind.KEY, each) is not None]
+            record |= {"keys": keys} if keys else {}
+        text = json.dumps(record, separators=(",", ":"), sort_keys=True)
+        old = self._metadata.identity(kind, name)
+        if old != text:
+            self._edits.append(IdentityEdit(kind, name, old, text))
+        self.report.identities += 1
+        chars = sum(len(each.text or "") for each in self._edits)
+        if len(self._edits) >= IDENTITY_EDITS_MAX or chars > EDITS_MAX_CHARS:
+            self._save()
+
+    def _flush_identities(self) -> None:
+        edits, self._edits = self._edits, []
+        if edits and not self._metadata.change_identities(edits):
+            raise ImportRefused("Another process is changing the users of this store. Stop the store's servers first.")
+
+    def _remove_identities(self) -> None:
+        for kind in Kind:
+            while found := self._metadata.identities(kind, "", IDENTITY_EDITS_MAX):
+                self._edits += [IdentityEdit(kind, name, text, None) for name, text in found]
+                self._flush_identities()
+
+    def _limits(self, user: str, max_bytes: int | None, max_objects: int | None) -> None:
+        """Set a user's quota to the one in the file.
+
+        The file lists versions before quotas. The versions have therefore been imported by now, and the new quota
+        cannot reject them.
+        """
+        self._metadata.limit_user(user, Limits(max_bytes, max_objects))
+        # The import suspends existing quotas and restores them at the end. Remove this user from the list to restore,
+        # or the old quota would overwrite the new one.
+        self._state = self._state._replace(quotas=tuple(each for each in self._state.quotas if each[0] != user))
+
+    def _bucket(self, new: NewBucket) -> None:
+        """Create a bucket that is listed in the export file.
+
+        If the store already has a bucket with that name, the file's bucket is skipped by default. With the option
+        `replaces`, the existing bucket is deleted first.
+        """
+        self._flush_identities()
+        if self._has_bucket(new.name):
+            if new.name == self._state.bucket:
+                return  # an earlier run created it
+            if not self._state.replaces:
+                self._save(kept=(*self._state.kept, new.name))
+                return
+            self._remove_bucket(new.name)
+        self._save(bucket=new.name)
+        # If versioning was suspended in the exported bucket, enable it for now, so that the imported versions keep
+        # their ids. A later line of the file holds the bucket's settings and suspends it again.
+        versioning = Versioning.ENABLED if new.versioning else Versioning.UNVERSIONED
+        self._metadata.create_bucket(replace(new, versioning=versioning), new_op_id())
+        self.report.buckets += 1
+
+    def _has_bucket(self, name: str) -> bool:
+        try:
+            self._metadata.bucket(name)
+        except NoSuchBucket:
+            return False
+        return True
+
+    def _remove_bucket(self, name: str) -> None:
+        """Delete a bucket and its contents. Raises: ObjectLocked."""
+        now_ms = runtime.now_ms()
+        while found := self._metadata.list_versions(VersionQuery(name), brief=True).entries:
+            removals = [Removal(name, each.key, each.version_id, "", "", now_ms) for each in found]
+            for outcome in self._metadata.remove_all([(each, None, new_op_id()) for each in removals]):
+                if isinstance(outcome, S3Error):
+                    raise outcome
+        for upload in self._metadata.list_uploads(UploadQuery(name)).entries:
+            self._metadata.abort_upload(name, upload.key, upload.upload_id, new_op_id(), now_ms)
+        self._metadata.delete_bucket(name, new_op_id(), now_ms)
+
+    def _settings(self, bucket: str, versioning: Versioning, documents: Mapping[str, str]) -> None:
+        self._save()  # once the settings apply, a resumed import could not safely write the versions again
+        if self._metadata.bucket(bucket).versioning is not versioning:
+            self._metadata.set_versioning(bucket, versioning, new_op_id())
+        for kind, text in documents.items():
+            if kind in reports.SCHEDULED:
+                tasks.record(self._metadata, tasks.REPORTS)
+            self._metadata.put_document(bucket, kind, text, new_op_id())
+
+    def _version(
+        self, version: Version, parts: Sequence[Part], annotations: Sequence[tuple[Annotation, bytes]]
+    ) -> None:
+        self.report.versions += 1
+        # Replicas can leave a key's ids out of order, and an ordinary write would then advance the timestamp in the id.
+        # It would also advance the time of a replica that stands above a later seed.
+        is_replica = self._metadata.replicates and (
+            has_version_time(version.version_id) or version.attributes.replication_status == REPLICA
+        )
+        if version.is_delete_marker and not is_replica:
+            self._flush_versions()
+            marker = Removal(
+                version.bucket, version.key, None, version.version_id, version.owner_id, version.modified_ms
+            )
+            self._metadata.remove(marker._replace(replication=version.attributes.replication), None, new_op_id())
+            return
+        new = NewVersion(
+            version.bucket, version.key, version.version_id, version.owner_id, version.modified_ms, version.size_bytes,
+            version.etag, version.content, version.attributes, version.tags, version.acl, version.checksum,
+            lock=version.lock, encryption=version.encryption, writer=version.writer, is_replica=is_replica,
+        )  # fmt: skip
+        if (manifest := version.content.manifest) is not None:
+            self._flush_versions()
+            shared = self._file.shared.get(manifest.upload_id)
+            import_multipart.publish_version(self._metadata, new, manifest, parts, shared, self._state.salt)
+        else:
+            self._versions.append(new)
+        if annotations:
+            self._flush_versions()
+            self._annotate(version, annotations)
+        if len(self._versions) >= GROUP_MAX:
+            self._flush_versions()
+
+    def _flush_versions(self) -> None:
+        versions, self._versions = self._versions, []
+        if versions:
+            self._metadata.publish_all(versions)
+
+    def _annotate(self, version: Version, annotations: Sequence[tuple[Annotation, bytes]]) -> None:
+        row = self._metadata.look_up(version.bucket, version.key, version.version_id).version
+        if row is None:
+            raise ImportRefused(
+                f"Another process has deleted {version.bucket}/{version.key}. Stop this store's servers first."
+            )
+        for annotation, payload in annotations:
+            self._metadata.put_annotation(row, annotation, payload, new_op_id())
+
+    def _upload(self, upload: Upload, parts: Sequence[Part]) -> None:
+        try:
+            import_multipart.fill_upload(self._metadata, upload, parts)
+        except (NoSuchUpload, BlobCondemned):  # replacing the bucket aborted this upload
+            self.report.aborted += 1
+        else:
+            self.report.uploads += 1
+
+
+def abandon(metadata: MetadataStore) -> bool:
+    """Abandon an unfinished import, keeping the data that it has loaded. Return False if there is no such import."""
+    saved = metadata.note(NOTE)
+    state = _parse_state(saved)
+    if state.digest:
+        _end(metadata, state, saved)
+    return bool(state.digest)
+
+
+def bucket_being_filled(metadata: MetadataStore) -> str:
+    """Return the name of the bucket that an unfinished import was loading last, or "" if there is none."""
+    return _parse_state(metadata.note(NOTE)).bucket
+
+
+def _end(metadata: MetadataStore, state: ImportProgress, saved: str | None) -> None:
+    for user, max_bytes, max_objects in state.quotas:
+        metadata.limit_user(user, Limits(max_bytes, max_objects))
+    _save_state(metadata, ImportProgress(""), saved)
+
+
+def _parse_state(text: str | None) -> ImportProgress:
+    state: ImportProgress = ImportProgress("") if text is None else from_plain(ImportProgress, json.loads(text))
+    return state
+
+
+def _save_state(metadata: MetadataStore, state: ImportProgress, saved: str | None) -> str:
+    text = json.dumps(to_plain(state))
+    if text != saved and not metadata.put_note(NOTE, text, saved):
+        raise ImportRefused("Another import is writing to this metadata store.")
+    return text
+
+
+__all__ = ["ImportRefused", "Importer", "Report", "abandon", "bucket_being_filled"]

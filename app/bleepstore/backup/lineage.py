@@ -1,0 +1,52 @@
+"""Keeps an outdated copy of a store from adding the "newest" snapshot to a repository, and pruning the real ones (I12).
+
+All copies of a store have its id. Each backup therefore adds the name of its *run* to a system property before it copies
+the metadata, and writes that name into its manifest. A store that lacks the newest snapshot's run has not grown out of
+that snapshot. A run's name begins with its time.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from bleepstore.backup.format import newest_manifest
+from bleepstore.backup.repository import BackupError, Repository
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import S3Error
+from bleepstore.metadata.base import MetadataStore, attempts_at
+
+NOTE: Final = "backup_runs"
+RUNS_MAX: Final = 100  # to all repositories together
+
+
+def require_successor(store: Store, repository: Repository) -> None:
+    """Check that this store may add a snapshot after the repository's newest. Raises: BackupError."""
+    newest = newest_manifest(repository)
+    if newest is None:
+        return
+    runs = (store.metadata.note(NOTE) or "").split()
+    may_be_forgotten = len(runs) >= RUNS_MAX and newest.run < min(runs)
+    if store.why_read_only():
+        reason = f"this store is read-only, and {repository.location} has snapshots already"
+    elif newest.run and newest.run not in runs and not may_be_forgotten:
+        reason = (
+            f"this store does not know the snapshot {newest.id} in {repository.location}. It was restored to an "
+            "earlier state, or another copy of it made that snapshot"
+        )
+    else:
+        return
+    raise BackupError(
+        f"There is no new backup: {reason}. Use another repository or, if this store is the one to keep, run the "
+        "backup once with --supersede."
+    )
+
+
+def record(metadata: MetadataStore, run: str) -> str:
+    """Remember a run, and return it. Return "" if the metadata rejects writes, which must not prevent a backup."""
+    with suppress(S3Error):
+        for _ in attempts_at("the list of backups"):
+            text = metadata.note(NOTE)
+            if metadata.put_note(NOTE, " ".join([*(text or "").split(), run][-RUNS_MAX:]), text):
+                return run
+    return ""

@@ -1,0 +1,1 @@
+"""Tells other systems about changes: bucket notifications, the event queue, and the targets that both deliver to."""

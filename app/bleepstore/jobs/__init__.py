@@ -1,0 +1,1 @@
+"""Long-running work on many objects: batch jobs, and scheduled reports such as inventories."""

@@ -1,0 +1,239 @@
+"""The background task that chooses the next job and moves it through its states.
+
+Every worker watches for jobs, but only the holder of a lease works on them. This is the feed's kind of lease, which
+changes hands within seconds of a crash. Holding it costs writes, so it is released whenever no job is due.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from bleepstore import runtime
+from bleepstore.core.background import Background
+from bleepstore.core.clock.store_clock import Moment
+from bleepstore.core.feed.lease import Lease
+from bleepstore.core.gc.sweep_steps import BACKOFF_MIN_S, Step, StepObserver
+from bleepstore.core.store import Store
+from bleepstore.domain.batch import ENDING, RUNNABLE, UNPREPARED, Counts, Failure, Job, JobFailed, JobStatus
+from bleepstore.domain.errors import S3Error
+from bleepstore.jobs.batch import progress as checkpoints, records
+from bleepstore.jobs.batch.execution import Execution
+from bleepstore.jobs.batch.progress import Progress
+from bleepstore.jobs.batch.session import Session
+
+POLL_S: Final = 0.1  # how often an idle runner looks at the identities' generation, which costs no read
+LOOK_EVERY_S: Final = 60.0
+LEASE_POLL_S: Final = 1.0
+PRUNE_EVERY_S: Final = 600.0
+SUSPENDED_MAX_MS: Final = 30 * 86_400_000
+FAULTS_MAX: Final = 8  # consecutive server errors, outside tasks, that fail a job
+FAULTS_MIN_MS: Final = 600_000  # but only if the first of them is this old
+THRESHOLD_TASKS: Final = 1_000  # once this many tasks have run, the job fails if more than half of them have failed
+ACTIONS: Final = ("tasks_succeeded", "tasks_failed", "jobs_complete", "jobs_cancelled", "jobs_failed")
+
+AWAITING_CONFIRMATION: Final = "AwaitingConfirmation"
+RESTORED: Final = "RestoredFromBackup"
+
+
+@dataclass(slots=True)
+class _NoCounters:
+    """`Background` publishes counters when a step ends, but a job can take hours, so the runner counts for itself."""
+
+
+class JobRunner(Background):
+    def __init__(
+        self, store: Store, holder: str, open_session: Callable[[Job], Session], watch: StepObserver | None = None
+    ) -> None:
+        super().__init__(records.TASK, store, holder, _NoCounters(), sleep=self._wait, watch=watch)
+        self._open_session = open_session
+        self._lease = Lease(store, records.TASK)
+        self._is_working = False
+        self._work = Step("work", self._work_under_lease, LOOK_EVERY_S)
+        self.steps = (self._work, Step("prune", self._prune, PRUNE_EVERY_S))
+        self._generation = -1
+        self._executions: dict[str, Execution] = {}  # of the jobs that take turns
+        self._previous_id = ""
+        self._faults = "", 0, 0  # a job's id, its number of consecutive server errors, and the time of the first
+        for action in ACTIONS:
+            self._count(action, 0)  # Prometheus misses the first increase of a series that does not start at zero
+
+    def run_forever(self, stop: Callable[[], bool] = lambda: False) -> None:
+        runtime.spawn(self._renew_while_working, stop)
+        super().run_forever(stop)
+
+    def work(self, now: Moment) -> bool:
+        """Advance the most urgent job by one step. Return False if there was nothing to do."""
+        metadata = self._store.metadata
+        known = checkpoints.read_all(metadata)
+        jobs = list(records.unfinished(metadata))
+        if ended := known.keys() - {job.id for job in jobs}:
+            checkpoints.forget(metadata, ended)
+        due = [job for job in jobs if _is_due(job, now)]
+        if not due:
+            return False
+        job = self._choose(sorted(due, key=lambda each: _urgency(each, known)))
+        try:
+            self._advance(job, jobs, known.get(job.id, Progress()))
+        except JobFailed as error:
+            self._fail(job, error.failure)
+        except Exception as error:
+            self._executions.pop(job.id, None)
+            count, since_ms = self._faults[1:] if self._faults[0] == job.id else (0, now.steady_ms)
+            self._faults = job.id, count + 1, since_ms
+            # Without a limit, this job would hold up the others for ever.
+            if count + 1 >= FAULTS_MAX and now.steady_ms - since_ms >= FAULTS_MIN_MS:
+                cause = error if isinstance(error, S3Error) else S3Error()
+                self._fail(job, JobFailed(cause.code, cause.message).failure)
+            raise
+        self._faults, self._previous_id = ("", 0, 0), job.id
+        return True
+
+    def _choose(self, by_urgency: Sequence[Job]) -> Job:
+        """Let a job with a long manifest to check take turns with the other jobs, so that it does not stop them."""
+        first = [job for job in by_urgency if job.status is not JobStatus.PREPARING][:1]
+        first += [job for job in by_urgency if job.status is JobStatus.PREPARING][:1]
+        kept = {job.id for job in by_urgency if job in first or job.status is JobStatus.ACTIVE}
+        self._executions = {job_id: each for job_id, each in self._executions.items() if job_id in kept}
+        return min(first, key=lambda job: job.id == self._previous_id)
+
+    def _work_under_lease(self, now: Moment) -> bool:
+        metadata = self._store.metadata
+        self._generation = metadata.identities_generation()
+        if not self._lease.is_held and not any(_is_due(job, now) for job in records.unfinished(metadata)):
+            return False
+        self._lease.keep()
+        if not self._lease.is_held:
+            self._executions.clear()
+            runtime.sleep(LEASE_POLL_S)
+            return True
+        self._is_working = True
+        try:
+            has_worked = self.work(now)
+        finally:
+            self._is_working = False
+        if not has_worked:
+            self._lease.release()
+        return has_worked
+
+    def _renew_while_working(self, stop: Callable[[], bool]) -> None:
+        while not stop():
+            runtime.sleep(LEASE_POLL_S)
+            if self._is_working:
+                with suppress(S3Error):  # the next renewal may succeed
+                    self._lease.keep()
+
+    def _take_lease(self, now: Moment) -> bool:
+        """Let every worker run the steps. `_work_under_lease` has its own lease, and pruning needs none."""
+        return True
+
+    def _advance(self, job: Job, jobs: Collection[Job], progress: Progress) -> None:
+        if job.status in ENDING:
+            self._execution_of(job).finish_report(progress)
+            self._end(job, ENDING[job.status])
+        elif job.status in UNPREPARED:
+            self._prepare(job)
+        elif job.status is JobStatus.SUSPENDED:
+            raise JobFailed("JobNotConfirmed", "The job was not confirmed within 30 days.")
+        elif job.epoch != records.epoch(self._store.metadata):
+            self._move(job, RUNNABLE, **self._suspension(RESTORED))
+        else:
+            for other in jobs:
+                if other.status is JobStatus.ACTIVE and other is not job:
+                    self._move(other, (JobStatus.ACTIVE,), status=JobStatus.PAUSED)
+            if self._move(job, RUNNABLE, status=JobStatus.ACTIVE):
+                self._run(job, progress)
+
+    def _prepare(self, job: Job) -> None:
+        if not self._move(job, UNPREPARED, status=JobStatus.PREPARING):
+            return
+        total = self._execution_of(job).count()
+        if total is not None:
+            changes = self._suspension(AWAITING_CONFIRMATION) if job.needs_confirmation else {"status": JobStatus.READY}
+            self._move(job, UNPREPARED, total=total, **changes)
+
+    def _run(self, job: Job, before: Progress) -> None:
+        execution = self._execution_of(job)
+        _check_threshold(execution.attempted(before))
+        after = execution.run_batch(before)
+        if after is None:
+            reason, done = job.status_reason, before.counts.done
+            if done < job.total:
+                reason = (
+                    f"Of the {job.total} objects that were counted, {job.total - done} are gone or no longer match."
+                )
+            self._move(job, RUNNABLE, status=JobStatus.COMPLETING, total=done, status_reason=reason)
+        else:
+            self._count("tasks_succeeded", after.counts.succeeded - before.counts.succeeded)
+            self._count("tasks_failed", after.counts.failed - before.counts.failed)
+
+    def _fail(self, job: Job, failure: Failure) -> None:
+        self._executions.pop(job.id, None)
+        failures = tuple(dict.fromkeys((*job.failures, failure)))
+        if job.status in ENDING:  # the report cannot be written
+            self._end(replace(job, failures=failures), JobStatus.FAILED)
+        else:
+            self._move(job, (*UNPREPARED, *RUNNABLE, job.status), status=JobStatus.FAILING, failures=failures)
+
+    def _end(self, job: Job, status: JobStatus) -> None:
+        counts = checkpoints.read_all(self._store.metadata).get(job.id, Progress()).counts
+        self._executions.pop(job.id, None)
+        if self._move(job, ENDING, status=status, counts=counts, failures=job.failures, ended_ms=self._store.now_ms()):
+            self._count(f"jobs_{status.lower()}", 1)
+            fields = {"job": job.id, "status": status, "succeeded": counts.succeeded, "failed": counts.failed}
+            if job.failures:
+                self._log.warning("batch.job_failed", extra=fields | {"reason": job.failures[0].reason})
+            else:
+                self._log.info("batch.job_ended", extra=fields)
+
+    def _move(self, job: Job, expected: Collection[JobStatus], **changes: Any) -> bool:
+        """Apply the changes if the job has an expected status. It may not, because a client may have cancelled it."""
+        new = records.update(
+            self._store.metadata, job.id, lambda old: replace(old, **changes) if old.status in expected else old
+        )
+        return new.status is changes["status"]
+
+    def _suspension(self, cause: str) -> dict[str, Any]:
+        return {"status": JobStatus.SUSPENDED, "suspended_cause": cause, "suspended_ms": self._store.now_ms()}
+
+    def _execution_of(self, job: Job) -> Execution:
+        if job.id not in self._executions:
+            self._executions[job.id] = Execution(self._store, job, self._open_session(job))
+        return self._executions[job.id]
+
+    def _prune(self, now: Moment) -> bool:
+        records.prune(self._store.metadata, now.date_ms)
+        return False
+
+    def _wait(self, seconds: float) -> None:
+        """Sleep, but wake early if a job may have been created or changed."""
+        until_s = self._monotonic() + seconds
+        while (left_s := until_s - self._monotonic()) > 0:
+            # While the database is unreachable, the generation differs at every look.
+            runtime.sleep(min(left_s, BACKOFF_MIN_S if self._work.failures else POLL_S))
+            if self._store.metadata.identities_generation() != self._generation:
+                self._work.due_s = min(self._work.due_s, self._monotonic())
+                return
+
+    def _count(self, action: str, count: int) -> None:
+        if self._watch is not None:
+            self._watch.did(action, count)
+
+
+def _urgency(job: Job, known: Mapping[str, Progress]) -> tuple[bool, bool, bool, int, int]:
+    """Return a sort key. A job finishes its batch before another runs, so only one checkpoint is ever large."""
+    progress = known.get(job.id, Progress())
+    is_in_batch = bool(progress.claimed or progress.unwritten)
+    return job.status not in ENDING, job.status in RUNNABLE, not is_in_batch, -job.priority, job.created_ms
+
+
+def _is_due(job: Job, now: Moment) -> bool:
+    """Return whether there is work to do on a job. For a suspended job, that is to fail it after SUSPENDED_MAX_MS."""
+    return job.status is not JobStatus.SUSPENDED or (job.suspended_ms or 0) < now.date_ms - SUSPENDED_MAX_MS
+
+
+def _check_threshold(counts: Counts) -> None:
+    if counts.done >= THRESHOLD_TASKS and counts.failed * 2 > counts.done:
+        raise JobFailed("TaskFailureThresholdExceeded", f"{counts.failed} of the first {counts.done} tasks failed.")

@@ -1,0 +1,82 @@
+"""One run of a report: it reads the source bucket page by page, and writes objects to the destination."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+from bleepstore.core.iterate import PAGE_ROWS
+from bleepstore.core.objects.write import Stored, delete_object
+from bleepstore.core.store import Store
+from bleepstore.domain.config.reports import Configuration, Kind
+from bleepstore.domain.errors import NoSuchKey, S3Error
+from bleepstore.domain.types import Bucket, ListQuery, Version, VersionQuery
+from bleepstore.jobs.reports import configurations, destinations
+from bleepstore.jobs.reports.report_objects import write_report
+
+
+class Withdrawn(Exception):
+    """The source bucket or the configuration was deleted or replaced during the run."""
+
+
+class Run:
+    """The context of one run. Creating it raises InvalidArgument if the destination bucket cannot be used.
+
+    `objects` and `location` are the run's result: the number of versions that the report covers, and the key of its
+    main object.
+    """
+
+    def __init__(self, store: Store, source: Bucket, kind: Kind, configuration: Configuration) -> None:
+        assert configuration.destination is not None
+        self.store = store
+        self.source = source
+        self.configuration = configuration
+        self.destination = configuration.destination
+        self.layout = destinations.Layout.of(source, configuration.id, self.destination)
+        self.started_ms = store.now_ms()
+        self.objects = 0
+        self.location = ""
+        self._kind = kind
+        self.destination_bucket()  # fail before the scan
+
+    def pages(self, *, all_versions: bool) -> Iterator[Sequence[Version]]:
+        """Yield the current objects, or all versions and delete markers, under the configuration's prefix."""
+        metadata, name, prefix = self.store.metadata, self.source.name, self.configuration.prefix
+        after, after_id = "", None
+        while True:
+            if all_versions:
+                page = metadata.list_versions(VersionQuery(name, prefix, "", after, after_id, PAGE_ROWS))
+            else:
+                page = metadata.list_current(ListQuery(name, prefix, "", after, PAGE_ROWS))
+            yield page.entries
+            if not page.is_truncated:
+                return
+            after, after_id = page.last, page.last_id
+
+    def destination_bucket(self) -> Bucket:
+        """Return the destination bucket as it is now. Raises: Withdrawn, NoSuchBucket, InvalidArgument.
+
+        Buckets are listed and written by name, and a name can pass to another owner during a long run. Both buckets are
+        therefore checked again before each write.
+        """
+        source = self.store.metadata.bucket(self.source.name)
+        if source.id != self.source.id or self.configuration not in configurations.of(source, self._kind):
+            raise Withdrawn
+        return destinations.bucket_for(self.store, source, self.destination)
+
+    def write(self, key: str, data: bytes, content_type: str) -> Stored:
+        """Store one object of the report. Raises: the errors of `destination_bucket` and `write_report`."""
+        bucket, encryption = self.destination_bucket(), destinations.encryption_for(self.destination)
+        writer = self.configuration.writer
+        return write_report(self.store, bucket, key, data, content_type, encryption=encryption, writer=writer)
+
+    def require_present(self, key: str) -> None:
+        """Check that an object that this run has written still exists (I14). Raises: NoSuchKey."""
+        version = self.store.metadata.look_up(self.destination_bucket().name, key).version
+        if version is None or version.is_delete_marker:
+            raise NoSuchKey(f"A data file was deleted before the report was complete: {key}")
+
+    def discard(self, key: str, version_id: str) -> None:
+        """Delete an object that this run has written, unless it is locked or the store is unavailable."""
+        with suppress(S3Error):
+            delete_object(self.store, self.destination.bucket, key, version_id, self.source.owner_id, None)

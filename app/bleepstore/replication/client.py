@@ -1,0 +1,328 @@
+"""A small S3 client for one remote bucket. It waits for its sockets on the hub, so a request needs no thread.
+
+boto3 would spend over a millisecond of CPU on each request, several times the cost of the write that it replicates.
+"""
+
+from __future__ import annotations
+
+import socket
+import ssl
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
+from copy import copy
+from functools import lru_cache
+from html import unescape
+from typing import Final, NamedTuple, Protocol, TypeVar
+from urllib.parse import urlsplit
+
+from bleepstore import runtime
+from bleepstore.auth import canonical, payload_mode
+from bleepstore.auth.credentials import write_timestamp
+from bleepstore.replication.destination import Rejected, Unavailable
+from bleepstore.util.http_client import Connection
+
+CONNECT_MAX_S: Final = 10.0
+SILENCE_MAX_S: Final = 120.0  # a service may need this long to complete a multipart upload
+CONTINUE_MAX_S: Final = 1.0  # some proxies never send "100 Continue", and wait for the body (RFC 9110, 10.1.1)
+IDLE_MAX_S: Final = 15.0  # a firewall may silently forget an older connection
+CONNECTING_MAX: Final = 4  # threads that resolve the name and shake hands
+RESPONSE_MAX_BYTES: Final = 1 << 20
+PIECE_MAX_BYTES: Final = 1 << 19
+REASON_MAX_CHARS: Final = 300
+# These statuses say nothing about the object. Status 500 may, so the sender limits the attempts after it.
+_PASSING: Final = frozenset({408, 429, 502, 503, 504, 507})
+_PASSING_CODES: Final = frozenset(
+    {
+        "RequestTimeout",
+        "OperationAborted",
+        "ConditionalRequestConflict",
+        "QuotaExceeded",
+        "XMinioAdminBucketQuotaExceeded",
+    }
+)
+_EXPECT: Final = b"\r\nexpect: 100-continue"
+
+A = TypeVar("A")
+R = TypeVar("R")
+Pairs = Sequence[tuple[str, str]]
+
+_signing_key = lru_cache(maxsize=256)(canonical.signing_key)
+_timestamp = lru_cache(maxsize=1)(write_timestamp)
+
+
+class Chunks(Protocol):
+    def __iter__(self) -> Iterator[bytes]: ...
+    def close(self) -> None: ...
+
+
+class Stream(NamedTuple):
+    """A request body that is read while it is sent. `open` may be called more than once."""
+
+    size_bytes: int
+    open: Callable[[], Chunks]
+
+
+class Response(NamedTuple):
+    status: int
+    headers: dict[str, str]  # with lower-case names
+    body: bytes
+
+    def texts(self, name: str) -> list[str]:
+        """Return the text of each XML element with this name. S3 writes such elements without attributes."""
+        _, *pieces = self.body.decode(errors="replace").replace(f"<{name}/>", f"<{name}></").split(f"<{name}>")
+        return [unescape(piece.partition("</")[0]) for piece in pieces]
+
+    def text(self, name: str) -> str:
+        return next(iter(self.texts(name)), "")
+
+
+class Download:
+    """A response whose body has yet to be read. Reading raises Unavailable. The caller closes it."""
+
+    def __init__(
+        self, connection: _Connection, status: int, headers: dict[str, str], release: Callable[[_Connection], None]
+    ) -> None:
+        self.status, self.headers = status, headers
+        self._connection, self._release = connection, release
+        self._is_read = False
+
+    def __iter__(self) -> Iterator[bytes]:
+        try:
+            yield from self._connection.body(self.status, self.headers)
+        except OSError as error:
+            raise Unavailable(f"no complete response: {error.strerror or error}") from error
+        self._is_read = True
+
+    def whole(self) -> Response:
+        """Read a short body, and close the download."""
+        received = b""
+        with closing(self):
+            for piece in self:
+                received += piece
+                if len(received) > RESPONSE_MAX_BYTES:
+                    raise Unavailable("the response is too long")
+        return Response(self.status, self.headers, received)
+
+    def close(self) -> None:
+        if self._is_read:
+            self._release(self._connection)
+        else:
+            self._connection.abort()
+
+
+class Client:
+    """Sends signed, path-style requests, and never follows a redirect. Several greenlets may use it at once."""
+
+    def __init__(
+        self,
+        endpoint: str,
+        bucket: str,
+        region: str,
+        access_key: str,
+        secret_key: str,
+        *,
+        token: str = "",
+        tls: ssl.SSLContext | None = None,
+        is_read_only: bool = False,
+    ) -> None:
+        self.endpoint, self.bucket, self.region, self.access_key = endpoint, bucket, region, access_key
+        self._url = urlsplit(endpoint)
+        self._secret_key, self._token, self._tls = secret_key, token, tls
+        self._is_read_only = is_read_only
+        self._threads = runtime.Threads(CONNECTING_MAX)
+        self._idle: list[tuple[_Connection, float]] = []
+
+    def for_bucket(self, bucket: str) -> Client:
+        """Return a client for another bucket, which shares this one's connections."""
+        client = copy(self)
+        client.bucket = bucket
+        return client
+
+    def in_region(self, region: str, endpoint: str) -> Client:
+        client = copy(self)
+        client.region = region
+        if endpoint != self.endpoint:
+            client.endpoint, client._url, client._idle = endpoint, urlsplit(endpoint), []
+        return client
+
+    def request(
+        self, method: str, key: str = "", query: Pairs = (), headers: Pairs = (), body: bytes | Stream = b""
+    ) -> Response:
+        """Send a request for an object, or for the bucket if `key` is empty. Header names must be in lower case.
+
+        Raises: Unavailable, Rejected, and the errors of reading a stream.
+        """
+        if self._is_read_only and method not in ("GET", "HEAD"):
+            raise Rejected("this client only reads")
+        head = self._head(method, key, query, headers, body)
+        response = self._exchange(head, body).whole()
+        if response.status == 417:  # Expectation Failed
+            response = self._exchange(head.replace(_EXPECT, b""), body).whole()
+        # CompleteMultipartUpload can report an error after it has sent the status 200.
+        if response.status >= 300 or b"<Error>" in response.body:
+            raise _error_in(response)
+        return response
+
+    def download(self, key: str, query: Pairs = (), headers: Pairs = ()) -> Download:
+        """Send a GET whose response may have any size. Raises: Unavailable, Rejected."""
+        download = self._exchange(self._head("GET", key, query, headers, b""), b"")
+        if download.status >= 300:
+            raise _error_in(download.whole())
+        return download
+
+    def close(self) -> None:
+        while self._idle:
+            self._idle.pop()[0].close()
+        self._threads.close()
+
+    def _head(self, method: str, key: str, query: Pairs, headers: Pairs, body: bytes | Stream) -> bytes:
+        path = f"/{self.bucket}/{canonical.encode_path(key)}" if key else f"/{self.bucket}"
+        parameters = canonical.canonical_query((name, canonical.encode_part(value)) for name, value in query)
+        timestamp = _timestamp(int(time.time()))
+        values = canonical.joined_headers(headers)
+        values |= {
+            "host": self._url.netloc,
+            "x-amz-date": timestamp,
+            payload_mode.HEADER: payload_mode.UNSIGNED_PAYLOAD,
+        }
+        if self._token:
+            values["x-amz-security-token"] = self._token
+        names = sorted(values.keys() - {"accept-encoding"})  # which proxies rewrite
+        scope = f"{timestamp[:8]}/{self.region}/s3/aws4_request"
+        request = canonical.canonical_request(method, path, parameters, values, names, payload_mode.UNSIGNED_PAYLOAD)
+        signing_key = _signing_key(self._secret_key, timestamp[:8], self.region)
+        signature = canonical.sign(signing_key, canonical.string_to_sign(timestamp, scope, request))
+        values["authorization"] = (
+            f"{canonical.ALGORITHM} Credential={self.access_key}/{scope}, "
+            f"SignedHeaders={';'.join(names)}, Signature={signature}"
+        )
+        if isinstance(body, Stream):
+            values |= {"content-length": str(body.size_bytes), "expect": "100-continue"}
+        elif method in ("PUT", "POST"):
+            values["content-length"] = str(len(body))
+        lines = "".join([f"{name}: {value}\r\n" for name, value in values.items()])
+        return f"{method} {path}{'?' if query else ''}{parameters} HTTP/1.1\r\n{lines}\r\n".encode("latin-1")
+
+    def _exchange(self, head: bytes, body: bytes | Stream) -> Download:
+        try:
+            while self._idle:
+                connection, since_s = self._idle.pop()
+                if time.monotonic() - since_s > IDLE_MAX_S:
+                    connection.close()
+                    continue
+                try:
+                    return self._use(connection, head, body)
+                except (ConnectionError, ssl.SSLError):
+                    break  # the service may have closed the connection while it was idle
+            return self._use(self._threads.offload(self._connect), head, body)
+        except OSError as error:
+            raise Unavailable(f"no response: {error.strerror or error}") from error
+
+    def _use(self, connection: _Connection, head: bytes, body: bytes | Stream) -> Download:
+        try:
+            return Download(connection, *connection.request(head, body), self._release)
+        except BaseException:
+            connection.abort()
+            raise
+
+    def _release(self, connection: _Connection) -> None:
+        if connection.is_reusable:
+            self._idle.append((connection, time.monotonic()))
+        else:
+            connection.close()
+
+    def _connect(self) -> _Connection:
+        host, is_secure = self._url.hostname or "", self._url.scheme == "https"
+        opened = socket.create_connection((host, self._url.port or (443 if is_secure else 80)), CONNECT_MAX_S)
+        opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if not is_secure:
+            return _Connection(opened)
+        self._tls = self._tls or ssl.create_default_context()
+        return _Connection(self._tls.wrap_socket(opened, server_hostname=host))
+
+
+def _error_in(response: Response) -> Unavailable | Rejected:
+    status, code = response.status if response.status >= 300 else 500, response.text("Code")
+    reason = f"{status} {code} {response.text('Message')}".strip()[:REASON_MAX_CHARS]
+    if status in _PASSING or code in _PASSING_CODES:
+        return Unavailable(reason)
+    region = response.headers.get("x-amz-bucket-region") or response.text("Region")
+    return Rejected(reason, status, code, region, is_marker=response.headers.get("x-amz-delete-marker") == "true")
+
+
+class _Connection(Connection):
+    """A connection that lets other greenlets run while it waits."""
+
+    def __init__(self, opened: socket.socket) -> None:
+        super().__init__(opened, "")
+        opened.setblocking(False)
+        self._has_body = True
+        self._silence_max_s = SILENCE_MAX_S
+        self._sends_continue = True
+
+    def request(self, head: bytes, body: bytes | Stream) -> tuple[int, dict[str, str]]:
+        self._has_body = not head.startswith(b"HEAD")
+        if isinstance(body, Stream):
+            return self._stream(head, body)
+        self._send(head + body)
+        runtime.wait_for_socket(self._socket.fileno(), SILENCE_MAX_S, is_write=False)  # a read would find nothing yet
+        return self._final_head()
+
+    def body(self, status: int, headers: dict[str, str]) -> Iterator[bytes]:
+        return self._body(status, headers) if self._has_body else iter(())
+
+    def _stream(self, head: bytes, body: Stream) -> tuple[int, dict[str, str]]:
+        self._send(head)
+        early = self._early_head() if self._sends_continue and _EXPECT in head else None
+        if early is None or early[0] < 200:
+            try:
+                with closing(body.open()) as chunks:
+                    for chunk in runtime.paced(chunks):
+                        self._send(chunk)
+            except (ConnectionError, ssl.SSLError):
+                early = self._early_head()  # the service may have said why it closed the connection
+                if early is None or early[0] < 300:
+                    raise
+            else:
+                return self._final_head()
+        self.is_reusable = False  # the service has answered without the body, and may still expect it
+        return early
+
+    def _early_head(self) -> tuple[int, dict[str, str]] | None:
+        """Wait briefly for a response. If none comes, the next request on this connection does not wait."""
+        self._silence_max_s = CONTINUE_MAX_S
+        try:
+            return self._response_head()
+        except TimeoutError:
+            self._sends_continue = False
+            return None
+        finally:
+            self._silence_max_s = SILENCE_MAX_S
+
+    def _final_head(self) -> tuple[int, dict[str, str]]:
+        status, headers = self._response_head()
+        while status < 200:
+            self._sends_continue = True
+            status, headers = self._response_head()
+        return status, headers
+
+    def _pieces(self, size_bytes: int) -> Iterator[bytes]:
+        """Pass on what arrives, without a copy in the buffer."""
+        while size_bytes > 0:
+            piece = self._take(min(size_bytes, len(self._buffer)))
+            piece = piece or self._patiently(self._socket.recv, min(size_bytes, PIECE_MAX_BYTES))
+            if not piece:
+                raise ConnectionError("the server closed the connection")
+            size_bytes -= len(piece)
+            yield piece
+
+    def _patiently(self, call: Callable[[A], R], argument: A) -> R:
+        while True:
+            try:
+                return call(argument)
+            except BlockingIOError:
+                is_write = call == self._socket.send
+            except (ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
+                is_write = isinstance(error, ssl.SSLWantWriteError)
+            runtime.wait_for_socket(self._socket.fileno(), self._silence_max_s, is_write=is_write)

@@ -1,0 +1,107 @@
+"""Cuts a version into the request bodies that carry it to a remote bucket."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Iterator
+from contextlib import closing
+from functools import partial
+from hashlib import md5
+from itertools import accumulate
+from typing import Final, NamedTuple
+
+from bleepstore import runtime
+from bleepstore.core.encryption.selection import is_md5
+from bleepstore.core.objects import read
+from bleepstore.core.store import PART_MIN_BYTES, Store
+from bleepstore.domain import multipart
+from bleepstore.domain.encryption import CRC, SSE_C, Seal, sealed_bytes
+from bleepstore.domain.errors import BlobMissing
+from bleepstore.domain.types import Checksum, Content, Part, Version
+from bleepstore.replication.client import Stream
+
+BUFFERED_MAX_BYTES: Final = 256 << 10  # a longer body is read while it is sent
+RECUT_MIN_BYTES: Final = 16 << 20  # the size of the parts into which an object is cut anew
+
+
+class Piece(NamedTuple):
+    """The bytes [start, start + size_bytes) of `source`, as the part `number`, or as a whole object if that is 0.
+
+    A piece of an SSE-C object is the stored ciphertext, and has a `seal`. `checksum` is always that of the plaintext.
+    """
+
+    source: Version
+    number: int
+    start: int
+    size_bytes: int
+    md5_hex: str = ""  # if the metadata has it
+    checksum: Checksum | None = None
+    seal: Seal | None = None
+
+
+def exact(store: Store, version: Version) -> list[Piece]:
+    """Return a version's pieces as they are stored. Raises: BlobMissing."""
+    manifest, encryption = version.content.manifest, version.encryption
+    if manifest is None:
+        piece = Piece(version, 0, 0, version.size_bytes, version.etag if is_md5(encryption) else "", version.checksum)
+        return [_ciphertext(piece, version.content, encryption and encryption.seal)]
+    numbers = [number for number, _ in multipart.part_sizes(manifest.runs)]
+    parts = read.part_rows(store, manifest, numbers)
+    if len(parts) != len(numbers):
+        raise BlobMissing
+    return list(_of_parts(version, parts))
+
+
+def ordinary(store: Store, version: Version) -> list[Piece]:
+    """Return pieces that every S3 service accepts. The parts are kept if they are large enough, and so is the ETag."""
+    pieces, size_bytes = exact(store, version), version.size_bytes
+    if all(piece.size_bytes >= PART_MIN_BYTES for piece in pieces[:-1]):
+        return [piece._replace(number=piece.number and number) for number, piece in enumerate(pieces, 1)]
+    if size_bytes <= RECUT_MIN_BYTES:
+        return [Piece(version, 0, 0, size_bytes)]
+    step = max(RECUT_MIN_BYTES, -(-size_bytes // multipart.PART_NUMBER_MAX))
+    starts = enumerate(range(0, size_bytes, step), 1)
+    return [Piece(version, number, start, min(step, size_bytes - start)) for number, start in starts]
+
+
+def body_of(store: Store, piece: Piece) -> tuple[bytes | Stream, str]:
+    """Return a piece's request body and its Content-MD5. A long piece whose MD5 is unknown is read twice."""
+    encryption = piece.source.encryption
+    data_key = None if encryption is None else store.keys.unwrap(encryption)
+    opener = partial(_open, store, piece, data_key)
+    digest = md5(usedforsecurity=False)
+    body: bytes | Stream = Stream(piece.size_bytes, opener)
+    if piece.size_bytes <= BUFFERED_MAX_BYTES:
+        with closing(opener()) as chunks:
+            body = b"".join(chunks)
+        if not piece.md5_hex:
+            digest.update(body)
+    elif not piece.md5_hex:
+        with closing(opener()) as chunks:
+            for chunk in chunks:
+                runtime.offload(digest.update, chunk)
+    return body, base64.b64encode(bytes.fromhex(piece.md5_hex) or digest.digest()).decode()
+
+
+def _open(store: Store, piece: Piece, data_key: bytes | None) -> read.Chunks:
+    return read.chunks(read.open_content(store, piece.source, piece.start, piece.size_bytes, data_key, is_copy=True))
+
+
+def _of_parts(version: Version, parts: list[Part]) -> Iterator[Piece]:
+    for part, end in zip(parts, accumulate(part.size_bytes for part in parts), strict=True):
+        # An encrypted object may share its parts with an SSE-KMS object, whose ETags are random.
+        md5_hex = part.etag if version.encryption is None else ""
+        piece = Piece(version, part.number, end - part.size_bytes, part.size_bytes, md5_hex, part.checksum)
+        yield _ciphertext(piece, Content(part.blob), part.seal)
+
+
+def _ciphertext(piece: Piece, content: Content, seal: Seal | None) -> Piece:
+    """Describe the ciphertext of an SSE-C piece as if it were an unencrypted object. Return other pieces unchanged."""
+    encryption = piece.source.encryption
+    if encryption is None or encryption.kind != SSE_C or seal is None:
+        return piece
+    size_bytes = sealed_bytes(piece.size_bytes)
+    stored = piece.source._replace(
+        size_bytes=size_bytes, content=content, checksum=Checksum(CRC, seal.crc), encryption=None
+    )
+    return Piece(stored, piece.number, 0, size_bytes, checksum=piece.checksum, seal=seal)

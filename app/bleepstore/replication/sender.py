@@ -1,0 +1,409 @@
+"""Sends one bucket's versions to one destination, and records each outcome in the version's replication state."""
+
+from __future__ import annotations
+
+import logging
+from collections import Counter
+from collections.abc import Callable, Container, Iterator
+from contextlib import closing, suppress
+from functools import partial
+from typing import Final, TypeVar
+
+from bleepstore import runtime
+from bleepstore.core import replication_progress as progress
+from bleepstore.core.lifecycle.rules import versions_of
+from bleepstore.core.replication_progress import Counts, Witness
+from bleepstore.core.store import Store
+from bleepstore.domain.config.replication import MINIO_ARN, S3_ARN, Rule, rules_of
+from bleepstore.domain.errors import (
+    ConditionalRequestConflict,
+    InvalidRequest,
+    NoSuchBucket,
+    NoSuchKey,
+    NoSuchVersion,
+    S3Error,
+)
+from bleepstore.domain.names import new_op_id
+from bleepstore.domain.replication_state import COMPLETED, FAILED, PENDING, Copy, State
+from bleepstore.domain.types import NULL_VERSION, REPLICA, Bucket, Content, Version, VersionChange
+from bleepstore.domain.types.objects import ReplicationChange
+from bleepstore.metadata.base import OutcomeUnknown, attempts_at
+from bleepstore.replication import comparison, targets
+from bleepstore.replication.destination import Destination, Found, Rejected, Unavailable, Unfit
+from bleepstore.replication.local import LocalBucket
+from bleepstore.replication.ordinary import OrdinaryBucket
+from bleepstore.replication.remote import BleepStoreBucket
+
+KEYS_AT_ONCE: Final = 32  # for each destination
+INTERNAL_ERRORS_MAX: Final = 5  # attempts for a version that gets the status 500, here or at the destination
+TROUBLED_MAX: Final = 1_000  # versions whose attempts are counted
+
+R = TypeVar("R")
+
+_log = logging.getLogger("bleepstore.replication")
+
+
+class Sender:
+    """Works with the rules and targets of `bucket` as they were read.
+
+    The methods raise an S3Error if they should be called again later. A version that the destination refuses becomes
+    FAILED instead. Every call is safe to repeat. Calls for different keys may run concurrently.
+    `destination.confirm` must precede a batch of calls, and `flush` must follow it.
+
+    `is_forced` means that someone has asked for a repair. Otherwise nothing that may be newer at the destination is
+    replaced or hidden.
+    """
+
+    def __init__(self, store: Store, bucket: Bucket, destination_id: str) -> None:
+        self.bucket = bucket
+        self.rules = rules_of(bucket)
+        self.id = destination_id
+        self.counts = Counts()  # not stored yet
+        self.last_failure = ""
+        self.last_sent: Witness | None = None
+        self.lacks_received = False  # reported in the present scan
+        restored_ms = progress.restored_ms(store.metadata, bucket)
+        is_stale = restored_ms and restored_ms > progress.read_watch(store.metadata, bucket, destination_id).resynced_ms
+        self.stale_before_ms = restored_ms if is_stale else 0  # the destination may know more about earlier versions
+        self._store = store
+        self._destination: Destination | None = None
+        self._unrecorded: dict[tuple[str, str], Version] = {}
+        self._errors: Counter[tuple[str, str]] = Counter()
+
+    @property
+    def destination(self) -> Destination:
+        if self._destination is None:
+            opened = self._open()  # may wait, so another greenlet can be first
+            self._destination = self._destination or opened
+        return self._destination
+
+    def _open(self) -> Destination:
+        target = targets.of_bucket(self.bucket).get(self.id)
+        if target is not None:
+            client = targets.client_for(target, targets.secret_of(self._store, target))
+            return (BleepStoreBucket if target.keeps_ids else OrdinaryBucket)(self._store, self.bucket, client)
+        arn = self.rules.enabled[self.id][0].destination.arn
+        if arn.startswith(MINIO_ARN):
+            raise Unavailable("the remote target does not exist")
+        return LocalBucket(self._store, arn.removeprefix(S3_ARN), self.id)
+
+    def close(self) -> None:
+        if self._destination is not None:
+            self._destination.close()
+
+    def find(self, key: str, version_id: str | None) -> Version | None:
+        with suppress(NoSuchBucket):
+            found = self._store.metadata.look_up(self.bucket.name, key, version_id, inline=True)
+            if found.bucket.id == self.bucket.id:  # a new bucket with this name must not use the old one's targets
+                return found.version
+        return None
+
+    def rule_of(self, version: Version) -> Rule | None:
+        return self.rules.rule_of(self.id, version, State.of(version))
+
+    def copy_of(self, version: Version) -> Copy | None:
+        if (version.key, version.version_id) in self._unrecorded:
+            return Copy(COMPLETED)
+        return self.rules.copy_at(self.id, version, State.of(version))
+
+    def flush(self, busy_keys: Container[str] = ()) -> None:
+        """Mark the versions that were sent as COMPLETED, all at once so that they share commits.
+
+        Concurrent calls may change the status of `busy_keys`, so those are left for a later flush.
+        """
+        sent = {name: version for name, version in self._unrecorded.items() if version.key not in busy_keys}
+        jobs = [partial(self._record, version, Copy(COMPLETED)) for version in sent.values()]
+        runtime.gather(jobs, self._store.metadata.writes_at_once)
+        for name in sent:
+            self._unrecorded.pop(name, None)
+
+    def mark_pending(self, version: Version) -> None:
+        self._unrecorded.pop((version.key, version.version_id), None)
+        self._record(version, Copy(PENDING))
+
+    def send(self, version: Version, rule: Rule) -> None:
+        """Store a version at the destination, unless its state says that it is there."""
+        copy = self.copy_of(version)
+        if copy is None or copy.status != COMPLETED:
+            (self.repair if self.is_doubtful(version) else self.put)(version, rule)
+
+    def is_doubtful(self, version: Version) -> bool:
+        """Return whether a version that is not COMPLETED must be compared before it is sent."""
+        if version.version_id == NULL_VERSION and self.destination.keeps_ids:
+            return True  # the destination ignores it if it has the same bytes under this id, whatever else differs
+        copy = self.copy_of(version)
+        return copy is not None and (copy.status == FAILED or version.modified_ms < self.stale_before_ms)
+
+    def put(self, version: Version, rule: Rule) -> None:
+        self._attempt(version, partial(self._put, version, rule))
+
+    def repair(self, version: Version, rule: Rule, *, is_forced: bool = False, changed: str = "") -> None:
+        """Compare a version with its replica, and send what is missing."""
+        if self.compare(version, rule, is_forced=is_forced, changed=changed):
+            self.put(self.find(version.key, version.version_id) or version, rule)  # its state may have changed
+
+    def compare(self, version: Version, rule: Rule, *, is_forced: bool, changed: str = "") -> bool:
+        """Bring a replica up to date, or return True if it has to be `put`. `changed` is a subject to send anyway."""
+        return bool(self._attempt(version, partial(self._compare, version, rule, is_forced, changed)))
+
+    def compare_current(self, key: str, *, is_forced: bool) -> None:
+        """Check that the newest replicated version of a key is the current one at the destination."""
+        for version in self._versions(key):
+            if (copy := self.copy_of(version)) and (rule := self.rule_of(version)):
+                if copy.status == COMPLETED and (whole := self.find(key, version.version_id)):  # with its inline data
+                    self._attempt(whole, partial(self._compare_current, whole, rule, is_forced))
+                return
+            if State.of(version).is_replica and self.destination.keeps_ids:
+                return  # it may have come from the destination
+
+    def look_for_received(self, version: Version) -> None:
+        """Report the first replica of this bucket that the destination lacks. A refill is incomplete without it."""
+        rule = self.rule_of(version) if State.of(version).is_replica and not self.copy_of(version) else None
+        if rule and rule.existing_objects and self.destination.keeps_ids and not self.lacks_received:
+            with suppress(Rejected):
+                if self._replica(version, "") is None and not self.lacks_received:  # another key may have been first
+                    self.lacks_received = True
+                    self._report(version, "the destination lacks versions that are replicas here; a resync sends them")
+
+    def update(self, version: Version, rule: Rule, subject: str, changed_ms: int) -> None:
+        """Send a change of one of a version's SUBJECTS."""
+        state, copy = State.of(version), self.copy_of(version)
+        if changed_ms < self.stale_before_ms and (copy or state.is_replica):
+            if copy:  # the destination may have got this change before the restore, and later ones too
+                self.repair(version, rule)
+        elif copy is not None and copy.status != COMPLETED:
+            self.repair(version, rule, changed=subject)
+        elif state.is_replica and self.destination.keeps_ids:
+            if copy or rule.existing_objects or rule.replica_modifications:
+                self._attempt(version, partial(self._update_from_replica, version, rule, subject))
+        elif copy is not None:
+            self._attempt(version, partial(self.destination.update, version, copy.version_id, rule, (subject,)))
+        elif rule.existing_objects and not state.is_replica:  # new tags have brought the version under the rule
+            self.send(version, rule)
+
+    def delete(self, key: str, version_id: str) -> None:
+        """Delete a version at the destination."""
+        gone = Version(self.bucket.name, key, version_id, 0, False, False, "", 0)
+        self._attempt(gone, partial(self.destination.delete, key, version_id))
+
+    def _put(self, version: Version, rule: Rule) -> None:
+        copy_id = self.destination.put(version, rule)
+        self.counts = self.counts.plus(Counts(1, version.size_bytes))
+        if not version.is_delete_marker:
+            self.last_sent = Witness(version.key, version.version_id)
+        if self.destination.keeps_ids:
+            # The status can wait for `flush`, because sending the version again would do no harm.
+            self._unrecorded[version.key, version.version_id] = version._replace(content=Content())
+            return
+        current = self.find(version.key, None)
+        if current is not None and current.version_id != version.version_id:
+            # The old version has become the current one there, so a newer one that was sent before must be sent again.
+            copy, current_rule = self.copy_of(current), self.rule_of(current)
+            if copy is not None and copy.status == COMPLETED and current_rule is not None:
+                self._attempt(current, partial(self._put_again, current, current_rule))
+        self._record(version, Copy(COMPLETED, copy_id))
+
+    def _put_again(self, version: Version, rule: Rule) -> None:
+        self._record(version, Copy(COMPLETED, self.destination.put(version, rule)))
+
+    def _compare(self, version: Version, rule: Rule, is_forced: bool, changed: str) -> bool:
+        destination, (status, copy_id) = self.destination, self.copy_of(version) or Copy(PENDING)
+        if destination.omits(version, copy_id):
+            self._record(version, Copy(COMPLETED, copy_id))
+            return False
+        try:
+            found = self._replica(version, copy_id)
+        except Rejected as error:
+            if error.answer != 403 or status != PENDING:
+                raise
+            found = None  # a key that may only write can still deliver
+        if found is None:
+            if not (is_forced or destination.keeps_ids) and (status == COMPLETED or self.is_doubtful(version)):
+                self._refuse_to_hide(version)
+            if status == COMPLETED:
+                self.mark_pending(version)
+            return True
+        if found.is_opaque and version.version_id == NULL_VERSION and status != COMPLETED:
+            destination.put(version, rule)  # it may be an unrelated object, and the destination then refuses this
+        if not version.is_delete_marker and self._may_change(version, rule, found):
+            if defect := comparison.defect(version, found):
+                raise Rejected(f"the replica differs in its {defect}; delete it at the destination")
+            if subjects := self._outdated(version, copy_id, found, is_forced, changed):
+                destination.update(version, copy_id, rule, subjects)
+        self._record(version, Copy(COMPLETED, copy_id))
+        return False
+
+    def _replica(self, version: Version, copy_id: str) -> Found | None:
+        found = self.destination.describe(version, copy_id)
+        keeps_etag = self.destination.keeps_ids
+        return found if found and comparison.is_replica_of(version, found, keeps_etag=keeps_etag) else None
+
+    def _may_change(self, version: Version, rule: Rule, found: Found) -> bool:
+        """A replica, such as a migrated object, changes its own copies. Its original needs ReplicaModifications."""
+        is_original = State.of(version).is_replica and self.destination.keeps_ids and found.status != REPLICA
+        return not is_original or bool(rule.replica_modifications)
+
+    def _outdated(self, version: Version, copy_id: str, found: Found, is_forced: bool, changed: str) -> set[str]:
+        """Return the subjects to send to a replica, and report the differences that have to stay."""
+        subjects = {changed} if changed else set()
+        is_stale = not is_forced and version.modified_ms < self.stale_before_ms
+        if changed != "tags" and set(self.destination.tags(version, copy_id)) != set(version.tags):
+            if is_stale:
+                self._report(version, "the replica has other tags than this restored store; a resync replaces them")
+            else:
+                subjects.add("tags")
+        if version.acl is not None and not is_stale:
+            subjects.add("acl")
+        if comparison.lacks_retention(version, found, self._store.now_ms()):
+            subjects.add("retention")
+        legal_hold = None if version.lock is None else version.lock.legal_hold
+        if legal_hold and not found.lock.legal_hold:
+            subjects.add("legal_hold")
+        elif legal_hold is False and found.lock.legal_hold and changed != "legal_hold":
+            self._report(version, "only the replica has a legal hold; to release it, set the hold to OFF here again")
+        return subjects
+
+    def _update_from_replica(self, replica: Version, rule: Rule, subject: str) -> None:
+        """The destination may have the replica's original, a copy of it, or neither."""
+        found = self._replica(replica, "")
+        if found is None and self.copy_of(replica):
+            raise Rejected("the replica no longer exists")
+        if found is not None and self._may_change(replica, rule, found):
+            self.destination.update(replica, "", rule, (subject,))
+
+    def _refuse_to_hide(self, version: Version) -> None:
+        """Raise Rejected if a version would arrive above a newer object that this store does not have."""
+        found = self._current(version.key)
+        if found and found.modified_s >= version.modified_ms // 1_000 and not self._has(version.key, found):
+            raise Rejected("it would hide a newer object at the destination; a resync sends it anyway")
+
+    def _compare_current(self, version: Version, rule: Rule, is_forced: bool) -> None:
+        found, keeps_ids = self._current(version.key), self.destination.keeps_ids
+        if found is None:
+            is_right = version.is_delete_marker
+        elif keeps_ids:  # with replication in both directions, a newer version may be on its way here
+            is_right = found.is_opaque or found.status == PENDING or bool(self.find(version.key, found.version_id))
+        else:
+            is_right = found.is_opaque or self.copy_of(version) == Copy(COMPLETED, found.version_id)
+        if is_right:
+            return
+        if not keeps_ids and (is_forced if found is None else self._has(version.key, found)):
+            self._put(version, rule)
+        else:
+            self._report(version, f"a later {'object' if found else 'delete marker'} hides it at the destination")
+
+    def _current(self, key: str) -> Found | None:
+        """Return a key's current object at the destination. It is opaque if the target's key may not read it."""
+        try:
+            found = self.destination.current(key)
+        except Rejected as error:
+            if error.answer != 403:
+                raise
+            self.last_failure = (
+                self.last_failure or "the target's key lacks s3:GetObject, so the current versions were not compared"
+            )
+            return Found("", is_opaque=True)
+        return None if found is None or found.is_marker else found
+
+    def _has(self, key: str, found: Found) -> bool:
+        """Return whether an object at the destination is a copy of any version of its key."""
+        return any(
+            each.etag == found.etag or (self.copy_of(each) or Copy(PENDING)).version_id == found.version_id
+            for each in self._versions(key)
+        )
+
+    def _versions(self, key: str) -> Iterator[Version]:
+        return runtime.paced(versions_of(self._store.metadata, self.bucket.name, key))
+
+    def _attempt(self, version: Version, action: Callable[[], R]) -> R | None:
+        """Return the result of an action, or None if the version has become FAILED."""
+        try:
+            return action()
+        except S3Error as error:
+            if self._is_passing(version, error):
+                raise
+            self._unrecorded.pop((version.key, version.version_id), None)
+            now = self.find(version.key, version.version_id)
+            if now is not None:
+                copy_id = error.copy_id if isinstance(error, Unfit) else (self.copy_of(now) or Copy(FAILED)).version_id
+                progress.set_watch(self._store.metadata, self.bucket, self.id, has_failures=True)
+                self._record(now, Copy(FAILED, copy_id))
+            self._report(version, error.message)
+            return None
+
+    def _report(self, version: Version, reason: str) -> None:
+        fields = {"bucket": version.bucket, "key": version.key, "version_id": version.version_id}
+        _log.warning("replication.failed", extra={**fields, "destination": self.id, "reason": reason})
+        self.counts = self.counts.plus(Counts(failed=1, failed_bytes=version.size_bytes))
+        self.last_failure = f"{version.key} ({version.version_id}): {reason}"
+
+    def _is_passing(self, version: Version, error: S3Error) -> bool:
+        """Return whether a later attempt may succeed. Raises: Unavailable if the fault is not the version's."""
+        status = error.answer if isinstance(error, Rejected) else error.status
+        if status == 503 or isinstance(error, OutcomeUnknown):
+            return True
+        if (copy := self.copy_of(version)) and copy.status == FAILED:
+            return False  # it waits for the next retry, and holds up nothing
+        if status:
+            self.destination.check()  # wrong credentials or a deleted bucket must not fail every version
+        if status != 500:
+            return False
+        if len(self._errors) > TROUBLED_MAX:
+            self._errors.clear()
+        self._errors[version.key, version.version_id] += 1
+        return self._errors[version.key, version.version_id] < INTERNAL_ERRORS_MAX
+
+    def _record(self, version: Version, copy: Copy) -> None:
+        """Store a version's status at this destination, unless the version is gone."""
+        now: Version | None = version
+        for _ in attempts_at("the replication status"):
+            if now is None:
+                break
+            change = ReplicationChange(now.attributes.replication, self.rules.with_copy(now, self.id, copy).dump())
+            if change.new == change.seen:
+                break
+            with suppress(ConditionalRequestConflict, NoSuchBucket, NoSuchKey, NoSuchVersion):
+                self._store.metadata.update_version(
+                    now.bucket, now.key, now.version_id, VersionChange(replication=change), new_op_id()
+                )
+                return
+            now = self.find(version.key, version.version_id)
+
+
+def is_eligible(bucket: Bucket, version: Version) -> bool:
+    """Return whether an enabled rule of the bucket selects a version."""
+    rules = rules_of(bucket)
+    return any(rules.rule_of(each, version, State.of(version)) for each in rules.enabled)
+
+
+def replicate_version(store: Store, bucket: Bucket, version: Version) -> None:
+    """Make sure now that each destination whose rules select a version has it. Versions may come in any order.
+
+    Raises: InvalidRequest (no rule selects it, or it is refused), NoSuchVersion, or an error with the status 5xx if
+    another attempt may succeed.
+    """
+    if not is_eligible(bucket, version):
+        raise InvalidRequest("No enabled replication rule selects this version.")
+    failure = ""
+    for destination_id in rules_of(bucket).enabled:
+        with closing(Sender(store, bucket, destination_id)) as sender:
+            _repair_now(sender, version)
+            failure = failure or sender.last_failure
+    if failure:
+        raise InvalidRequest(f"Replication failed for {failure}")
+
+
+def _repair_now(sender: Sender, version: Version) -> None:
+    """Repeat the repair if the version changed meanwhile. The consumer ignores a change until a replica is recorded."""
+    sent = None
+    for _ in attempts_at("the version"):
+        now = sender.find(version.key, version.version_id)
+        if now is None:
+            raise NoSuchVersion(Key=version.key, VersionId=version.version_id)
+        rule = sender.rule_of(now)
+        if rule is None or sent == (now.tags, now.acl, now.lock):
+            return
+        sent = (now.tags, now.acl, now.lock)
+        sender.destination.confirm()
+        sender.repair(now, rule, is_forced=True)
+        sender.flush()

@@ -1,0 +1,1 @@
+"""Views for the operations on a bucket: its creation, its listings and its configurations."""

@@ -1,0 +1,1 @@
+"""Views for the operations on objects and multipart uploads."""

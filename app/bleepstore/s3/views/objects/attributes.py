@@ -1,0 +1,70 @@
+"""The view for GetObjectAttributes, which returns an object's ETag, checksum, parts, storage class and size."""
+
+from __future__ import annotations
+
+from bleepstore.core.objects import read as content
+from bleepstore.domain import multipart
+from bleepstore.domain.dates import http_date
+from bleepstore.domain.errors import InvalidArgument
+from bleepstore.domain.types import Part, Version
+from bleepstore.s3 import xml
+from bleepstore.s3.access.kms import DECRYPT, require_kms
+from bleepstore.s3.parsing.encryption import check_customer_key
+from bleepstore.s3.request import S3Request, S3Response, xml_response
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.rule import Needs
+from bleepstore.s3.views.common import require_object, version_header
+from bleepstore.s3.views.objects.parts import whole_number
+
+bp = S3Blueprint("attributes")
+
+ATTRIBUTES = frozenset({"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"})
+PARTS_PAGE_MAX = 1000
+
+
+@bp.get(
+    "/<bucket>/<key:key>",
+    subresource="attributes",
+    action="s3:GetObjectAttributes",
+    version_action="s3:GetObjectVersionAttributes",
+    needs=Needs.VERSION,
+    parameters=("versionId",),
+)
+def get_object_attributes(request: S3Request) -> S3Response:
+    wanted = _wanted(request)
+    version = require_object(request)
+    check_customer_key(request, version)
+    require_kms(request, version, DECRYPT)
+    parts = _parts(request, version) if "ObjectParts" in wanted else None
+    headers = [("Last-Modified", http_date(version.modified_ms)), *version_header(request, version)]
+    return xml_response(xml.get_object_attributes_response(version, wanted, parts), headers=dict(headers))
+
+
+def _wanted(request: S3Request) -> frozenset[str]:
+    header = ",".join(request.headers.get_all("x-amz-object-attributes"))
+    names = frozenset(name.strip() for name in header.split(",") if name.strip())
+    if not names:
+        raise InvalidArgument(
+            "The x-amz-object-attributes header specifying the attributes to be retrieved is either missing or empty",
+            ArgumentName="x-amz-object-attributes",
+            ArgumentValue="",
+        )
+    if not names <= ATTRIBUTES:
+        raise InvalidArgument(
+            "Invalid attribute name specified.",
+            ArgumentName="x-amz-object-attributes",
+            ArgumentValue=min(names - ATTRIBUTES),
+        )
+    return names
+
+
+def _parts(request: S3Request, version: Version) -> xml.PartsPage | None:
+    """Return one page of the parts of a multipart object, or None for other objects."""
+    manifest = version.content.manifest
+    if manifest is None:
+        return None
+    limit = whole_number(request.headers.get("x-amz-max-parts"), "x-amz-max-parts", PARTS_PAGE_MAX, PARTS_PAGE_MAX)
+    after = whole_number(request.headers.get("x-amz-part-number-marker"), "x-amz-part-number-marker", 0)
+    numbers = [number for number, _ in multipart.part_sizes(manifest.runs, after, limit + 1)]
+    rows: list[Part] = content.part_rows(request.store, manifest, numbers[:limit])
+    return xml.PartsPage(manifest.parts_count, tuple(rows), after, limit, 0 < limit < len(numbers))

@@ -1,0 +1,40 @@
+"""The S3 operation SelectObjectContent, which runs an SQL query on one object. See specs/select.md."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from bleepstore.core.objects.read import Chunks, open_content
+from bleepstore.s3.parsing.body import read_all, require_client
+from bleepstore.s3.parsing.encryption import key_of
+from bleepstore.s3.request import S3Request, S3Response
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.rule import Needs
+from bleepstore.s3.views.common import require_object
+
+bp = S3Blueprint("select")
+
+
+@bp.post(
+    "/<bucket>/<key:key>",
+    subresource="select",
+    action="s3:GetObject",
+    version_action="s3:GetObjectVersion",
+    needs=Needs.CONTENT,
+    parameters=("select-type", "versionId"),
+)
+def select_object_content(request: S3Request) -> S3Response:
+    # These modules are imported here because most servers never run a query.
+    from bleepstore.s3 import select_events
+    from bleepstore.s3.xml.select import REQUEST_MAX_BYTES, read_select
+    from bleepstore.select import runner
+
+    document = read_all(request.payload, REQUEST_MAX_BYTES)
+    store, version = request.store, require_object(request)
+    open_range = partial(open_content, store, version, data_key=key_of(request, version))
+    query = read_select(document)
+    results = runner.run(store, query, version.size_bytes, open_range, partial(require_client, request.payload))
+    events = select_events.stream(results, request.request_id, wants_progress=query.wants_progress)
+    headers = [("Content-Type", "application/octet-stream"), ("X-Accel-Buffering", "no")]
+    # The first step may still fail with an error response.
+    return S3Response(200, headers, Chunks(next(events), events))

@@ -1,0 +1,1 @@
+"""Benchmarks of clusters whose nodes all run on this machine."""

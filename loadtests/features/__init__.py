@@ -1,0 +1,1 @@
+"""Benchmarks that measure the speed of one feature, or its cost to ordinary requests."""
