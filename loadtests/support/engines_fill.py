@@ -107,6 +107,3 @@ def _load(url: str, path: str) -> None:
     with open(path, "rb") as file:
         headers = {"Content-Type": "application/octet-stream", "Content-Length": str(os.stat(path).st_size)}
         urllib.request.urlopen(urllib.request.Request(f"{url}/db/load", file, headers), timeout=600).close()
-
-
-__all__ = ["BUCKET", "fill", "key_of"]

@@ -150,6 +150,3 @@ def _fallback_view(rest: str = "") -> flask.Response:  # noqa: ARG001 - the path
     if allowed:
         raise MethodNotAllowed(headers=(("Allow", ", ".join(allowed)),))
     raise NotFound
-
-
-__all__ = ["BLUEPRINTS", "admin_blueprint"]

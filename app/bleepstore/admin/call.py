@@ -131,6 +131,3 @@ PAGED: Final = ("after", "limit")
 def date(moment_ms: int | None) -> str | None:
     """Format a time as ISO 8601 for a JSON response, or return None if it is unknown."""
     return iso_date(moment_ms) if moment_ms else None
-
-
-__all__ = ["PAGED", "Call", "Paging", "allowed", "call", "date"]

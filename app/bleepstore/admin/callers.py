@@ -83,6 +83,3 @@ def _body(target: str, wire: Wire, authenticated: Authenticated, headers: Header
         return read_all(RequestPayload(wire, authenticated, headers), max_bytes)
     except MaxMessageLengthExceeded:
         raise PayloadTooLarge(f"The request body must not exceed {max_bytes} bytes.") from None
-
-
-__all__ = ["AdminAuthenticator"]

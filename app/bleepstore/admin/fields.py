@@ -117,6 +117,3 @@ def text_of(body: bytes) -> str:
         return decoded(body)
     except ValueError as error:
         raise ValidationError(f"The body cannot be read: {error}") from None
-
-
-__all__ = ["Fields", "read_json", "text_of"]

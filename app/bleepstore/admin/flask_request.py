@@ -51,5 +51,3 @@ def _unavailable(*_: object) -> NoReturn:
 
 
 _RULE: Final = Rule("Admin", "", Level.SERVICE, "", _unavailable, needs=Needs.NOTHING, judges=True)
-
-__all__ = ["current_request"]

@@ -220,6 +220,3 @@ def find_identity(identities: Identities, of: type[IdentityRecord], name: str) -
     if of is User:
         return identities.root_user() if name == ROOT else identities.user(name)
     return identities.policy(name) if of is ManagedPolicy else identities.find(of, name)
-
-
-__all__ = ["Permissions", "find_identity"]

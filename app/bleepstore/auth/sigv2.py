@@ -245,6 +245,3 @@ def _pairs(raw_query: str) -> list[tuple[str, str | None]]:
 
 def _sign(secret: bytes, text: bytes) -> bytes:
     return base64.b64encode(hmac.new(secret, text, hashlib.sha1).digest())
-
-
-__all__ = ["PARAMETERS", "DualVersionAuthenticator"]

@@ -146,6 +146,3 @@ def _with_retries(attempt: Callable[[], T]) -> T:
             pass
         time.sleep(pause_s)
     return attempt()
-
-
-__all__ = ["Damaged", "Gone", "check", "is_digest", "is_there", "load", "readable", "save", "verified"]

@@ -205,6 +205,3 @@ class Backup:
                 f"There is no new backup: {len(damaged)} objects of the store cannot be read. "
                 "With --skip-damaged a backup is made without them."
             )
-
-
-__all__ = ["Backup"]

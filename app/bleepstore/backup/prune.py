@@ -130,6 +130,3 @@ class _Names:
         while self._next is not None and self._next < name:
             self._next = next(self._names, None)
         return self._next == name
-
-
-__all__ = ["Pruned", "prune"]

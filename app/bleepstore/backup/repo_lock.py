@@ -131,6 +131,3 @@ class RepositoryLock:
             elif entry.name.endswith(ending):
                 others.append(entry.name)
         return others
-
-
-__all__ = ["RepositoryLock"]

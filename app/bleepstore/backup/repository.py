@@ -84,6 +84,3 @@ class Listing:
         while self._next is not None and self._next.name < name:
             self._next = next(self._entries, None)
         return self._next.size_bytes if self._next is not None and self._next.name == name else None
-
-
-__all__ = ["BackupError", "Entry", "FileMissing", "Listing", "Repository", "RepositoryError"]

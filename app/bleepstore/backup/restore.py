@@ -271,6 +271,3 @@ def _without_session(text: str) -> str:
         return json.dumps(json.loads(text) | {"session": "", "previous": ""}, indent=1)
     except (ValueError, TypeError):
         return text
-
-
-__all__ = ["SnapshotReader", "Restore", "find"]

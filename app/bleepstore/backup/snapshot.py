@@ -189,6 +189,3 @@ class _BlobList:
                         yield blob
                 if self.blobs > before:
                     self.backends.append(backend or MAIN)
-
-
-__all__ = ["Origin", "SnapshotWriter", "required_blob"]

@@ -81,6 +81,3 @@ class Workers:
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         self._pool.shutdown(cancel_futures=True)
-
-
-__all__ = ["AT_ONCE", "PROBLEMS_MAX", "BackupReport", "Progress", "Workers"]

@@ -75,6 +75,3 @@ def _traced(record: Recorder, traces: Traces) -> Recorder:
         traces.record(outcome, seconds)
 
     return record_both
-
-
-__all__ = ["request_recorder"]

@@ -18,6 +18,3 @@ def endpoint(config: Config, host: str = "", port: int = 0) -> str:
     host = _LOOPBACK_FOR_WILDCARD.get(host, host)
     host = f"[{host}]" if ":" in host and not host.startswith("[") else host
     return f"{'https' if config.server.tls.cert_file else 'http'}://{host}:{port or config.server.port}"
-
-
-__all__ = ["endpoint"]

@@ -76,6 +76,3 @@ def _is_store_file(config: Config, path: str) -> bool:
         return True
     directories = [config.storage.local.root_dir] if config.storage.uses_root_dir else config.storage.erasure.disks
     return any(Path(target).is_relative_to(Path(each).resolve()) for each in directories)
-
-
-__all__ = ["is_stream", "require_replaceable", "write_file", "write_stream"]

@@ -100,6 +100,3 @@ def size(size_bytes: int) -> str:
             break
         value, unit = value / 1_000, larger
     return f"{size_bytes} bytes" if unit == "bytes" else f"{value:.1f} {unit}"
-
-
-__all__ = ["Display", "share_of", "size"]

@@ -56,6 +56,3 @@ def _stop_on_signal(reading: int, metadata: MetadataStore) -> None:
 
 def _ignore(*_: object) -> None:
     """Do nothing. Python writes a signal to the wakeup pipe only if the signal has a handler."""
-
-
-__all__ = ["deferring_suspend"]

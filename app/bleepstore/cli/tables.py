@@ -61,6 +61,3 @@ def size(count: int) -> str:
     while value >= 1_000 and unit < len(_UNITS) - 1:
         value, unit = value / 1_024, unit + 1
     return f"{count} B" if not unit else f"{value:.{max(0, 3 - len(str(int(value))))}f} {_UNITS[unit]}"
-
-
-__all__ = ["record", "short_date", "shown", "size", "table"]

@@ -64,6 +64,3 @@ def _backend(backend: Backend) -> dict[str, object]:
             inner = inner.setdefault(section, {})  # type: ignore[assignment]  # a section is a mapping, made here
         inner[name] = MASK if settings[".".join((*sections, name))].is_secret and value else value
     return described
-
-
-__all__ = ["Shown", "shown"]

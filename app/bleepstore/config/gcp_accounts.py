@@ -25,6 +25,3 @@ def credentials_in(path: str, scope: str, setting: str) -> service_account.Crede
         return service_account.Credentials.from_service_account_info(account, scopes=(scope,))
     except (ValueError, GoogleAuthError) as error:
         raise ConfigError(f"{setting}: {str(error).partition(chr(10))[0]}") from error
-
-
-__all__ = ["credentials_in"]

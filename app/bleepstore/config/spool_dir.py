@@ -31,6 +31,3 @@ def access_log_spool_dir(config: Config) -> str | None:
     text = _SECRETS.sub("", repr([(name, value) for name, value in chosen if value and name != "password"]))
     home = os.path.dirname(config.metadata.sqlite.path) or "."  # follows --data-dir
     return os.path.join(home, f"{engine}-{sha256(text.encode()).hexdigest()[:12]}")
-
-
-__all__ = ["access_log_spool_dir"]

@@ -171,6 +171,3 @@ class Background:
 
         Subclasses may override this to discard any unfinished work from when this process held the lease.
         """
-
-
-__all__ = ["LEASE_EVERY_S", "LEASE_TTL_MS", "Background"]

@@ -51,6 +51,3 @@ def require_finished(metadata: MetadataStore) -> None:
     """Raise ServiceUnavailable if an import is unfinished."""
     if is_unfinished(metadata):
         raise ServiceUnavailable(UNFINISHED)
-
-
-__all__ = ["NOTE", "UNFINISHED", "ImportProgress", "is_unfinished", "require_finished"]

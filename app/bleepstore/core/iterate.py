@@ -44,6 +44,3 @@ def uploads_of(metadata: MetadataStore, bucket: str) -> Iterator[Upload]:
         if not page.is_truncated:
             return
         after, after_id = page.last, page.last_id
-
-
-__all__ = ["bucket_names", "uploads_of", "versions_of"]

@@ -91,18 +91,3 @@ def check_prefix(prefix: str) -> None:
 
 def _has_allowed_characters(text: str) -> bool:
     return all(char in _PUNCTUATION or unicodedata.category(char)[0] in _CATEGORIES for char in text)
-
-
-__all__ = [
-    "COUNT_MAX",
-    "NAME_MAX_BYTES",
-    "PAYLOAD_MAX_BYTES",
-    "Annotation",
-    "AnnotationLimitExceeded",
-    "AnnotationNameTooLong",
-    "InvalidAnnotationName",
-    "InvalidPrefix",
-    "UnsupportedMediaType",
-    "check_name",
-    "check_prefix",
-]

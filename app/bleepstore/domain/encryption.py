@@ -172,32 +172,3 @@ def load_configuration(text: str) -> Configuration:
     """Parse the output of `dump_configuration`. Raises: ValueError or TypeError for any other input."""
     kind, key_id, has_bucket_key, blocked = json.loads(text)
     return Configuration(kind, key_id, has_bucket_key, tuple(blocked))
-
-
-__all__ = [
-    "BUCKET_KEY",
-    "CRC",
-    "DOCUMENT",
-    "FRAME_BYTES",
-    "KEY_BYTES",
-    "SSE_C",
-    "SSE_KMS",
-    "SSE_S3",
-    "TAG_BYTES",
-    "Configuration",
-    "DataKey",
-    "Encryption",
-    "Seal",
-    "EncryptionSpec",
-    "bucket_key_in",
-    "check_context",
-    "context_pairs",
-    "dump",
-    "dump_configuration",
-    "dump_seal",
-    "load",
-    "load_configuration",
-    "load_seal",
-    "plain_bytes",
-    "sealed_bytes",
-]

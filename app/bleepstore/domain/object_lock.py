@@ -127,23 +127,3 @@ def load_configuration(text: str) -> Configuration:
     """Parse the output of `dump_configuration`. Raises: ValueError or TypeError for any other input."""
     retention = json.loads(text)
     return Configuration(None if retention is None else Retention(*retention))
-
-
-__all__ = [
-    "COMPLIANCE",
-    "DOCUMENT",
-    "GOVERNANCE",
-    "MODES",
-    "Configuration",
-    "Lock",
-    "LockChange",
-    "Retention",
-    "check_change",
-    "check_retention",
-    "check_until",
-    "dump",
-    "dump_configuration",
-    "load",
-    "load_configuration",
-    "lock_for_new_object",
-]

@@ -25,6 +25,3 @@ class OpenId(NamedTuple):
         the provider itself reports may differ.
         """
         return self.config_url.partition("://")[2].removesuffix(WELL_KNOWN)
-
-
-__all__ = ["WELL_KNOWN", "OpenId"]

@@ -82,6 +82,3 @@ def _defaults(kind: Any) -> Iterator[tuple[str, Any]]:
     else:
         for name in kind._fields:
             yield name, kind._field_defaults.get(name, dataclasses.MISSING)
-
-
-__all__ = ["from_plain", "to_plain"]

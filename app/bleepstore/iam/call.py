@@ -157,6 +157,3 @@ class Call:
         if caller.member is not None:
             return caller.member.arn
         return f"{ARN_PREFIX}root" if caller.is_root else f"{ARN_PREFIX}user/{caller.name}"
-
-
-__all__ = ["Call", "InvalidAction", "read_parameters"]

@@ -141,9 +141,3 @@ def provider(call: Call, keys: Keys = NO_KEYS) -> Provider:
     if found is None or found.arn != arn:
         raise NoSuchEntity(f"OpenIDConnect Provider not found for arn {shown(arn)}")
     return found
-
-
-__all__ = [
-    "PARAMETERS", "TAGS_KEY", "find", "keys_of_tags", "need_policy",
-    "new", "own_policy", "policy", "provider", "target",
-]  # fmt: skip

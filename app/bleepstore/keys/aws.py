@@ -86,6 +86,3 @@ class AwsKms(MasterKeys):
             ) from error
         except BotoCoreError as error:
             raise unreachable(url, error) from error
-
-
-__all__ = ["AwsKms"]

@@ -83,6 +83,3 @@ def credentials_refused(url: str, reason: str) -> ServiceUnavailable:
     """
     _log.error("kms.credentials_refused", extra={"url": url, "reason": reason})
     return ServiceUnavailable(f"The key management service does not accept this server's credentials: {reason}.")
-
-
-__all__ = ["VAULT_PREFIX", "KeyUnavailable", "MasterKeys", "Wrapped", "credentials_refused", "failed", "unreachable"]

@@ -71,6 +71,3 @@ def _unknown_key(name: str) -> KeyUnavailable:
 
 def _associated_data(name: str, context: str) -> bytes:
     return f"{name}\0{context}".encode()
-
-
-__all__ = ["KeyRing"]

@@ -36,6 +36,3 @@ def unseal(key: bytes, sealed: str, bound: bytes | None = None) -> bytes:
         return AESGCM(key).decrypt(text[:NONCE_BYTES], text[NONCE_BYTES:], bound)
     except (InvalidTag, binascii.Error, ValueError):
         raise WrongKey from None
-
-
-__all__ = ["WrongKey", "seal", "unseal"]

@@ -116,6 +116,3 @@ class Transit(MasterKeys):
         if not _TOKEN.fullmatch(token):
             raise credentials_refused(self._address, _NO_TOKEN)
         return token
-
-
-__all__ = ["Transit"]

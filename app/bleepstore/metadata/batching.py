@@ -123,6 +123,3 @@ def copy_of(error: Exception) -> Exception:
         return error
     copied.__cause__ = error
     return copied
-
-
-__all__ = ["BATCH_MAX", "Batcher", "copy_of"]

@@ -91,6 +91,3 @@ class PolledGeneration:
         if not self._stopped.is_set():
             began_s = self._monotonic()
             self._number, self._until_s = self._read() * 2, began_s + LIFETIME_S
-
-
-__all__ = ["LIFETIME_S", "UNKNOWN", "PolledGeneration"]

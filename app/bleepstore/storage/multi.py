@@ -278,6 +278,3 @@ class NamedWriter(BlobWriter):
 
     def discard(self) -> None:
         self._below.discard()
-
-
-__all__ = ["NamedBackend", "NamedWriter", "MultiBackend", "is_name"]

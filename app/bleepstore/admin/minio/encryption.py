@@ -115,6 +115,3 @@ def _chunk_nonce(nonce: bytes, number: int) -> bytes:
 
 def _associated_data(header_tag: bytes, is_last: bool) -> bytes:
     return (b"\x80" if is_last else b"\0") + header_tag
-
-
-__all__ = ["Unreadable", "seal", "unseal"]

@@ -64,6 +64,3 @@ def _is_current(header: Any, claims: Any, now_s: float) -> bool:
 def _decoded(part: str) -> bytes:
     """Decode unpadded base64url. Raises: ValueError."""
     return base64.b64decode(part + "=" * (-len(part) % 4), altchars=b"-_", validate=True)
-
-
-__all__ = ["reads_metrics"]

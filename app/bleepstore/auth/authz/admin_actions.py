@@ -57,6 +57,3 @@ def _covers(statement: Statement, action: str, values: Values) -> bool:
     if is_named:
         return is_everywhere
     return not actions.negated and not resources.negated and "*" in resources.texts
-
-
-__all__ = ["allow"]

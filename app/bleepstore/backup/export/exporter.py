@@ -224,6 +224,3 @@ class Exporter:
 
 def _text(line: Line) -> str:
     return json.dumps(line, ensure_ascii=False, separators=(",", ":")) + "\n"
-
-
-__all__ = ["FORMAT", "Exporter", "Line"]

@@ -75,6 +75,3 @@ def blobs_in(file: CheckedFile, buckets: Collection[str]) -> Iterator[tuple[Blob
             own = record.version.content.blob if isinstance(record, VersionLine) else None
             for blob in [own] if own else [part.blob for part in record.parts]:
                 yield blob, f"{row.bucket}/{row.key}"
-
-
-__all__ = ["blobs_in", "is_own_export", "require_blobs", "require_unlocked"]

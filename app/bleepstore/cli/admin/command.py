@@ -177,6 +177,3 @@ def _add_buckets(add: Add) -> None:
 
 def _list_buckets(client: AdminClient, options: Options) -> None:
     print_rows(list(client.all("buckets", prefix=options.prefix)), _BUCKET_COLUMNS, options)
-
-
-__all__ = ["add_commands"]

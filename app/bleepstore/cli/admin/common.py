@@ -111,20 +111,3 @@ def prints_json(found: object, options: Options) -> bool:
 
 def print_json(found: object) -> None:
     print(printable_json(found, indent=2))
-
-
-__all__ = [
-    "Action",
-    "Add",
-    "Options",
-    "add_enable_disable",
-    "add_quota",
-    "list_all",
-    "named",
-    "print_json",
-    "print_one",
-    "print_rows",
-    "prints_json",
-    "remove",
-    "show",
-]

@@ -225,6 +225,3 @@ def _put_policy(client: AdminClient, options: Options) -> None:
 def _attach(method: str, client: AdminClient, options: Options) -> None:
     kind, name = ("users", options.user) if options.user else ("groups", options.group)
     print_one(client.request(method, kind, name, "policies", options.name), options)
-
-
-__all__ = ["add_groups", "add_keys", "add_policies", "add_users"]

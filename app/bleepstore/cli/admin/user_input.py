@@ -88,6 +88,3 @@ def _first_line() -> str:
     finally:
         stream.detach()
     return line
-
-
-__all__ = ["NEVER", "expiry", "policy_of", "read_file", "secret_from_stdin"]

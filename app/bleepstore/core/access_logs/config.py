@@ -151,6 +151,3 @@ def acl_for(target: Bucket, config: Configuration) -> Acl | None:
 
 def _invalid_target(message: str, name: str) -> InvalidTargetBucketForLogging:
     return InvalidTargetBucketForLogging(message, TargetBucket=name)
-
-
-__all__ = ["acl_for", "configuration", "encryption_for", "log_action", "put_configuration", "source_of", "target_for"]

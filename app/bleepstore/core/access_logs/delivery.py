@@ -246,6 +246,3 @@ def _delete(files: Sequence[SpoolFile]) -> None:
     for file in files:
         with suppress(FileNotFoundError):
             os.unlink(file.path)
-
-
-__all__ = ["KEEP_S", "Deliverer", "DeliveryReport", "grouped"]

@@ -371,6 +371,3 @@ def sealed_path(directory: str, moment_ms: int, suffix: str) -> str:
 def spool_max_bytes(directory: str) -> int:
     disk = os.statvfs(directory)
     return min(SPOOL_MAX_BYTES, disk.f_blocks * disk.f_frsize // DISK_SHARE)
-
-
-__all__ = ["INTERVAL_S", "Spool", "SpoolFile", "SpooledRecord", "keep", "read", "waiting_files"]

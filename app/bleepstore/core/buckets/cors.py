@@ -32,6 +32,3 @@ def put_rules(store: Store, bucket: Bucket, new: Sequence[Rule]) -> None:
 def delete_rules(store: Store, bucket: Bucket) -> None:
     """Delete the bucket's CORS rules. Raises: NoSuchBucket."""
     store.metadata.put_document(bucket.name, DOCUMENT, None, new_op_id())
-
-
-__all__ = ["delete_rules", "put_rules", "rules"]

@@ -123,6 +123,3 @@ def _change(store: Store, version: Version, subject: str, changed: Callable[[Loc
         else:
             return
     raise ConditionalRequestConflict
-
-
-__all__ = ["configuration", "put_configuration", "put_legal_hold", "put_retention", "require", "require_engine"]

@@ -48,6 +48,3 @@ def refuse_public_object(bucket: Bucket, version: Version) -> None:
     """
     if version.acl is not None and not access.is_enforced(bucket):
         refuse_public_acl(bucket, version.acl)
-
-
-__all__ = ["configuration", "delete_configuration", "put_configuration", "refuse_public_acl", "refuse_public_object"]

@@ -82,6 +82,3 @@ def _limits(max_bytes: int | None, max_objects: int | None) -> Limits:
                 f"A quota is a number between 0 and {LIMIT_MAX}.", ArgumentName=name, ArgumentValue=str(limit)
             )
     return Limits(max_bytes, max_objects)
-
-
-__all__ = ["bucket_quota", "require_room", "set_bucket_quota", "set_user_quota", "user_quota"]

@@ -69,15 +69,3 @@ def put_mfa_delete(store: Store, bucket: Bucket, new: str) -> None:
 
 def _put(store: Store, bucket: Bucket, kind: str, text: str | None) -> None:
     store.metadata.put_document(bucket.name, kind, text, new_op_id())
-
-
-__all__ = [
-    "abac_status",
-    "acceleration",
-    "mfa_delete",
-    "payer",
-    "put_abac_status",
-    "put_acceleration",
-    "put_mfa_delete",
-    "put_payer",
-]

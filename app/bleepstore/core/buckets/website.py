@@ -37,6 +37,3 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
 def delete_configuration(store: Store, bucket: Bucket) -> None:
     """Delete the bucket's website configuration. Raises: NoSuchBucket."""
     store.metadata.put_document(bucket.name, DOCUMENT, None, new_op_id())
-
-
-__all__ = ["configuration", "delete_configuration", "put_configuration"]

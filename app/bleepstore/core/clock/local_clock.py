@@ -63,6 +63,3 @@ class LocalClock:
         if self._date_ms is None:
             return 0
         return min(self.wall_ms(), int(self.monotonic() * 1_000) + self._date_ms)
-
-
-__all__ = ["LocalClock"]

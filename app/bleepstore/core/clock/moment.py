@@ -106,6 +106,3 @@ class Moment(NamedTuple):
         A period ends when the next one starts. The last period ends now, at `steady_ms`.
         """
         return zip(self.spans, [*(span.start_ms for span in self.spans[1:]), self.steady_ms], strict=True)
-
-
-__all__ = ["JUMP_MIN_MS", "UNWATCHED_MAX_MS", "Moment", "Span"]

@@ -283,6 +283,3 @@ class _DecryptingReader:
     def close(self) -> None:
         body, self._body = self._body, b""
         close(body)
-
-
-__all__ = ["Cipher", "SealedStorage", "open_inline", "opened", "seal_inline"]

@@ -166,6 +166,3 @@ def _unwrap_sse_c(customer_key: bytes, wrapped_key: str) -> bytes:
         return unseal(customer_key, wrapped_key)
     except WrongKey:
         raise AccessDenied("The provided encryption key is not the one with which the object was stored.") from None
-
-
-__all__ = ["Keys"]

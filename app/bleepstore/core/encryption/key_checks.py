@@ -157,6 +157,3 @@ def _load(text: str | None) -> dict[str, str]:
 
 def _dump(old: Mapping[str, str], new: Mapping[str, str]) -> str:
     return json.dumps(dict(list({**old, **new}.items())[-NAMES_MAX:]), separators=(",", ":"))
-
-
-__all__ = ["NOTE", "WrongMasterKey", "check", "import_check_values"]

@@ -73,13 +73,3 @@ def is_md5(described: Encryption | None) -> bool:
     As at AWS, that is true for unencrypted objects and for SSE-S3.
     """
     return described is None or described.kind == SSE_S3
-
-
-__all__ = [
-    "configuration",
-    "configuration_in_force",
-    "delete_configuration",
-    "is_md5",
-    "put_configuration",
-    "choose_encryption",
-]

@@ -133,6 +133,3 @@ class DeleteGuard:
             for name, why in self.reasons.items()
         ]
         return ServiceUnavailable(" ".join(f"{each.removesuffix('.')}." for each in reasons))
-
-
-__all__ = ["DeleteGuard", "backends_of"]

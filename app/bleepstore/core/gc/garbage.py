@@ -249,6 +249,3 @@ def delete_all(storage: ObjectStorage, blobs: Sequence[BlobRef], until_s: float)
             return blobs[:count]
         storage.delete(blob)
     return blobs
-
-
-__all__ = ["DELETE_WITHIN_S", "BATCH_ROWS_MAX", "GarbageCollector", "rows_older_than", "delete_all", "has_parts_on"]

@@ -131,6 +131,3 @@ class GcPin:
             return set_pin(self._store.metadata, self._backup, self._store.now_ms())
         except S3Error:
             return False
-
-
-__all__ = ["PIN_TTL_MS", "GcPin", "set_pin", "is_pinned", "release"]

@@ -79,6 +79,3 @@ class Expiry:
         expired = self._store.metadata.expire_condemned(before_ms, BATCH_ROWS_MAX)
         self._report.condemned_expired += expired
         return expired == BATCH_ROWS_MAX
-
-
-__all__ = ["Expiry"]

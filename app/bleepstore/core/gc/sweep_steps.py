@@ -54,6 +54,3 @@ class Step:
         wait_s = min(BACKOFF_MIN_S * 2.0 ** min(self.failures - 1, 16), BACKOFF_MAX_S)
         self.due_s = now_s + wait_s
         return wait_s
-
-
-__all__ = ["BACKOFF_MAX_S", "BACKOFF_MIN_S", "Step", "SweepReport", "StepObserver"]

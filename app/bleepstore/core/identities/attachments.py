@@ -165,9 +165,3 @@ def checked(text: str, max_chars: int = identity_policies.IDENTITY_POLICY_MAX_CH
         return identity_policies.check(text, max_chars)
     except Malformed as error:
         raise MalformedPolicyDocument(str(error)) from None
-
-
-__all__ = [
-    "attach_policy", "check_inline_size", "checked", "delete_inline_policy", "detach_policy", "put_inline_policy",
-    "release", "set_boundary", "tag", "untag", "use_boundary", "use_policy",
-]  # fmt: skip

@@ -29,6 +29,3 @@ def keys_of(identities: Identities, record: IdentityRecord | None) -> dict[str, 
 def arn_of_policy(identities: Identities, name: str) -> str:
     found = identities.policy(name)
     return f"{ARN_PREFIX}policy/{name}" if found is None else found.arn
-
-
-__all__ = ["BOUNDARY_KEY", "POLICY_KEY", "arn_of_policy", "keys_of"]

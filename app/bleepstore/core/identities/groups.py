@@ -118,9 +118,3 @@ def leave(txn: IdentityTransaction, name: str, user_name: str) -> None:
 def members_of(identities: Identities, name: str, after: str = "") -> Iterator[User]:
     """Yield a group's members in name order, starting after the name `after`. This scans all users."""
     return (user for user in paced(identities.all(User, after, f'"{name}"')) if name in user.groups)
-
-
-__all__ = [
-    "add_member", "create_group", "delete_group", "enable_group", "join", "leave", "members_of", "remove_member",
-    "update_group",
-]  # fmt: skip

@@ -109,6 +109,3 @@ def _limits_of(by: Actor) -> PolicyLimits:
 def _earlier(*moments_ms: int | None) -> int | None:
     """Return the earliest of the given times, where None means never."""
     return min((each for each in moments_ms if each is not None), default=None)
-
-
-__all__ = ["changed", "limited", "report", "switched"]

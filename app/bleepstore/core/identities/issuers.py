@@ -230,6 +230,3 @@ def _tls(configured: OpenId | None) -> ssl.SSLContext | None:
     except OSError as error:
         raise Unreachable(f"auth.openid_ca_file: {configured.ca_file}: {error}") from None
     return context
-
-
-__all__ = ["Issuers", "Unreachable"]

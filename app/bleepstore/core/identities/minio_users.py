@@ -149,8 +149,3 @@ def _in_batches(
         batch = members[at : at + MEMBERS_PER_COMMIT]
         target = f"group/{name} {' '.join(batch)}".rstrip()
         change(identities, by, action, target, partial(edit, batch=batch))
-
-
-__all__ = [
-    "add_members", "change_policies", "delete_account", "put_account", "remove_members",
-]  # fmt: skip

@@ -197,9 +197,3 @@ def _first_holder(identities: Identities, policy: str) -> IdentityRecord | None:
 def _need_version(policy: ManagedPolicy, number: int) -> None:
     if all(each.number != number for each in policy.versions):
         raise NoSuchEntity(f"Policy {policy.name} version v{number} does not exist.")
-
-
-__all__ = [
-    "create_policy", "create_version", "delete_policy", "delete_version", "policy_by_arn", "put_policy",
-    "replaced_built_ins", "set_default_version",
-]  # fmt: skip

@@ -133,9 +133,3 @@ def _trust(identities: Identities, text: str) -> str:
 def _check_session(session_max_s: int) -> None:
     if not SESSION_MIN_S <= session_max_s <= SESSION_MAX_S:
         raise ValidationError(f"MaxSessionDuration is from {SESSION_MIN_S} to {SESSION_MAX_S} seconds.")
-
-
-__all__ = [
-    "create_provider", "create_role", "delete_provider", "delete_role",
-    "update_provider", "update_role", "update_trust",
-]  # fmt: skip

@@ -210,6 +210,3 @@ def _opened(key: IdentityKey, token: str) -> bytes:
         if token.startswith(prefix):
             return zlib.decompress(key.unseal_bytes(token.removeprefix(prefix), purpose))
     return key.unseal_bytes(token, _PURPOSE)
-
-
-__all__ = ["Session", "SessionCredentials", "Ties", "issue", "packed", "read", "shortened", "unpacked"]

@@ -176,6 +176,3 @@ def _check(record: IdentityRecord) -> None:
         raise ValidationError("Two tags have the same key.")
     if any(not 1 <= len(name) <= 128 or len(value) > 256 for name, value in record.tags):
         raise ValidationError("A tag's key has 1 to 128 characters, and its value at most 256.")
-
-
-__all__ = ["IdentityTransaction", "change", "check_name"]

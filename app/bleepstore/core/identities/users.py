@@ -327,9 +327,3 @@ def check_key(key_id: str, secret: str) -> None:
         )
     if not SECRET_MIN_CHARS <= len(secret) <= KEY_MAX_CHARS or not (secret.isascii() and secret.isprintable()):
         raise ValidationError(f"A secret key has {SECRET_MIN_CHARS} to {KEY_MAX_CHARS} printable ASCII characters.")
-
-
-__all__ = [
-    "check_key", "create_key", "create_user", "delete_key", "delete_user", "enable_user", "keys_of", "replace_key",
-    "revoke_sessions", "switch_user", "update_key", "update_user",
-]  # fmt: skip

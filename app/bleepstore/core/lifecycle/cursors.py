@@ -111,6 +111,3 @@ class ScanCursors:
             return False
         self._text = text
         return True
-
-
-__all__ = ["DISORDER_MAX_MS", "Scan", "ScanCursors", "scans_of"]

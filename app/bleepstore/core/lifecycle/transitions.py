@@ -134,6 +134,3 @@ def _change(store: Store, version: Version, attributes: Attributes, subject: str
     except (NoSuchBucket, NoSuchKey, NoSuchVersion, MethodNotAllowed):
         return False
     return True
-
-
-__all__ = ["VersionChanged", "follow_restore", "move", "restore"]

@@ -340,6 +340,3 @@ def _name(row: Version) -> str:
 
 def _take(scan: Iterator[BlobInfo]) -> Sequence[BlobInfo]:
     return list(islice(scan, GARBAGE_SLICE_MAX))
-
-
-__all__ = ["Finding", "FsckReport", "Severity", "fsck"]

@@ -98,6 +98,3 @@ def _length(storage: ObjectStorage, ref: BlobRef, body: Body, expected: Expected
     # Opening a range raises InternalError if the range extends past the end of the blob.
     bodies.close(storage.read(ref, 0, expected.size_bytes))
     return []
-
-
-__all__ = ["Problem", "compare", "differences", "digests_for", "examine"]

@@ -225,6 +225,3 @@ class Mover:
 
 def _ignore(report: MoveReport) -> None:
     """Ignore a progress report."""
-
-
-__all__ = ["MoveReport", "Mover"]

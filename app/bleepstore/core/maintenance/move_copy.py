@@ -70,6 +70,3 @@ def _next(chunks: read.Chunks, blob: BlobRef) -> bytes:
         return next(chunks, b"")
     except InternalError as error:
         raise WrongBytes([Problem("unreadable", f"blob {blob}: {error}")]) from None
-
-
-__all__ = ["WrongBytes", "copy_blob"]

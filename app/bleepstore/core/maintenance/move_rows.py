@@ -135,6 +135,3 @@ def cache_put(kept: OrderedDict[K, V], key: K, value: V) -> None:
     kept[key] = value
     if len(kept) > CACHE_ENTRIES_MAX:
         kept.popitem(last=False)
-
-
-__all__ = ["Row", "Rows", "cache_put"]

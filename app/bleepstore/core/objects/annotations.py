@@ -131,6 +131,3 @@ def _new_annotation(
     etag = digests.md5_hex() if is_md5(version.encryption) else secrets.token_hex(16)
     checksum = Checksum(algorithm, digests.checksum(algorithm))
     return _sealed(Annotation(name, now_ms, len(payload), etag, checksum), payload, data_key)
-
-
-__all__ = ["delete", "get", "has_any", "page", "put", "source_for_copy"]

@@ -341,8 +341,3 @@ def _named(location: StorageLocation) -> str:
 
 def _last_seen(marker: OwnershipMarker) -> str:
     return f"; they belong to {marker.metadata or 'other metadata'}, last seen {marker.seen}"
-
-
-__all__ = [
-    "Claim", "StorageLocation", "PlaceForeign", "PlaceMissing", "OwnershipCheck", "first_blobs", "token_of",
-]  # fmt: skip

@@ -137,16 +137,3 @@ def parse_marker(text: bytes | None) -> OwnershipMarker | None:
 
 def record_key(backend: str) -> str:
     return f"place:{backend}"
-
-
-__all__ = [
-    "RUN",
-    "OwnershipMarker",
-    "OwnershipRecord",
-    "ServerRun",
-    "UnreadableMark",
-    "dump",
-    "load",
-    "record_key",
-    "parse_marker",
-]

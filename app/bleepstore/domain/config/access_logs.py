@@ -177,18 +177,3 @@ def _escaped(text: str) -> str:
         return text
     # Header values are decoded as latin-1, one character per byte.
     return _UNPRINTABLE.sub(lambda found: quote(found[0], safe="", encoding="latin-1", errors="replace"), text)
-
-
-__all__ = [
-    "ABSENT",
-    "DOCUMENT",
-    "Configuration",
-    "KeyFormat",
-    "Record",
-    "Source",
-    "dump",
-    "event_day",
-    "load",
-    "log_time",
-    "object_key",
-]

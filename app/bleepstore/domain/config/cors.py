@@ -116,6 +116,3 @@ def load(text: str) -> tuple[Rule, ...]:
         Rule(tuple(origins), tuple(methods), tuple(allowed), tuple(exposed), max_age_s, id_)
         for origins, methods, allowed, exposed, max_age_s, id_ in json.loads(text)
     )
-
-
-__all__ = ["DOCUMENT", "METHODS", "Rule", "check", "dump", "find", "load", "server_rules"]

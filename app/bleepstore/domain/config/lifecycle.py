@@ -388,26 +388,3 @@ def _rule(fields: dict[str, Any]) -> Rule:
         for name in ("transitions", "noncurrent_transitions")
     }
     return Rule(**{**fields, "filter": Filter(**described), **moves})
-
-
-__all__ = [
-    "ALL_CLASSES",
-    "BY_CLASS",
-    "DAY_MS",
-    "DOCUMENT",
-    "Action",
-    "Configuration",
-    "Filter",
-    "Rule",
-    "VersionPosition",
-    "Transition",
-    "Verdict",
-    "upload_abort",
-    "check",
-    "due_verdict",
-    "due_after",
-    "dump",
-    "expiration",
-    "load",
-    "verdicts",
-]

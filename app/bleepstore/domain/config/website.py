@@ -154,19 +154,3 @@ def load(text: str) -> Configuration:
         tuple(Rule(Redirect(*redirect), *condition) for redirect, *condition in rules),
         None if everything is None else Redirect(*everything),
     )
-
-
-__all__ = [
-    "DOCUMENT",
-    "PROTOCOLS",
-    "REDIRECT_CODES",
-    "RULES_MAX",
-    "Configuration",
-    "Redirect",
-    "Rule",
-    "RequestedUrl",
-    "check",
-    "dump",
-    "load",
-    "location",
-]

@@ -372,6 +372,3 @@ class CosmosStore(ServerStore):
             raise ConfigError("metadata.cosmos: endpoint or connection_string is needed")
         keyspace = CosmosKeyspace(settings.database, settings.container, settings.endpoint, settings.connection_string)
         return cls(keyspace, inline_max_bytes=INLINE_MAX_BYTES)
-
-
-__all__ = ["CosmosKeyspace", "CosmosStore"]

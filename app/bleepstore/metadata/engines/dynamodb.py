@@ -383,6 +383,3 @@ class DynamoStore(ServerStore):
         return cls(
             DynamoKeyspace(settings.table, settings.region, settings.endpoint_url), inline_max_bytes=INLINE_MAX_BYTES
         )
-
-
-__all__ = ["DynamoKeyspace", "DynamoStore"]

@@ -332,6 +332,3 @@ class FirestoreStore(ServerStore):
             settings.collection, settings.project, settings.credentials_file, settings.endpoint_url
         )
         return cls(keyspace, inline_max_bytes=INLINE_MAX_BYTES)
-
-
-__all__ = ["FirestoreKeyspace", "FirestoreStore"]

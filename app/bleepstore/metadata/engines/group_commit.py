@@ -154,6 +154,3 @@ class FileStore(KeyValueStore):
 
         The inherited method would read all the data files needlessly.
         """
-
-
-__all__ = ["Commit", "FileStore", "GroupedKeyspace"]

@@ -141,6 +141,3 @@ class LocalStore(FileStore):
     @classmethod
     def from_path(cls, path: object, *, compacts_at_start: bool = True) -> Self:
         return cls(LinesKeyspace(str(path), compacts_at_start=compacts_at_start), inline_max_bytes=INLINE_MAX_BYTES)
-
-
-__all__ = ["LinesKeyspace", "LocalStore"]

@@ -275,6 +275,3 @@ def _name(number: int) -> str:
 def _number(name: str) -> int:
     digits = name.removeprefix(_PREFIX).removesuffix(_SUFFIX)
     return int(digits) if digits.isdigit() else 0
-
-
-__all__ = ["CommitFiles"]

@@ -398,6 +398,3 @@ class PostgresStore(GroupingStore, ServerStore):
         from bleepstore.metadata.engines import postgres_backup
 
         postgres_backup.require_unused(self._keyspace, self._default_buckets)
-
-
-__all__ = ["PostgresKeyspace", "PostgresStore"]

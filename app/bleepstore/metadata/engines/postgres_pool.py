@@ -249,6 +249,3 @@ def _take(permits: _queue.SimpleQueue[None], wait_max_s: float) -> None:
         permits.get(timeout=wait_max_s)
     except _queue.Empty:
         raise SlowDown from None
-
-
-__all__ = ["NO_STANDBY", "Connection", "Pool"]

@@ -384,6 +384,3 @@ class RedisStore(GroupingStore, ServerStore):
             RedisKeyspace(settings.url, settings.prefix, requires_persistence=settings.require_persistence),
             inline_max_bytes=INLINE_MAX_BYTES,
         )
-
-
-__all__ = ["RedisKeyspace", "RedisStore"]

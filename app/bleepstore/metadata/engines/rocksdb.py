@@ -202,6 +202,3 @@ class RocksStore(GroupingStore, FileStore):
     @classmethod
     def from_path(cls, path: object) -> Self:
         return cls(RocksKeyspace(str(path)), inline_max_bytes=INLINE_MAX_BYTES)
-
-
-__all__ = ["RocksKeyspace", "RocksStore"]

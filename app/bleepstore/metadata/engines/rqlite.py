@@ -351,6 +351,3 @@ def _unhex_parameters(sql: str) -> str:
 @cache
 def _has_binary_column(sql: str) -> bool:
     return _BINARY_COLUMNS.search(sql) is not None
-
-
-__all__ = ["RqliteStore", "client_of"]

@@ -76,6 +76,3 @@ class RecentReads:
         if now_s >= self._until_s:
             self._cache, self._until_s = PointCache(self, self._max_bytes), now_s + LIFETIME_S
         return self._cache
-
-
-__all__ = ["RecentReads"]

@@ -333,6 +333,3 @@ def _results(reply: Response) -> tuple[str, list[dict[str, Any]] | None]:
     if "error" in parsed or "results" not in parsed:
         return str(parsed.get("error", f"status {reply.status}")), None
     return "", parsed["results"]
-
-
-__all__ = ["RqliteClient", "StatementFailed"]

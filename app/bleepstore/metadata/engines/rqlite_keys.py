@@ -70,6 +70,3 @@ def recover_keys(client: RqliteClient) -> None:
             ]
             is_taken = client.execute(statements)[1].get("rows_affected")
             _log.warning("rqlite.key_recovered", extra={"bucket": bucket, "key": spare if is_taken else key})
-
-
-__all__ = ["recover_keys"]

@@ -22,6 +22,3 @@ def to_text(key: bytes) -> str:
 def from_text(text: str) -> bytes:
     encoded = text.encode().translate(_FROM_ORDERED)
     return base64.b64decode(encoded + b"=" * (-len(encoded) % 4))
-
-
-__all__ = ["from_text", "to_text"]

@@ -43,6 +43,3 @@ class Reads(Protocol):
         The function runs its statements through the callback `read(sql, params)`, which returns all rows of a
         statement.
         """
-
-
-__all__ = ["Reads"]

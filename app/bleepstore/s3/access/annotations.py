@@ -72,6 +72,3 @@ def _may_copy(request: S3Request, bucket: Bucket, source: Version, version_id: s
     ) and access.permits_with_write(
         principal, "s3:PutObjectAnnotation", "s3:PutObject", request.bucket, request.key, about
     )
-
-
-__all__ = ["require_movable", "with_annotations"]

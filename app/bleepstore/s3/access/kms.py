@@ -78,6 +78,3 @@ def _values(request: S3Request, region: str, context: dict[str, str], object_arn
         "kms:encryptioncontext:aws:s3:arn": (object_arn,),
     }
     return access.values_of(request.bucket, None, access.ContextOverride(PolicyContext(request), added), on_object=True)
-
-
-__all__ = ["DECRYPT", "GENERATE", "require_kms", "require_kms_for_new"]

@@ -53,11 +53,3 @@ def asks_to_bypass(request: S3Request) -> bool:
 def bypasses_governance(request: S3Request) -> bool:
     """Return whether the request asks to bypass governance mode and the caller has permission to do so."""
     return asks_to_bypass(request) and may(request, "s3:BypassGovernanceRetention", request.key)
-
-
-__all__ = [
-    "asks_to_bypass",
-    "bypasses_governance",
-    "lock_headers",
-    "requested_lock",
-]

@@ -219,16 +219,3 @@ def _is_local(address: str) -> bool:
 
 def _invalid(headers: Headers, name: str, message: str) -> InvalidArgument:
     return InvalidArgument(message, ArgumentName=name, ArgumentValue=headers.get(name) or "")
-
-
-__all__ = [
-    "PREFIX",
-    "SOURCE_CUSTOMER",
-    "check_customer_key",
-    "created_headers",
-    "data_key_for",
-    "encryption_headers",
-    "key_of",
-    "with_bucket_key",
-    "written_headers",
-]

@@ -48,6 +48,3 @@ def until_ms(text: str) -> int:
 
 def _invalid(name: str, value: str, message: str) -> InvalidArgument:
     return InvalidArgument(message, ArgumentName=name, ArgumentValue=value)
-
-
-__all__ = ["HOLD", "MODE", "UNTIL", "lock_in_headers", "until_ms"]

@@ -88,6 +88,3 @@ def _shown_format(key_format: KeyFormat | None) -> str:
     else:
         shown = f"<PartitionedPrefix>{element('PartitionDateSource', key_format)}</PartitionedPrefix>"
     return f"<TargetObjectKeyFormat>{shown}</TargetObjectKeyFormat>"
-
-
-__all__ = ["bucket_logging_status", "read_logging"]

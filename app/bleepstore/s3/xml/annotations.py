@@ -43,6 +43,3 @@ def _entry(annotation: Annotation) -> str:
         f"<ChecksumAlgorithm>{annotation.checksum.algorithm}</ChecksumAlgorithm>"
         f"<Size>{annotation.size_bytes}</Size></AnnotationEntry>"
     )
-
-
-__all__ = ["list_object_annotations_output", "put_object_annotation_output"]

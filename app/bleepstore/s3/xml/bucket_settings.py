@@ -52,14 +52,3 @@ def acceleration(status: str | None) -> bytes:
 
 def abac_status(status: str) -> bytes:
     return document("AbacStatus", element("Status", status))
-
-
-__all__ = [
-    "abac_status",
-    "acceleration",
-    "read_abac_status",
-    "read_acceleration",
-    "read_mfa_delete",
-    "read_payer",
-    "request_payment",
-]

@@ -70,6 +70,3 @@ def _elements(rule: Rule) -> str:
 
 def _all(name: str, texts: Iterable[str]) -> str:
     return "".join(element(name, text) for text in texts)
-
-
-__all__ = ["cors_configuration", "read_cors"]

@@ -61,6 +61,3 @@ def encryption_configuration(configuration: Configuration) -> bytes:
         f"<BlockedEncryptionTypes>{types}</BlockedEncryptionTypes>" if types else "",
         "</Rule>",
     )
-
-
-__all__ = ["encryption_configuration", "read_encryption"]

@@ -278,6 +278,3 @@ def _given(name: str, value: int | None) -> str:
 
 def _given_date(date_ms: int | None) -> str:
     return "" if date_ms is None else f"<Date>{iso_date(date_ms)}</Date>"
-
-
-__all__ = ["lifecycle_configuration", "read_lifecycle", "read_lifecycle_json"]

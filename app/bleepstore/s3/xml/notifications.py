@@ -70,6 +70,3 @@ def _shown(rule: Rule) -> str:
             f"</{rule.element}Configuration>",
         )
     )
-
-
-__all__ = ["notification_configuration", "read_notification"]

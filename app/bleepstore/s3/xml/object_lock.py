@@ -83,13 +83,3 @@ def retention(mode: str, until_ms: int) -> bytes:
 
 def legal_hold(*, is_on: bool) -> bytes:
     return document("LegalHold", f"<Status>{'ON' if is_on else 'OFF'}</Status>")
-
-
-__all__ = [
-    "legal_hold",
-    "object_lock_configuration",
-    "read_legal_hold",
-    "read_object_lock",
-    "read_retention",
-    "retention",
-]

@@ -30,6 +30,3 @@ def read_public_access_block(body: bytes) -> PublicAccessBlock:
 def public_access_block(block: PublicAccessBlock) -> bytes:
     switches = (boolean(name, is_on) for name, is_on in zip(SWITCHES, block, strict=True))
     return document("PublicAccessBlockConfiguration", *switches)
-
-
-__all__ = ["public_access_block", "read_public_access_block"]

@@ -125,6 +125,3 @@ def _given(*values: tuple[str, str | int | None]) -> str:
     Empty strings are rendered too, because a redirect can replace a key prefix with an empty string.
     """
     return "".join(element(name, str(value)) for name, value in values if value is not None)
-
-
-__all__ = ["read_website", "website_configuration"]

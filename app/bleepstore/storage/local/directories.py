@@ -216,6 +216,3 @@ def _make(directory: str, owned_like: str | None = None) -> None:
 def _identity(directory: str) -> tuple[int, int]:
     status = os.stat(directory)
     return status.st_dev, status.st_ino
-
-
-__all__ = ["LocalDirectories"]

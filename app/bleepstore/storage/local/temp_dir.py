@@ -161,6 +161,3 @@ def _remove(directory: str) -> int:
         if error.errno not in (errno.ENOTEMPTY, errno.ENOENT):
             raise
     return len(left)
-
-
-__all__ = ["LockedDirectory", "ProcessTempDir", "remove_dead"]

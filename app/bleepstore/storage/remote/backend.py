@@ -258,6 +258,3 @@ def _read_marker(upstream: Upstream, name: str) -> bytes:
         return content
     finally:
         download.close()
-
-
-__all__ = ["GARBAGE_GRACE_S", "RemoteStorage"]
