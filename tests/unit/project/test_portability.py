@@ -10,7 +10,7 @@ from tests.pythons.like_macos import LINUX_ONLY
 APP = ROOT / "app/bleepstore"
 DIFFERENT = {"os": "fsync|sendfile", "socket": "SOCK_SEQPACKET|SO_RCVLOWAT", "select": "POLLHUP", "sys": "platform"}
 # All but the first refuse to start on other systems.
-EXEMPT = ("util/syscalls.py", "cluster/", "server/grpc_process.py", "cli/privileges.py")
+EXEMPT = ("util/syscalls.py", "cluster/", "runtime/lifetime.py", "server/grpc_process.py", "cli/privileges.py")
 # These have a fallback, which tests/pythons exercises.
 READERS_OF_PROC = {
     "config/paths.py",
