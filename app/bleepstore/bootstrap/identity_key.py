@@ -63,7 +63,7 @@ def _first_lost_key(store: Store) -> str:
 
 
 def _create_spare(path: str) -> None:
-    from bleepstore.storage.local.files import sync_directory
+    from bleepstore.util.durable_files import sync_directory
 
     temporary = f"{path}.new"
     with open(open_file(temporary, os.O_WRONLY | os.O_TRUNC | os.O_SYNC), "wb") as file:

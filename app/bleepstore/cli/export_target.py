@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.backup.export.file_reader import GZIP_MAGIC
 from bleepstore.config.kinds import ConfigError
-from bleepstore.storage.local.files import sync_directory
 from bleepstore.util import syscalls
+from bleepstore.util.durable_files import sync_directory
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

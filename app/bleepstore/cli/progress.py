@@ -10,6 +10,8 @@ from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Final, Self
 
+from bleepstore.util.sizes import decimal_size
+
 if TYPE_CHECKING:
     from bleepstore.backup.workers import BackupReport
 
@@ -82,21 +84,12 @@ def _text(report: BackupReport, seconds: float) -> str:
     text = f"{report.step}: {share_of(report):.0%}"
     if report.blobs:
         rate = report.copied_bytes / seconds if seconds > 1 else 0.0
-        text += f", {report.blobs} of {report.blobs_total} blobs, {report.copied} copied, {size(report.copied_bytes)}"
-        text += f", {size(int(rate))}/s" if rate else ""
+        text += f", {report.blobs} of {report.blobs_total} blobs, {report.copied} copied"
+        text += f", {decimal_size(report.copied_bytes)}"
+        text += f", {decimal_size(int(rate))}/s" if rate else ""
     return text
 
 
 def _bar(share: float) -> str:
     full = round(share * BAR_CELLS)
     return f"[{'#' * full}{'.' * (BAR_CELLS - full)}]"
-
-
-def size(size_bytes: int) -> str:
-    """Return a number of bytes as text, such as "12.3 MB" or "512 bytes"."""
-    value, unit = float(size_bytes), "bytes"
-    for larger in ("kB", "MB", "GB", "TB"):
-        if value < 1_000:
-            break
-        value, unit = value / 1_000, larger
-    return f"{size_bytes} bytes" if unit == "bytes" else f"{value:.1f} {unit}"

@@ -9,7 +9,7 @@ from functools import partial
 from bleepstore.cli.disk import opened_pool, summary
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
-from bleepstore.cli.progress import Display, size
+from bleepstore.cli.progress import Display
 from bleepstore.cli.scrub_objects import ObjectScrub
 from bleepstore.cli.store import opened
 from bleepstore.cluster.status import cluster_status
@@ -18,6 +18,7 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.healing.full_scrub import FullScrub
 from bleepstore.healing.repairs import HealReport
 from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.util.sizes import decimal_size
 
 DATA_LOST = 3
 
@@ -83,6 +84,6 @@ def _show(display: Display, phase: str, share: float, report: HealReport) -> Non
 
 def _counts(report: HealReport) -> str:
     return (
-        f"verified {size(report.bytes_verified)}, damaged fragments {report.fragments_damaged}, "
-        f"blobs healed {report.blobs_healed}, written {size(report.bytes_written)}"
+        f"verified {decimal_size(report.bytes_verified)}, damaged fragments {report.fragments_damaged}, "
+        f"blobs healed {report.blobs_healed}, written {decimal_size(report.bytes_written)}"
     )

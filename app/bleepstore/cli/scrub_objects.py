@@ -6,10 +6,11 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from typing import Any, Final
 
-from bleepstore.cli.progress import Display, size
+from bleepstore.cli.progress import Display
 from bleepstore.core.integrity.damage import Finding
 from bleepstore.core.maintenance.scrub import Scrub, ScrubReport
 from bleepstore.core.store import Store
+from bleepstore.util.sizes import decimal_size
 
 JSON_FINDINGS_MAX: Final = 100_000
 
@@ -50,7 +51,7 @@ class ObjectScrub:
     def _counts(self) -> str:
         report = self._report
         repaired = f", blobs repaired {report.blobs_repaired}" if report.blobs_repaired else ""
-        read = f"versions {report.versions_verified}, verified {size(report.bytes_verified)}"
+        read = f"versions {report.versions_verified}, verified {decimal_size(report.bytes_verified)}"
         return f"{read}, damaged versions {self.damaged}{repaired}"
 
     def _found(self, finding: Finding) -> None:

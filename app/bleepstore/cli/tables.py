@@ -7,8 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from bleepstore.domain.dates import iso_date
-
-_UNITS = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
+from bleepstore.util.sizes import binary_size
 
 
 def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> str:
@@ -42,7 +41,7 @@ def shown(value: object, name: str = "") -> str:
     if isinstance(value, bool):
         return "yes" if value else "no"
     if isinstance(value, int) and name.endswith("_bytes"):
-        return size(value)
+        return binary_size(value)
     if isinstance(value, list):
         value = ", ".join(map(str, value)) or "-"
     text = json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else str(value)
@@ -53,11 +52,3 @@ def shown(value: object, name: str = "") -> str:
 def short_date(moment_ms: int) -> str:
     """Format a timestamp as ISO 8601 without fractional seconds: 2026-02-22T12:00:00Z."""
     return f"{iso_date(moment_ms)[:-5]}Z"
-
-
-def size(count: int) -> str:
-    """Format a byte count in binary units with three significant digits: 999 B, 1.50 KiB, 12.3 GiB."""
-    value, unit = float(count), 0
-    while value >= 1_000 and unit < len(_UNITS) - 1:
-        value, unit = value / 1_024, unit + 1
-    return f"{count} B" if not unit else f"{value:.{max(0, 3 - len(str(int(value))))}f} {_UNITS[unit]}"

@@ -15,7 +15,6 @@ from bleepstore.cli.exclusive import exclusive_use
 from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.cli.store import opened
-from bleepstore.cli.tables import size
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import InternalError, S3Error, ServiceUnavailable
@@ -34,6 +33,7 @@ from bleepstore.tiering.log import Blob, CommitLog
 from bleepstore.tiering.shipper import Shipper
 from bleepstore.tiering.status import read_status
 from bleepstore.tiering.tier import Tier
+from bleepstore.util.sizes import binary_size
 
 POLL_S: Final = 0.05
 
@@ -64,11 +64,11 @@ def _status(invocation: Invocation) -> int:
     if invocation.options.json:
         print(json.dumps(status._asdict(), indent=2))
     else:
-        print(f"hot tier     {size(status.hot_bytes)} of {size(status.hot_max_bytes)} in {tier.hot.root_dir}")
+        print(f"hot tier     {_used(status.hot_bytes, status.hot_max_bytes)} in {tier.hot.root_dir}")
         print(f"cold tier    {tier.cold.address}")
         print(f"committed    position {status.lwm} (LWM)")
         print(f"shipped      position {status.hwm} (HWM)")
-        print(f"lag          {size(status.lag_bytes)} of {size(status.lag_max_bytes)}, {status.lag_seconds:.0f} s")
+        print(f"lag          {_used(status.lag_bytes, status.lag_max_bytes)}, {status.lag_seconds:.0f} s")
         print(f"checkpoint   {'none yet' if status.checkpoint_ms is None else exact_time(status.checkpoint_ms)}")
         for kind, text in status.problems.items():
             print(f"{kind}: {text}")
@@ -199,3 +199,7 @@ def _fetch_all(tier: Tier) -> int:
 
 def _report(text: str) -> None:
     print(f"… {text}", file=sys.stderr, flush=True)
+
+
+def _used(size_bytes: int, max_bytes: int) -> str:
+    return f"{binary_size(size_bytes)} of {binary_size(max_bytes)}"

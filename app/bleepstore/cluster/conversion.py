@@ -40,7 +40,7 @@ from bleepstore.storage.erasure.disks.directory import BLOBS, TMP
 from bleepstore.storage.erasure.layout import LAYOUT_FILE, Node
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.local import files
-from bleepstore.util import file_modes
+from bleepstore.util import durable_files, file_modes
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -208,7 +208,7 @@ class Conversion:
         # Releases that do not know the field `cluster` refuse the marker because of its format.
         retired = json.loads(state.read(path) or b"") | {"cluster": pool_id, "format": marker.FORMAT + 1}
         files.unlink(temporary := os.path.join(self._root, TMP, MARK_NAME))
-        files.replace(path, json.dumps(retired, indent=1).encode(), temporary)
+        durable_files.replace(path, json.dumps(retired, indent=1).encode(), temporary)
 
     def _take_over_files(self) -> None:
         # The disks come from the layout, because the settings may have changed since an interrupted attempt.
@@ -227,7 +227,7 @@ class Conversion:
 
     def _finish(self) -> None:
         files.unlink(self._journal)
-        files.sync_directory(self._directory)
+        durable_files.sync_directory(self._directory)
 
 
 def notes_to_keep(notes: Mapping[str, str]) -> dict[str, str]:
@@ -253,4 +253,4 @@ def _rename(source: str, target: str) -> None:
     if os.path.lexists(source):
         os.rename(source, target)
     for path in (target, source):
-        files.sync_directory(os.path.dirname(path) or ".")
+        durable_files.sync_directory(os.path.dirname(path) or ".")

@@ -20,7 +20,7 @@ from bleepstore.config import cluster as settings
 from bleepstore.managed_rqlite import SECRET_FILE
 from bleepstore.storage.erasure.layout import LAYOUT_FILE, Layout, Node
 from bleepstore.storage.local import files
-from bleepstore.util import file_modes
+from bleepstore.util import durable_files, file_modes
 
 FORMAT: Final = 1
 STATE_FILE: Final = settings.STATE_FILE
@@ -135,7 +135,7 @@ def write(path: str, content: bytes) -> None:
     """Replace a file atomically and durably. Only one thread at a time may write to a path. Raises: OSError."""
     files.unlink(f"{path}.new")
     try:
-        files.replace(path, content, f"{path}.new")
+        durable_files.replace(path, content, f"{path}.new")
     except OSError as error:
         error.filename = path
         raise

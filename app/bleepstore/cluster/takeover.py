@@ -23,6 +23,7 @@ from bleepstore.cluster.voters.voter import set_aside
 from bleepstore.managed_rqlite import raft_address
 from bleepstore.storage.erasure.layout import Layout, Node, UnreadableLayout
 from bleepstore.storage.local import files
+from bleepstore.util import durable_files
 
 PLAN_FILE: Final = "takeover"
 FORMER_DIRECTORY: Final = "raft.former"
@@ -65,7 +66,7 @@ def complete(file: StateFile) -> Layout | None:
         file.update(voters=(raft_id(own),), raft_address=raft_address(address))
     state.save_layout(file.directory, layout)
     files.unlink(path)
-    files.sync_directory(file.directory)
+    durable_files.sync_directory(file.directory)
     return layout
 
 
@@ -116,4 +117,4 @@ def _directories(file: StateFile) -> tuple[str, str]:
 
 def _rename(source: str, target: str) -> None:
     os.rename(source, target)
-    files.sync_directory(os.path.dirname(target))
+    durable_files.sync_directory(os.path.dirname(target))

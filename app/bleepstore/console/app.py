@@ -11,7 +11,6 @@ from urllib.parse import quote, unquote, urlsplit
 import flask
 from werkzeug.exceptions import HTTPException
 
-from bleepstore.cli.tables import size
 from bleepstore.console import context, forms, guards, pacing, pages
 from bleepstore.console.access import groups, keys, policies, users
 from bleepstore.console.buckets import home, lifecycle, notifications, public, replication, rules, settings, web
@@ -34,6 +33,7 @@ from bleepstore.console.objects import (
 )
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.wsgi_app import Application, Environ
+from bleepstore.util.sizes import binary_size
 from bleepstore.version import __version__
 
 FORM_MAX_BYTES: Final = 4 << 20
@@ -91,7 +91,7 @@ def _prepare_templates(app: flask.Flask) -> None:
     )
     templates.tests["failure"] = lambda value: isinstance(value, Failure)
     templates.filters.update(
-        size=size, counted=pages.counted, moment=pages.moment, pretty=pages.pretty, grouped="{:,}".format,
+        size=binary_size, counted=pages.counted, moment=pages.moment, pretty=pages.pretty, grouped="{:,}".format,
         quoted=quote, shell=shlex.quote, icon=kinds.icon, parent=paths.parent, basename=paths.basename,
         ancestors=paths.ancestors, fingerprint=forms.fingerprint, exact_size=pages.exact_size,
         giving_way=pacing.giving_way,

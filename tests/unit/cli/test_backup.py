@@ -11,7 +11,8 @@ import pytest
 
 from bleepstore.backup.workers import BackupReport
 from bleepstore.cli import main
-from bleepstore.cli.progress import Display, share_of, size
+from bleepstore.cli.progress import Display, share_of
+from bleepstore.util.sizes import decimal_size
 
 
 @pytest.mark.parametrize(
@@ -19,7 +20,7 @@ from bleepstore.cli.progress import Display, share_of, size
     [(0, "0 bytes"), (999, "999 bytes"), (1_000, "1.0 kB"), (52_400_000, "52.4 MB"), (10**16, "10000.0 TB")],
 )
 def test_sizes_are_formatted_with_decimal_units(size_bytes: int, text: str) -> None:
-    assert size(size_bytes) == text
+    assert decimal_size(size_bytes) == text
 
 
 def test_the_progress_fraction_never_exceeds_one() -> None:

@@ -11,8 +11,9 @@ from contextlib import ExitStack, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from bleepstore.cli.progress import Display, size
+from bleepstore.cli.progress import Display
 from bleepstore.config.kinds import ConfigError
+from bleepstore.util.sizes import decimal_size
 
 if TYPE_CHECKING:
     import argparse
@@ -131,7 +132,7 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
             display.end()
             copied = run.report.copied_bytes + run.report.metadata_bytes
             print(
-                f"backup: {_described(manifest)}; {run.report.copied} blobs and {size(copied)} were "
+                f"backup: {_described(manifest)}; {run.report.copied} blobs and {decimal_size(copied)} were "
                 f"new to {target.location}"
             )
             if options.keep and not manifest.damaged:
@@ -301,9 +302,10 @@ def _require_own_cold_tier(config: Config, manifest: Manifest, *, writes: bool) 
 
 def _described(manifest: Manifest) -> str:
     if manifest.has_objects:
-        text = f"{manifest.blobs} blobs with {size(manifest.blobs_bytes)}, metadata {size(manifest.metadata_bytes)}"
+        text = f"{manifest.blobs} blobs with {decimal_size(manifest.blobs_bytes)}"
+        text += f", metadata {decimal_size(manifest.metadata_bytes)}"
     else:
-        text = f"metadata alone, {size(manifest.metadata_bytes)}"
+        text = f"metadata alone, {decimal_size(manifest.metadata_bytes)}"
     damaged = f", without {manifest.damaged} damaged objects" if manifest.damaged else ""
     return f"{manifest.id}: {text}{damaged}, version {manifest.version}"
 
@@ -319,7 +321,9 @@ def _progress_callback(display: Display, renew: Callable[[], object]) -> Callabl
 def _removed(pruned: Pruned) -> str:
     if pruned.must_wait:
         return "old snapshots were not removed, because another command is using this repository"
-    return f"removed {pruned.snapshots} old snapshots and {size(pruned.size_bytes)} that no other snapshot needs"
+    return (
+        f"removed {pruned.snapshots} old snapshots and {decimal_size(pruned.size_bytes)} that no other snapshot needs"
+    )
 
 
 def _show(problems: list[str]) -> None:

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.backup.repo_lock import RepositoryLock
 from bleepstore.backup.repository import BackupError, Repository, RepositoryError
-from bleepstore.cli.progress import size
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.local import files as local_files, temp_dir
 from bleepstore.util import file_modes
+from bleepstore.util.sizes import decimal_size
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -102,7 +102,8 @@ def require_room(directory: str, needed_bytes: int, remedy: str = "Choose anothe
     least_bytes = needed_bytes + local_files.default_reserve_bytes(status.f_blocks * status.f_frsize)
     if free_bytes < least_bytes:
         raise BackupError(
-            f"{directory} has {size(free_bytes)} free, but a copy of the metadata needs {size(least_bytes)} there. {remedy}"
+            f"{directory} has {decimal_size(free_bytes)} free, "
+            f"but a copy of the metadata needs {decimal_size(least_bytes)} there. {remedy}"
         )
 
 

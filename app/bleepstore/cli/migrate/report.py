@@ -13,8 +13,9 @@ from typing import Final
 
 from bleepstore.cli import tables
 from bleepstore.cli.admin.common import print_json
-from bleepstore.cli.progress import Display, size
+from bleepstore.cli.progress import Display
 from bleepstore.cli.terminal import printable
+from bleepstore.util.sizes import decimal_size
 
 EXAMPLES_MAX: Final = 10  # for each note
 VERSION_BYTES: Final = 200_000  # for the time left: a version's requests take about as long as this many bytes
@@ -147,5 +148,5 @@ class Report:
             return f"listed {self.listed} entries, compared {compared} versions"
         left = timedelta(seconds=round(seconds * max(planned.work / done.work - 1, 0)))
         more = "" if self.is_planned else "+"
-        rate = f"{done.versions / seconds:.0f}/s, {size(int(done.size_bytes / seconds))}/s"
+        rate = f"{done.versions / seconds:.0f}/s, {decimal_size(int(done.size_bytes / seconds))}/s"
         return f"{done.versions} of {planned.versions}{more}, {rate}, {left}{more} left"

@@ -22,7 +22,7 @@ from bleepstore.cluster.voters import rqlite_files, rqlited
 from bleepstore.storage.erasure.background import Job
 from bleepstore.storage.erasure.disks.directory import IDENTITY
 from bleepstore.storage.local import files
-from bleepstore.util import file_modes
+from bleepstore.util import durable_files, file_modes
 
 FORMAT: Final = 1
 PROBE_EVERY_S: Final = 5.0  # how often a voter's disk must prove that it can sync
@@ -118,7 +118,7 @@ class VoterDisk:
             if roster is None or not os.path.exists(os.path.join(os.path.dirname(self.directory), IDENTITY)):
                 return
             file_modes.make_directory(self.directory)
-            files.sync_directory(os.path.dirname(self.directory))
+            durable_files.sync_directory(os.path.dirname(self.directory))
         if roster is not None and roster == self.roster:
             for former in self.stamps.keys() - {each.id for each in roster.seats}:
                 with suppress(OSError):
@@ -140,7 +140,7 @@ class VoterDisk:
             for marker in sorted(markers, key=os.path.getmtime)[:-1]:
                 shutil.rmtree(os.path.dirname(marker))
             file_modes.make_directory(directory)
-            files.sync_directory(self.directory)
+            durable_files.sync_directory(self.directory)
         elif found < max(counter - 1, 0) or (found >= counter and time.monotonic() < self._probe_due_s):
             return  # the directory was lost or rolled back, or there is nothing to do
         state.write(os.path.join(directory, "stamp"), b"%d" % max(found, counter))

@@ -18,7 +18,7 @@ from contextlib import suppress
 from typing import Final
 
 from bleepstore.storage.local import files
-from bleepstore.util import file_modes
+from bleepstore.util import durable_files, file_modes
 
 LOG: Final = "raft.db"
 SNAPSHOTS: Final = "rsnapshots"
@@ -65,6 +65,6 @@ def clear(directory: str) -> None:
     for path in paths(directory, LOG, SNAPSHOTS):
         os.rename(path, os.path.join(kept, os.path.basename(path)))
     delete_derived(directory)
-    files.sync_directory(directory)
+    durable_files.sync_directory(directory)
     files.unlink(os.path.join(directory, INCOMPLETE))
-    files.sync_directory(directory)
+    durable_files.sync_directory(directory)

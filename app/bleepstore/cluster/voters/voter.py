@@ -27,7 +27,7 @@ from bleepstore.config.cluster_checks import VOTERS_MAX
 from bleepstore.managed_rqlite import raft_address
 from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.local import files
-from bleepstore.util import file_modes
+from bleepstore.util import durable_files, file_modes
 
 if TYPE_CHECKING:
     from bleepstore.cluster.hello import Hello
@@ -251,7 +251,7 @@ def set_aside(data_dir: str) -> None:
     if files.names(directory):
         files.unlink(os.path.join(directory, rqlite_files.BALLAST))
         os.rename(directory, kept := f"{directory}.old-{secrets.token_hex(4)}")
-        files.sync_directory(data_dir)
+        durable_files.sync_directory(data_dir)
         _log.warning("cluster.raft_set_aside", extra={"directory": kept})
 
 

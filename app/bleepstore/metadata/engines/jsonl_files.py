@@ -37,6 +37,7 @@ from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines.group_commit import Commit
 from bleepstore.util import file_modes, syscalls
+from bleepstore.util.durable_files import sync_directory
 
 _PREFIX: Final = "commits-"
 _SUFFIX: Final = ".jsonl"
@@ -128,7 +129,7 @@ class CommitFiles:
         name = _name(number)
         os.close(file_modes.open_file(self._path(name), os.O_WRONLY))
         try:
-            self._sync_directory()
+            sync_directory(self.root)
             self._append_to(name)
         except OSError:
             with suppress(OSError):
@@ -183,7 +184,7 @@ class CommitFiles:
             with suppress(OSError):
                 os.unlink(path + _UNFINISHED)  # free the space, since the disk may be full
             raise
-        self._sync_directory()
+        sync_directory(self.root)
         for other in self._names():
             if other < name:
                 os.unlink(self._path(other))
@@ -231,13 +232,6 @@ class CommitFiles:
     def _is_compacted(self, name: str) -> bool:
         with open(self._path(name), "rb") as file:
             return _bare(file.readline()) == _COMPACTED
-
-    def _sync_directory(self) -> None:
-        directory = os.open(self.root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        try:
-            syscalls.fsync(directory)
-        finally:
-            os.close(directory)
 
     # -- one file ------------------------------------------------------------------------------------------------
 

@@ -20,7 +20,8 @@ from bleepstore.metadata.sqlite import checksums, rewrite_checksums, wal_check
 from bleepstore.metadata.sqlite.connections import PAGE_SIZE_BYTES, check_schema, schema_version
 from bleepstore.metadata.sqlite.open_files import OWN_SUFFIXES, SQLITE_SUFFIXES
 from bleepstore.metadata.sqlite.state import StateFile, StateRecord
-from bleepstore.util import file_modes, sqlite_files, syscalls
+from bleepstore.util import file_modes, sqlite_files
+from bleepstore.util.durable_files import sync_directory
 
 Prepare = Callable[[apsw.Connection], object]
 
@@ -50,7 +51,7 @@ def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS, prepare
     finally:
         state.close()
     for each in (directory, os.path.dirname(os.path.abspath(directory))):
-        _sync_directory(each)
+        sync_directory(each)  # SQLite syncs only the files
 
 
 def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile, prepare: Prepare | None) -> None:
@@ -127,18 +128,6 @@ def end_leases(path: str) -> None:
             connection.execute("DELETE FROM leases")
     finally:
         connection.close()
-
-
-def _sync_directory(path: str) -> None:
-    """Sync a directory, so that its new entries survive a power cut. SQLite syncs only the files.
-
-    See invariant I2 in app/DESIGN.md.
-    """
-    directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        syscalls.fsync(directory)
-    finally:
-        os.close(directory)
 
 
 def _apply(connection: apsw.Connection, migrations: Sequence[Sequence[str]]) -> None:

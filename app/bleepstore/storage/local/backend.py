@@ -32,6 +32,7 @@ from bleepstore.storage.local.directories import LocalDirectories
 from bleepstore.storage.local.files import as_s3_errors
 from bleepstore.storage.local.temp_dir import remove_dead
 from bleepstore.storage.local.writer import LocalWriter
+from bleepstore.util import durable_files
 from bleepstore.util.syscalls import open_cached
 
 if TYPE_CHECKING:
@@ -212,7 +213,7 @@ class LocalStorage(ObjectStorage):
         self._location.move_in(temporary, self.path(ref))
 
     def _sync_directory(self, directory: str) -> None:
-        files.sync_directory(directory)
+        durable_files.sync_directory(directory)
 
     def path(self, ref: BlobRef) -> str:
         if not _REFERENCE.fullmatch(ref):

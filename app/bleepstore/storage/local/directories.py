@@ -20,7 +20,7 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.base import MARK_NAME, PlaceGone
 from bleepstore.storage.local import files
 from bleepstore.storage.local.temp_dir import LockedDirectory, ProcessTempDir
-from bleepstore.util import file_modes
+from bleepstore.util import durable_files, file_modes
 
 _TRIES_MAX = 10
 # Errors that a path can give when its disk, file server or FUSE process has disappeared.
@@ -84,7 +84,7 @@ class LocalDirectories:
         # Use a separate temporary directory, because another thread may call `open` or `close` meanwhile.
         own = LockedDirectory(self.tmp)
         try:
-            files.replace(self.mark, mark, os.path.join(own.path, temporary_name))
+            durable_files.replace(self.mark, mark, os.path.join(own.path, temporary_name))
         finally:
             own.close()
         self._had_mark = True
@@ -143,7 +143,7 @@ class LocalDirectories:
 
     def _create(self, directory: str, name: str) -> tuple[str, int]:
         path = os.path.join(directory, name)
-        return path, files.create(path, self._file_mode)
+        return path, durable_files.create(path, self._file_mode)
 
     def move_in(self, temporary: str, path: str) -> None:
         """Rename a written and fsynced file to its final name, and make the rename durable.

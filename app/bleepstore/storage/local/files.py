@@ -1,4 +1,4 @@
-"""File system helpers for local storage: free space, file creation, and listings that tolerate concurrent changes."""
+"""File system helpers for local storage: free space, direct I/O, and listings that tolerate concurrent changes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
-from bleepstore.util import file_modes, syscalls
+from bleepstore.util import syscalls
 
 GIB = 1 << 30
 MIB = 1 << 20
@@ -66,31 +66,6 @@ def files(directory: str) -> Iterator[tuple[str, int, int]]:
                 continue  # deleted since the directory was read
 
 
-def create(path: str, mode: int | None = None) -> int:
-    """Create a file that must not exist yet, and return a writable descriptor.
-
-    If `mode` is None, the file's permissions are derived from those of its directory.
-    """
-    directory = os.path.dirname(path)
-    mode = file_modes.file_mode(directory) if mode is None else mode
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, mode)
-    file_modes.inherit_owner(fd, directory)
-    return fd
-
-
-def replace(path: str, content: bytes, temporary: str) -> None:
-    """Replace a file's content durably and atomically, by writing the file `temporary` and renaming it to `path`.
-
-    Both paths must be on the same file system.
-    """
-    with open(create(temporary), "wb") as file:
-        file.write(content)
-        file.flush()
-        syscalls.fsync(file.fileno())
-    os.rename(temporary, path)
-    sync_directory(os.path.dirname(path))
-
-
 def set_direct(fd: int, *, is_direct: bool) -> None:
     """Turn direct I/O, which bypasses the page cache, on or off for an open file.
 
@@ -100,14 +75,6 @@ def set_direct(fd: int, *, is_direct: bool) -> None:
     # file and then fails.
     flags = fcntl.fcntl(fd, fcntl.F_GETFL)
     fcntl.fcntl(fd, fcntl.F_SETFL, flags | syscalls.O_DIRECT if is_direct else flags & ~syscalls.O_DIRECT)
-
-
-def sync_directory(directory: str) -> None:
-    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        syscalls.fsync(fd)
-    finally:
-        os.close(fd)
 
 
 def try_write(path: str, fd: int) -> None:

@@ -33,8 +33,9 @@ from typing import BinaryIO, Final
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import MARK_MAX_BYTES, MARK_NAME, PlaceGone
-from bleepstore.storage.local.files import as_s3_errors, create, exists, files, sync_directory, unlink
+from bleepstore.storage.local.files import as_s3_errors, exists, files, unlink
 from bleepstore.util import file_modes, syscalls
+from bleepstore.util.durable_files import create, sync_directory
 
 MAGIC: Final = b"bleepstore memory 1\n"
 READ_BYTES: Final = 1 << 20

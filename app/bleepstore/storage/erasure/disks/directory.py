@@ -28,7 +28,7 @@ from bleepstore.storage.erasure.disk import DOCUMENT_MAX_BYTES, LAYOUT, PoolRefu
 from bleepstore.storage.erasure.layout import Layout, UnreadableLayout
 from bleepstore.storage.local import files
 from bleepstore.storage.local.temp_dir import LockedDirectory
-from bleepstore.util import file_modes
+from bleepstore.util import durable_files, file_modes
 
 FORMAT: Final = 1
 IDENTITY: Final = "disk.json"
@@ -106,7 +106,7 @@ def prepare(root: str, *, adopts_blobs: bool = False, pool: str | None = None) -
         own = LockedDirectory(os.path.join(root, TMP))
         try:
             content = sealed.dump({"id": disk_id}, FORMAT)
-            files.replace(os.path.join(root, IDENTITY), content, os.path.join(own.path, disk_id))
+            durable_files.replace(os.path.join(root, IDENTITY), content, os.path.join(own.path, disk_id))
         finally:
             own.close()
         return disk_id
@@ -138,7 +138,7 @@ def make_top_level(root: str) -> None:
             if not os.path.isdir(path):  # otherwise another process has just created it
                 raise
     if missing:
-        files.sync_directory(root)
+        durable_files.sync_directory(root)
 
 
 def _pool_of(root: str) -> str | None:

@@ -28,7 +28,7 @@ from bleepstore.storage.erasure.disks.directory import (
 )
 from bleepstore.storage.local import files
 from bleepstore.storage.local.directories import LocalDirectories
-from bleepstore.util import syscalls
+from bleepstore.util import durable_files, syscalls
 
 _FOLDERS: Final = {COPY: "copies"} | {
     Code(data, parity): f"{data}+{parity}" for data in range(2, DATA_MAX + 1) for parity in range(PARITY_MAX + 1)
@@ -41,7 +41,7 @@ class DiskFiles(LocalDirectories):
     """The directory tree of one disk. It is current while its `disk.json` has the disk's id. Thread-safe."""
 
     def __init__(self, root: str, disk_id: str, monotonic: Callable[[], float]) -> None:
-        super().__init__(root, files.sync_directory)
+        super().__init__(root, durable_files.sync_directory)
         self.blobs = f"{root}/{FRAGMENTS}"
         self.pending = f"{root}/{PENDING}"
         self._id = disk_id

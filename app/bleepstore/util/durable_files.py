@@ -1,0 +1,41 @@
+"""Creates and replaces files in a way that survives a power cut."""
+
+from __future__ import annotations
+
+import os
+
+from bleepstore.util import file_modes, syscalls
+
+
+def create(path: str, mode: int | None = None) -> int:
+    """Create a file that must not exist yet, and return a writable descriptor.
+
+    If `mode` is None, the file's permissions are derived from those of its directory.
+    """
+    directory = os.path.dirname(path)
+    mode = file_modes.file_mode(directory) if mode is None else mode
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, mode)
+    file_modes.inherit_owner(fd, directory)
+    return fd
+
+
+def replace(path: str, content: bytes, temporary: str) -> None:
+    """Replace a file's content durably and atomically, by writing the file `temporary` and renaming it to `path`.
+
+    Both paths must be on the same file system.
+    """
+    with open(create(temporary), "wb") as file:
+        file.write(content)
+        file.flush()
+        syscalls.fsync(file.fileno())
+    os.rename(temporary, path)
+    sync_directory(os.path.dirname(path))
+
+
+def sync_directory(directory: str) -> None:
+    """Make the entries of a directory durable. Syncing a new file does not sync its name."""
+    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        syscalls.fsync(fd)
+    finally:
+        os.close(fd)
