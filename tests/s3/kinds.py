@@ -1,4 +1,4 @@
-"""Writes every kind of object in every versioning state, and reads them all back. See test_cross.py.
+"""Writes every kind of object in every versioning state, and reads them all back. See cross/.
 
 A feature that stores objects in a new way must add a function to KINDS, and add its visible properties to `_read`.
 """

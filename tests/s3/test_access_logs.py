@@ -195,6 +195,8 @@ def test_server_without_a_data_directory_rejects_access_logging(tmp_path: Any) -
 # -- the records -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 def test_log_record_has_the_expected_value_in_every_field(
     server: RunningServer, s3: Any, source: str, target: str
 ) -> None:
@@ -369,6 +371,7 @@ def test_log_objects_use_the_target_buckets_default_encryption(s3: Any, source: 
     assert s3.head_object(Bucket=target, Key=entry["Key"])["ServerSideEncryption"] == "aws:kms"
 
 
+@pytest.mark.each_path
 @pytest.mark.full
 def test_bucket_that_logs_to_itself_does_not_log_its_own_deliveries(s3: Any, source: str, target: str) -> None:
     switch_on(s3, source, source, "logs/")
@@ -438,6 +441,7 @@ def test_expired_objects_have_a_record(tmp_path: Any) -> None:
         server.kill9()
 
 
+@pytest.mark.each_path
 @pytest.mark.full
 def test_tls_details_and_website_requests_are_logged(tmp_path: Any) -> None:
     certificate = str(self_signed(tmp_path))

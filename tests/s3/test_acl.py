@@ -13,8 +13,6 @@ from tests.s3.conftest import Crowd, Person
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
 
-pytestmark = pytest.mark.any_storage
-
 ALL_USERS = "http://acs.amazonaws.com/groups/global/AllUsers"
 POLICY = (
     '<AccessControlPolicy xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Owner><ID>{owner}</ID></Owner>'
@@ -182,6 +180,7 @@ def test_invalid_acl_is_rejected_and_changes_nothing(crowd: Crowd, acl_target: s
     assert crowd.request("GET", acl_target, by=crowd.alice).body == before
 
 
+@pytest.mark.each_engine
 def test_changing_an_acl_keeps_the_objects_etag_date_and_body(crowd: Crowd, theirs: str) -> None:
     before = crowd.alice.s3.head_object(Bucket=theirs, Key="hers")
     crowd.alice.s3.put_object_acl(Bucket=theirs, Key="hers", ACL="public-read")
@@ -190,12 +189,14 @@ def test_changing_an_acl_keeps_the_objects_etag_date_and_body(crowd: Crowd, thei
     assert crowd.request("GET", f"/{theirs}/hers").body == b"hers"
 
 
+@pytest.mark.each_engine
 def test_overwriting_makes_an_object_private_again(crowd: Crowd, theirs: str) -> None:
     crowd.alice.s3.put_object_acl(Bucket=theirs, Key="hers", ACL="public-read")
     crowd.alice.s3.put_object(Bucket=theirs, Key="hers", Body=b"new")
     assert crowd.request("GET", f"/{theirs}/hers").code == "AccessDenied"
 
 
+@pytest.mark.each_engine
 def test_each_version_has_an_acl_of_its_own(crowd: Crowd, theirs: str) -> None:
     s3 = crowd.alice.s3
     s3.put_bucket_versioning(Bucket=theirs, VersioningConfiguration={"Status": "Enabled"})
@@ -314,6 +315,7 @@ def own(person: Person, bucket: str, ownership: str) -> None:
     )
 
 
+@pytest.mark.each_engine
 def test_ownership_controls_can_be_set_read_and_deleted(crowd: Crowd) -> None:
     name, s3 = fresh_name(), crowd.alice.s3
     s3.create_bucket(Bucket=name)

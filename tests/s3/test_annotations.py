@@ -37,6 +37,7 @@ def names(s3: Any, bucket: str, key: str = "k", **more: Any) -> list[str]:
     ]
 
 
+@pytest.mark.each_engine
 def test_an_annotation_is_put_read_listed_replaced_and_deleted(s3: Any, bucket: str) -> None:
     before = s3.put_object(Bucket=bucket, Key="k", Body=b"body")
     earliest = s3.head_object(Bucket=bucket, Key="k")["LastModified"]
@@ -70,6 +71,7 @@ def test_an_annotation_is_put_read_listed_replaced_and_deleted(s3: Any, bucket: 
     assert names(s3, bucket) == []
 
 
+@pytest.mark.each_engine
 def test_annotation_listing_pages_are_ordered_and_complete(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     wanted = sorted([*(f"n{number:02}" for number in range(7)), "é", "other"], key=str.encode)
@@ -88,6 +90,7 @@ def test_annotation_listing_pages_are_ordered_and_complete(s3: Any, bucket: str)
     assert refusal(names, **bad, ContinuationToken="?") == (400, "InvalidArgument")
 
 
+@pytest.mark.each_engine
 def test_payload_must_be_non_empty_utf8_within_the_size_limit(server: RunningServer, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     largest = b"x" * (MIB - 2) + "é".encode()
@@ -121,6 +124,7 @@ def test_invalid_annotation_names_are_rejected(s3: Any, bucket: str, name: str, 
     assert names(s3, bucket) == ["é" * 256]
 
 
+@pytest.mark.each_engine
 def test_annotation_operations_on_a_missing_object_return_no_such_key(s3: Any, bucket: str) -> None:
     for call in (put, get, names):
         assert refusal(call, s3=s3, bucket=bucket) == (404, "NoSuchKey")
@@ -128,6 +132,7 @@ def test_annotation_operations_on_a_missing_object_return_no_such_key(s3: Any, b
     assert refusal(s3.delete_object_annotation, **missing) == (404, "NoSuchKey")
 
 
+@pytest.mark.each_engine
 def test_object_if_match_is_compared_with_the_objects_etag(s3: Any, bucket: str) -> None:
     etag = s3.put_object(Bucket=bucket, Key="k", Body=b"1")["ETag"]
     put(s3, bucket, ObjectIfMatch=etag)
@@ -140,6 +145,7 @@ def test_object_if_match_is_compared_with_the_objects_etag(s3: Any, bucket: str)
     assert names(s3, bucket) == ["a"]
 
 
+@pytest.mark.each_engine
 def test_each_version_has_its_own_annotations(s3: Any, bucket: str) -> None:
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     old, new = (s3.put_object(Bucket=bucket, Key="k", Body=body)["VersionId"] for body in (b"1", b"2"))
@@ -184,6 +190,7 @@ def test_sse_c_object_cannot_have_annotations(s3: Any, bucket: str) -> None:
 # -- permissions -------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_engine
 def test_a_lock_protects_annotations_from_deletion(crowd: Crowd) -> None:
     s3, bucket = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
@@ -229,6 +236,7 @@ def test_only_the_owner_may_access_annotations_unless_a_policy_allows_others(cro
 # -- storage -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_engine
 def test_annotations_survive_a_kill(tmp_path: Any) -> None:
     server = RunningServer(tmp_path / "data")
     try:
@@ -242,7 +250,6 @@ def test_annotations_survive_a_kill(tmp_path: Any) -> None:
         server.kill9()
 
 
-@pytest.mark.any_storage
 @pytest.mark.needs_sqlite
 @pytest.mark.full
 def test_annotations_survive_backup_and_restore(tmp_path: Any) -> None:

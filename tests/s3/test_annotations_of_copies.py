@@ -55,6 +55,7 @@ def copy(s3: Any, bucket: str, key: str = "copy", **more: Any) -> Any:
     return s3.copy_object(Bucket=bucket, Key=key, CopySource={"Bucket": bucket, "Key": "k"}, **more)
 
 
+@pytest.mark.each_engine
 def test_a_copy_has_the_annotations_unless_they_are_excluded(s3: Any, bucket: str) -> None:
     annotated(s3, bucket)
     copy(s3, bucket)
@@ -80,6 +81,7 @@ def test_unknown_annotation_directive_is_rejected(s3: Any, bucket: str) -> None:
     assert refusal(copy, s3=s3, bucket=bucket, AnnotationDirective="MOVE") == (400, "InvalidArgument")
 
 
+@pytest.mark.each_engine
 @pytest.mark.parametrize("before", [{}, {"ServerSideEncryption": "AES256"}])
 @pytest.mark.parametrize("after", [{}, {"ServerSideEncryption": "AES256"}, {"ServerSideEncryption": "aws:kms"}])
 def test_object_copied_onto_itself_keeps_its_annotations(s3: Any, bucket: str, before: Any, after: Any) -> None:
@@ -121,6 +123,7 @@ def test_copying_annotations_needs_permission_to_get_and_put_annotations(crowd: 
     copy(bob, bucket)
 
 
+@pytest.mark.each_engine
 @pytest.mark.parametrize("versioning", [None, "Enabled"])
 def test_renamed_object_keeps_its_annotations(s3: Any, bucket: str, versioning: str | None) -> None:
     if versioning:
@@ -130,7 +133,6 @@ def test_renamed_object_keeps_its_annotations(s3: Any, bucket: str, versioning: 
     assert texts(s3, bucket, "new") == TEXTS
 
 
-@pytest.mark.any_storage
 @pytest.mark.needs_sqlite
 def test_sweep_removes_the_annotations_of_deleted_versions(server: RunningServer, s3: Any, bucket: str) -> None:
     annotated(s3, bucket)

@@ -22,8 +22,6 @@ from tests.s3.naming import fresh_name, refusal
 from tests.support.data_files import blob_files
 from tests.support.waiting import PATIENCE_S, attempts, let_pass
 
-pytestmark = pytest.mark.any_storage
-
 WRONG_OFFSET = (400, "InvalidWriteOffset")
 LARGE = b"l" * 300_000
 PARTS = 10_000
@@ -41,6 +39,8 @@ def body(s3: Any, **named: Any) -> bytes:
     return read
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 @pytest.mark.parametrize("first", [b"", b"small", LARGE], ids=["empty", "small", "large"])
 def test_append_extends_the_object_and_keeps_its_metadata(crowd: Crowd, bucket: str, first: bytes) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "log"}
@@ -68,6 +68,7 @@ def test_append_extends_the_object_and_keeps_its_metadata(crowd: Crowd, bucket: 
     assert "Uploads" not in s3.list_multipart_uploads(Bucket=bucket)
 
 
+@pytest.mark.each_engine
 def test_append_at_offset_0_creates_an_object_and_invalid_appends_are_rejected(crowd: Crowd, bucket: str) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "log"}
     assert refusal(s3.put_object, **named, Body=b"x", WriteOffsetBytes=1) == WRONG_OFFSET
@@ -87,6 +88,8 @@ def test_append_at_offset_0_creates_an_object_and_invalid_appends_are_rejected(c
     assert body(s3, **named) == b"one"
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 def test_append_extends_a_multipart_object(crowd: Crowd, bucket: str) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "log"}
     upload_id = s3.create_multipart_upload(**named)["UploadId"]
@@ -104,6 +107,8 @@ def test_append_extends_a_multipart_object(crowd: Crowd, bucket: str) -> None:
     assert s3.get_object(**named, PartNumber=9)["Body"].read() == b"4"
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 def test_each_append_creates_a_version_in_a_versioned_bucket(crowd: Crowd, bucket: str) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "log"}
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
@@ -118,6 +123,8 @@ def test_each_append_creates_a_version_in_a_versioned_bucket(crowd: Crowd, bucke
     assert body(s3, **named, VersionId=versions[2]) == b"onetwothree"
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 def test_concurrent_appends_neither_lose_nor_duplicate_data(crowd: Crowd, bucket: str) -> None:
     """Writers that retry with the new size lose no data and write no data twice."""
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "log"}
@@ -208,6 +215,7 @@ def test_append_extends_encrypted_objects(start_server: StartServer) -> None:
     assert b"appended text" not in stored
 
 
+@pytest.mark.each_engine
 @pytest.mark.parametrize("count", [4, pytest.param(12, marks=pytest.mark.full)])
 def test_appended_data_survives_a_kill(start_server: StartServer, count: int) -> None:
     server = start_server()

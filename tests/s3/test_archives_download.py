@@ -86,6 +86,7 @@ def unpacked(reply: raw.Reply) -> list[tuple[str, bytes]]:
         return [(f"{m.name}/" if m.isdir() else m.name, file.read() if file else b"") for m, file in files]
 
 
+@pytest.mark.each_backend
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_archive_contains_every_object_under_the_prefix(crowd: Crowd, bucket: str, kind: str) -> None:
     reply = crowd.request("GET", target(bucket, kind, prefix="train/"), by=crowd.alice)
@@ -96,6 +97,7 @@ def test_archive_contains_every_object_under_the_prefix(crowd: Crowd, bucket: st
     assert unpacked(crowd.request("GET", target(bucket, kind, prefix="none"), by=crowd.alice)) == []
 
 
+@pytest.mark.each_backend
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_archive_of_listed_keys_keeps_their_order_and_duplicates(crowd: Crowd, bucket: str, kind: str) -> None:
     keys = ["train/3.bin", ODD, "other/4.txt", "train/1.txt", "train/2.bin"]
@@ -106,6 +108,7 @@ def test_archive_of_listed_keys_keeps_their_order_and_duplicates(crowd: Crowd, b
         ] * 3
 
 
+@pytest.mark.each_engine
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_archive_spans_several_listing_pages(crowd: Crowd, own: str, kind: str) -> None:
     """The archive has more objects than fit in one listing page or one batch."""
@@ -232,6 +235,7 @@ def test_archive_request_with_another_method_or_on_an_object_is_rejected(crowd: 
         assert crowd.request(method, target(path), by=crowd.alice).code == "MethodNotAllowed"
 
 
+@pytest.mark.each_backend
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_archive_that_fails_midway_is_detectably_incomplete(crowd: Crowd, own: str, kind: str) -> None:
     """bob may not read the last object. The server discovers this only after it has sent much of the archive."""
@@ -271,7 +275,6 @@ def read_members(body: bytes, seen: list[str]) -> None:
             tar.extractfile(member).read()  # type: ignore[union-attr]
 
 
-@pytest.mark.any_storage
 @own_server_only
 @pytest.mark.skipif(on_cluster.VARIABLE in os.environ, reason="a node holds no file open between two reads")
 def test_client_disconnect_leaves_no_blob_file_open(crowd: Crowd, own: str) -> None:
@@ -298,6 +301,7 @@ def open_blobs(server: RunningServer) -> list[str]:
 CUSTOMER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 
 
+@pytest.mark.each_backend
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_archive_includes_encrypted_and_multipart_objects(encrypting: RunningServer, kind: str) -> None:
     """The test covers files unpacked into a bucket with default encryption, a multipart object, and an SSE-C object."""

@@ -34,6 +34,7 @@ def joined(*tars: bytes) -> bytes:
     return b"".join(each + bytes(-len(each) % tarfile.BLOCKSIZE) for each in entries) + bytes(2 * tarfile.BLOCKSIZE)
 
 
+@pytest.mark.each_backend
 @pytest.mark.parametrize("form", [tarfile.PAX_FORMAT, tarfile.GNU_FORMAT])
 def test_a_hard_link_becomes_a_copy(s3: Any, bucket: str, form: int) -> None:
     long = f"{'long/' * 40}grüße"
@@ -65,6 +66,7 @@ def test_hard_link_cannot_refer_to_an_object_outside_the_archive(s3: Any, bucket
     assert stored(s3, bucket) == {"secret": b"secret"}
 
 
+@pytest.mark.each_backend
 def test_hard_link_to_a_replaced_object_is_rejected(s3: Any, bucket: str) -> None:
     """The second name maps to the same key. It simulates a client that writes while the archive is being unpacked."""
     said = refusal(s3, bucket, tar([("a", b"mine"), ("./a", b"another's")], link("copy", "a")))
@@ -72,6 +74,7 @@ def test_hard_link_to_a_replaced_object_is_rejected(s3: Any, bucket: str) -> Non
     assert keys(s3, bucket) == ["a"]
 
 
+@pytest.mark.each_backend
 @pytest.mark.full
 def test_hard_links_work_with_encrypted_objects(start_server: StartServer) -> None:
     client = start_server(environ={"BLEEPSTORE_ENCRYPTION_KEYS": f"k:{base64.b64encode(bytes(32)).decode()}"}).client()

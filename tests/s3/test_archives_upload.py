@@ -78,6 +78,7 @@ def keys(s3: Any, bucket: str) -> list[str]:
     return [entry["Key"] for page in pages for entry in page.get("Contents", [])]
 
 
+@pytest.mark.each_backend
 @pytest.mark.parametrize("form", [tarfile.PAX_FORMAT, tarfile.GNU_FORMAT])
 @pytest.mark.parametrize("pack", [bytes, gzip.compress, bz2.compress])
 def test_each_file_becomes_an_object(s3: Any, bucket: str, pack: Any, form: int) -> None:
@@ -88,6 +89,7 @@ def test_each_file_becomes_an_object(s3: Any, bucket: str, pack: Any, form: int)
     assert (headers["x-bleepstore-objects-stored"], headers["x-bleepstore-files-left-out"]) == (str(len(FILES)), "0")
 
 
+@pytest.mark.each_engine
 def test_many_small_files_are_all_stored_and_the_later_duplicate_wins(s3: Any, bucket: str) -> None:
     """The files fill several batches. One name occurs twice, and its later entry wins."""
     files = [(f"{number:04d}", b"%d" % number) for number in range(1_000)]
@@ -120,6 +122,7 @@ def test_tar_is_stored_as_one_object_when_auto_extract_is_false(s3: Any, bucket:
 WHOLE = tar([("1", b"1"), ("2", b"2" * 2_000), ("3", b"3")])
 
 
+@pytest.mark.each_backend
 @pytest.mark.parametrize(
     ("body", "code"),
     [
@@ -143,7 +146,6 @@ def test_a_bad_archive_changes_nothing(s3: Any, bucket: str, body: bytes, code: 
     assert keys(s3, bucket) == []
 
 
-@pytest.mark.any_storage
 def test_spooled_archive_is_removed_after_unpacking_or_rejection(crowd: Crowd, s3: Any, bucket: str) -> None:
     """A large archive is spooled to a file before it is unpacked."""
     before = blobs(crowd)
@@ -159,6 +161,7 @@ def blobs(crowd: Crowd) -> set[Path]:
     return {path for path in files if {"raft", "pending"}.isdisjoint(path.relative_to(crowd.server.data_dir).parts)}
 
 
+@pytest.mark.each_backend
 def test_digests_are_verified_before_anything_is_stored(crowd: Crowd, bucket: str) -> None:
     headers = {"x-amz-meta-snowball-auto-extract": "true", "Content-MD5": "AAAAAAAAAAAAAAAAAAAAAA=="}
     reply = crowd.request("PUT", f"/{bucket}/a.tar", WHOLE, by=crowd.alice, headers=headers)
@@ -183,6 +186,7 @@ def test_each_key_needs_permission(crowd: Crowd, bucket: str) -> None:
     assert keys(crowd.alice.s3, bucket) == ["open/1"]
 
 
+@pytest.mark.each_engine
 def test_if_none_match_keeps_existing_objects_when_unpacking(s3: Any, bucket: str) -> None:
     """If storing an object fails, the error names its key and the number of objects already stored."""
     s3.put_object(Bucket=bucket, Key="2", Body=b"old")
@@ -224,6 +228,7 @@ def test_snowball_upload_from_minio_py_is_unpacked(crowd: Crowd, s3: Any, bucket
     assert stored(s3, bucket) == FILES
 
 
+@pytest.mark.each_path
 @pytest.mark.full
 def test_snowball_upload_from_mc_is_unpacked(crowd: Crowd, s3: Any, bucket: str, tmp_path: Path) -> None:
     server, (access_key, secret_key) = crowd.server, crowd.alice.keys
@@ -235,7 +240,6 @@ def test_snowball_upload_from_mc_is_unpacked(crowd: Crowd, s3: Any, bucket: str,
     assert stored(s3, bucket) == FILES
 
 
-@pytest.mark.any_storage
 @pytest.mark.parametrize("count", [300, pytest.param(6_000, marks=pytest.mark.full)])
 def test_kill_during_unpacking_leaves_only_complete_objects(
     start_server: StartServer, metadata_engine: str | None, count: int

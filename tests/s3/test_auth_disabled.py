@@ -13,8 +13,6 @@ from botocore.exceptions import ClientError
 from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import PATIENCE_S
 
-pytestmark = pytest.mark.any_storage
-
 
 @pytest.fixture(scope="module")
 def open_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:

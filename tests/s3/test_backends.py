@@ -19,10 +19,7 @@ from tests.support.data_files import blob_files
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S
 
-pytestmark = [
-    pytest.mark.any_storage,
-    pytest.mark.skipif(storages.VARIABLE in os.environ, reason="these servers have backends of their own"),
-]
+pytestmark = pytest.mark.skipif(storages.VARIABLE in os.environ, reason="these servers have backends of their own")
 
 
 def read(s3: Any, bucket: str, key: str, **options: Any) -> bytes:

@@ -17,8 +17,6 @@ from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
 from tests.support.waiting import PATIENCE_S
 
-pytestmark = pytest.mark.any_storage
-
 
 @pytest.fixture
 def bucket(crowd: Crowd) -> str:
@@ -54,6 +52,7 @@ def status_of(url: str, headers: dict[str, str] | None = None, *, body: bytes | 
 # -- the document ------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_engine
 def test_policy_is_returned_verbatim_until_deleted(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.alice.s3
     text = put(crowd.alice, bucket, statement(bucket, "s3:GetObject"))
@@ -359,6 +358,7 @@ def test_request_tag_conditions_apply_to_tags_in_headers_and_bodies(crowd: Crowd
     assert crowd.alice.s3.get_object_tagging(Bucket=bucket, Key="k")["TagSet"] == [{"Key": "level", "Value": "open"}]
 
 
+@pytest.mark.each_engine
 def test_policy_survives_a_restart_but_not_bucket_deletion(crowd: Crowd, bucket: str) -> None:
     put(crowd.alice, bucket, statement(bucket, "s3:GetObject"))
     crowd.server.restart()

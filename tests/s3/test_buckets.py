@@ -13,8 +13,6 @@ from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
 from tests.support.servers import RunningServer
 
-pytestmark = pytest.mark.any_storage
-
 LOCATION = '<CreateBucketConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/">{}</CreateBucketConfiguration>'
 
 
@@ -104,6 +102,7 @@ def test_a_configuration_that_is_too_long_is_rejected(server: RunningServer) -> 
     assert (reply.status, reply.code) == (400, "MaxMessageLengthExceeded")
 
 
+@pytest.mark.each_engine
 def test_tags_can_be_set_at_bucket_creation(server: RunningServer, s3: Any) -> None:
     name = fresh_name()
     tags = LOCATION.format("<Tags><Tag><Key>team</Key><Value>blue</Value></Tag></Tags>").encode()
@@ -173,6 +172,7 @@ def test_create_bucket_rejects_unknown_query_parameters(server: RunningServer) -
 # -- creating again ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_engine
 @pytest.mark.usefixtures("first_region")
 def test_recreating_an_owned_bucket_changes_nothing(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept")
@@ -205,6 +205,7 @@ def test_recreating_a_bucket_outside_us_east_1_is_a_conflict(shared_server: Star
         assert (reply.status, reply.code) == (409, "BucketAlreadyOwnedByYou")
 
 
+@pytest.mark.each_engine
 def test_creating_another_users_bucket_is_a_conflict(crowd: Crowd) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
@@ -218,6 +219,7 @@ def test_anonymous_callers_cannot_create_buckets(crowd: Crowd) -> None:
 # -- deleting and querying ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_engine
 def test_non_empty_bucket_cannot_be_deleted(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     assert refusal(s3.delete_bucket, Bucket=bucket) == (409, "BucketNotEmpty")
@@ -226,6 +228,7 @@ def test_non_empty_bucket_cannot_be_deleted(s3: Any, bucket: str) -> None:
     assert refusal(s3.delete_bucket, Bucket=bucket) == (404, "NoSuchBucket")
 
 
+@pytest.mark.each_engine
 def test_delete_marker_prevents_bucket_deletion(s3: Any, bucket: str) -> None:
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     marker = s3.delete_object(Bucket=bucket, Key="never-was")["VersionId"]
@@ -234,6 +237,7 @@ def test_delete_marker_prevents_bucket_deletion(s3: Any, bucket: str) -> None:
     s3.delete_bucket(Bucket=bucket)
 
 
+@pytest.mark.each_engine
 def test_a_deleted_buckets_configuration_is_gone(s3: Any, bucket: str) -> None:
     s3.put_bucket_tagging(Bucket=bucket, Tagging={"TagSet": [{"Key": "a", "Value": "b"}]})
     s3.delete_bucket(Bucket=bucket)
@@ -266,6 +270,7 @@ def test_wrong_expected_bucket_owner_is_denied(s3: Any, bucket: str) -> None:
 # -- listing -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_engine
 def test_users_list_only_their_own_buckets(crowd: Crowd) -> None:
     ours, theirs = fresh_name("alice"), fresh_name("bob")
     crowd.alice.s3.create_bucket(Bucket=ours)
@@ -281,6 +286,7 @@ def test_anonymous_callers_cannot_list_buckets(crowd: Crowd) -> None:
     assert crowd.request("GET", "/").code == "AccessDenied"
 
 
+@pytest.mark.each_engine
 def test_pages_are_disjoint_complete_and_in_order(s3: Any) -> None:
     prefix = fresh_name("page")
     names = [f"{prefix}-{number}" for number in range(5)]

@@ -12,7 +12,8 @@ import pytest
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
 
-pytestmark = pytest.mark.any_storage
+pytestmark = pytest.mark.each_engine
+
 
 RACERS = 12
 FAILED = (412, "PreconditionFailed")
@@ -52,6 +53,7 @@ def test_exactly_one_concurrent_conditional_copy_succeeds(crowd: Crowd, bucket: 
     assert s3.get_object(Bucket=bucket, Key="to")["Body"].read() == b"%d" % winner * 200_000
 
 
+@pytest.mark.each_backend
 def test_exactly_one_concurrent_conditional_multipart_completion_succeeds(crowd: Crowd, bucket: str) -> None:
     s3 = crowd.root.s3
 

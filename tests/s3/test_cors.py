@@ -42,7 +42,6 @@ def put(s3: Any, bucket: str, *rules: dict[str, Any]) -> None:
 # -- The configuration -------------------------------------------------------------------------------------------
 
 
-@pytest.mark.any_storage
 def test_cors_configuration_round_trips_and_can_be_deleted(server: RunningServer, s3: Any, bucket: str) -> None:
     rules = [
         rule(
@@ -221,6 +220,7 @@ def test_cors_headers_are_sent_only_when_a_rule_matches(
             assert reply.headers.get("vary") == (VARY if where == ruled and is_kept else None)
 
 
+@pytest.mark.each_backend
 def test_full_and_ranged_reads_of_a_large_object_have_cors_headers(pages: RunningServer) -> None:
     for _ in range(TIMES):
         reply = raw.request(pages, "GET", "/ruled/large", headers=ORIGIN)
@@ -272,6 +272,7 @@ def test_response_uses_the_cors_rules_in_effect_before_the_request(pages: Runnin
         assert (reply.status, cors_headers(reply)) == (status, {})
 
 
+@pytest.mark.each_engine
 def test_cached_responses_follow_a_changed_cors_rule(pages: RunningServer) -> None:
     s3, keys = pages.client(), Keys(pages.access_key, pages.secret_key)
     s3.create_bucket(Bucket="changing")
@@ -351,7 +352,6 @@ def is_repeated(short_way: FastPath, target: str, headers: dict[str, str], times
     return answer is not None
 
 
-@pytest.mark.any_storage
 @pytest.mark.needs_sqlite
 def test_only_cross_origin_requests_to_buckets_with_rules_bypass_the_response_cache(short_way: FastPath) -> None:
     assert is_repeated(short_way, "/ruled/k", {}, times=0)

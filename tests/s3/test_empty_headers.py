@@ -18,8 +18,6 @@ from tests.s3.naming import fresh_name
 from tests.security.ways_to_write import UNSET
 from tests.support.servers import RunningServer
 
-pytestmark = pytest.mark.any_storage
-
 SSE = "x-amz-server-side-encryption"
 
 

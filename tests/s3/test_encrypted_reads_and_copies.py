@@ -13,8 +13,6 @@ from tests.s3.conftest import customer_key, ring
 from tests.s3.naming import fresh_name
 from tests.support.servers import RunningServer
 
-pytestmark = pytest.mark.any_storage
-
 SSE = "x-amz-server-side-encryption"
 
 
@@ -45,6 +43,7 @@ def test_get_object_attributes_needs_the_sse_c_key(encrypting: RunningServer) ->
     assert s3.get_object_attributes(**asked, **key)["ObjectSize"] == 6
 
 
+@pytest.mark.each_backend
 def test_a_copy_onto_itself_applies_the_buckets_encryption(encrypting: RunningServer) -> None:
     s3 = encrypting.client()
     where = {"Bucket": new_bucket(s3), "Key": "k"}

@@ -70,6 +70,7 @@ def put(s3: Any, bucket: str, key: str, data: bytes, kind: str, size: str) -> di
     return answer
 
 
+@pytest.mark.each_backend
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("kind", KINDS)
 def test_objects_round_trip_with_every_kind_of_encryption(s3: Any, bucket: str, kind: str, size: str) -> None:
@@ -108,6 +109,7 @@ COPIES = [
 ]
 
 
+@pytest.mark.each_backend
 @pytest.mark.parametrize(("size", "source", "target"), COPIES)
 def test_objects_can_be_copied_between_all_kinds_of_encryption(
     s3: Any, bucket: str, source: str, target: str, size: str
@@ -138,6 +140,7 @@ def test_objects_can_be_copied_between_all_kinds_of_encryption(
         assert s3.get_object(Key="part", **reading)["Body"].read() == data[70_000:2_000_001]
 
 
+@pytest.mark.each_backend
 def test_sse_c_requests_need_exactly_the_objects_key(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"secret", **CUSTOMERS)
     s3.put_object(Bucket=bucket, Key="plain", Body=b"plain")
@@ -230,7 +233,6 @@ def command(server: RunningServer, *arguments: str, **environ: str) -> subproces
     return subprocess.run(run, env=kept | environ, capture_output=True, text=True, timeout=120)
 
 
-@pytest.mark.any_storage
 @pytest.mark.needs_sqlite
 def test_no_plaintext_is_on_disk_and_fsck_and_backup_need_no_keys(own: RunningServer, tmp_path: Path) -> None:
     s3 = boto_client(own.endpoint, own.access_key, own.secret_key)
@@ -262,7 +264,6 @@ def test_no_plaintext_is_on_disk_and_fsck_and_backup_need_no_keys(own: RunningSe
 
 
 @pytest.mark.full
-@pytest.mark.any_storage
 def test_objects_stay_readable_after_key_rotation_until_their_master_key_is_removed(own: RunningServer) -> None:
     s3 = boto_client(own.endpoint, own.access_key, own.secret_key)
     s3.create_bucket(Bucket="b-ucket")
@@ -280,7 +281,6 @@ def test_objects_stay_readable_after_key_rotation_until_their_master_key_is_remo
         s3.get_object(Bucket="b-ucket", Key="old")
 
 
-@pytest.mark.any_storage
 @pytest.mark.parametrize("kills", [1, pytest.param(3, marks=pytest.mark.full)])
 def test_encrypted_objects_are_readable_after_a_kill_during_uploads(own: RunningServer, kills: int) -> None:
     s3 = boto_client(own.endpoint, own.access_key, own.secret_key)

@@ -14,7 +14,7 @@ from tests.support import nowhere
 from tests.support.emulators import moto
 from tests.support.servers import RunningServer, boto_client
 
-pytestmark = [pytest.mark.any_storage, pytest.mark.full]
+pytestmark = pytest.mark.full
 
 IDENTITY = {"AWS_ACCESS_KEY_ID": "kms", "AWS_SECRET_ACCESS_KEY": "kms"}  # for the local emulator
 KMS = {"ServerSideEncryption": "aws:kms"}

@@ -50,7 +50,6 @@ def new_token(ask: Ask) -> str:
     return str(ask("auth/token/create", policies=["objects"])["auth"]["client_token"])
 
 
-@pytest.mark.any_storage
 def test_vault_wraps_the_data_keys(service: tuple[str, Ask], tmp_path: Path) -> None:
     address, ask = service
     token_file = tmp_path / "token"

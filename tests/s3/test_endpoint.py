@@ -21,7 +21,6 @@ from tests.support import engines, nowhere, storages
 from tests.support.servers import PASSED_ON, RunningServer, boto_client
 
 pytestmark = [
-    pytest.mark.any_storage,
     pytest.mark.needs_sqlite,
     pytest.mark.skipif(
         storages.VARIABLE in os.environ or engines.VARIABLE in os.environ,
@@ -62,8 +61,7 @@ def contents(s3: Any) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("files", "scheme", "region", "passed_min"),
     [
-        pytest.param(PART, "https", "eu-west-3", 50, marks=pytest.mark.ci, id="part"),
-        pytest.param(("",), "http", "us-east-1", 480, marks=pytest.mark.full, id="all"),
+        pytest.param(PART, "http", "us-east-1", 50, marks=pytest.mark.ci, id="part"),
         pytest.param(("",), "https", "eu-west-3", 480, marks=pytest.mark.full, id="all with TLS in another region"),
     ],
 )

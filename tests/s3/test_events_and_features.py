@@ -15,7 +15,7 @@ from tests.s3.notified import CREATED, REMOVED, heard, listening, summary
 from tests.s3.test_listening import LISTEN, policy, service, status, user
 from tests.support.servers import RunningServer
 
-pytestmark = [pytest.mark.full, pytest.mark.any_storage]
+pytestmark = pytest.mark.full
 
 
 @pytest.fixture(scope="module")
@@ -28,6 +28,7 @@ def s3(server: RunningServer) -> Any:
     return server.client()
 
 
+@pytest.mark.each_path
 def test_every_file_of_an_archive_names_the_request_that_uploaded_it(
     server: RunningServer, s3: Any, bucket: str
 ) -> None:

@@ -17,7 +17,7 @@ from tests.s3.naming import refusal
 from tests.support.data_files import blob_files
 from tests.support.servers import RunningServer
 
-pytestmark = [pytest.mark.any_storage, pytest.mark.needs_sqlite]
+pytestmark = pytest.mark.needs_sqlite
 
 PARTS = 10_000
 PART_BYTES = 5 << 30

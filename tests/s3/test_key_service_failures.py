@@ -27,8 +27,6 @@ from tests.s3.test_encryption_kms import IDENTITY, KMS
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.support.waiting import NEVER_S, takes_at_least, wait_until
 
-pytestmark = pytest.mark.any_storage
-
 WRAPPED = {"CiphertextBlob": "AAAA", "KeyId": "main", "data": {"ciphertext": "vault:v1:AAAA"}}  # for both protocols
 
 

@@ -20,8 +20,6 @@ from tests.s3.test_encryption_vault import Ask, new_token, service  # noqa: F401
 from tests.support import nowhere
 from tests.support.servers import RunningServer
 
-pytestmark = pytest.mark.any_storage
-
 
 class PlugIn(MasterKeys):
     """A third-party key service that implements only the required methods."""

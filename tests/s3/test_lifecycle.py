@@ -18,7 +18,6 @@ from tests.support.waiting import PATIENCE_S, eventually
 
 WAIT_MAX_S = 120.0  # for the server's next pass over the rules
 
-pytestmark = pytest.mark.any_storage
 
 RULES: list[dict[str, Any]] = [
     {"ID": "all", "Status": "Enabled", "Filter": {}, "Expiration": {"Days": 3}},
@@ -54,6 +53,7 @@ def refusal(call: Any, *args: Any) -> tuple[str, str]:
     return error["Code"], error["Message"]
 
 
+@pytest.mark.each_engine
 def test_lifecycle_rules_round_trip_and_can_be_deleted(crowd: Crowd) -> None:
     s3, bucket = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=bucket)
@@ -136,6 +136,7 @@ def test_other_users_cannot_read_or_change_lifecycle_rules(crowd: Crowd) -> None
     assert refusal(lambda: crowd.bob.s3.get_bucket_lifecycle_configuration(Bucket=bucket))[0] == "AccessDenied"
 
 
+@pytest.mark.each_engine
 def test_responses_report_when_an_object_expires(crowd: Crowd) -> None:
     s3, bucket = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=bucket)
@@ -176,6 +177,7 @@ def hasty(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
         server.kill9()
 
 
+@pytest.mark.each_engine
 def test_rules_expire_objects_versions_delete_markers_and_uploads(hasty: RunningServer) -> None:
     s3, bucket = boto_client(hasty.endpoint, hasty.access_key, hasty.secret_key), fresh_name()
     s3.create_bucket(Bucket=bucket)
@@ -242,6 +244,7 @@ def test_preview_lists_the_actions_of_a_rules_file_without_running_them(
     assert s3.list_objects_v2(Bucket=bucket)["KeyCount"] == 2
 
 
+@pytest.mark.each_engine
 @pytest.mark.beside_the_server
 def test_preview_defers_the_deletion_of_locked_versions(crowd: Crowd, tmp_path: Path) -> None:
     s3, bucket = crowd.root.s3, fresh_name()

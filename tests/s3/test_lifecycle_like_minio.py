@@ -12,8 +12,6 @@ import pytest
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name
 
-pytestmark = pytest.mark.any_storage
-
 WEEK = "<Expiration><Days>7</Days></Expiration>"
 
 

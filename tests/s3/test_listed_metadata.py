@@ -18,11 +18,12 @@ from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name
 from tests.s3.tars import tar
 
-pytestmark = [pytest.mark.any_storage, own_server_only]
+pytestmark = own_server_only
 
 GET, TAGS = "s3:GetObject", "s3:GetObjectTagging"
 
 
+@pytest.mark.each_engine
 @pytest.mark.parametrize("listing", ["list-type=2", "versions", "marker"])
 def test_entries_have_minios_elements(server: Any, bucket: str, listing: str) -> None:
     stored = {"content-type": "text/plain", "cache-control": "no-cache", "x-amz-storage-class": "STANDARD_IA"}

@@ -20,8 +20,6 @@ from tests.s3.notified import CREATED, REMOVED, heard, listening, summary
 from tests.support.servers import RunningServer, _boto_session, boto_client
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.any_storage
-
 BOB = ("bob-access-key", "bob-secret-key")
 LISTEN = "s3:ListenBucketNotification"
 PUT = "s3:ObjectCreated:Put"
@@ -63,6 +61,7 @@ def status(server: RunningServer, bucket: str, *events: str, **options: Any) -> 
         return response.status
 
 
+@pytest.mark.each_engine
 def test_a_listener_hears_the_writes_of_all_workers_until_its_bucket_is_deleted(
     server: RunningServer, s3: Any, bucket: str
 ) -> None:
@@ -157,6 +156,7 @@ def test_the_response_ends_when_the_rights_are_revoked(
         assert list(heard(response)) == []
 
 
+@pytest.mark.each_path
 @pytest.mark.full
 def test_an_idle_listener_gets_keep_alives_and_does_not_delay_a_stop(start_server: StartServer) -> None:
     server = start_server("--server.shutdown_timeout_s", "3600")
@@ -166,6 +166,7 @@ def test_an_idle_listener_gets_keep_alives_and_does_not_delay_a_stop(start_serve
         assert list(heard(response)) == []
 
 
+@pytest.mark.each_path
 @pytest.mark.full
 def test_listeners_are_limited_and_one_that_leaves_frees_its_place(start_server: StartServer) -> None:
     server = start_server()
@@ -177,6 +178,7 @@ def test_listeners_are_limited_and_one_that_leaves_frees_its_place(start_server:
         wait_until(lambda: status(server, "") == 200, "a free place")
 
 
+@pytest.mark.each_path
 @pytest.mark.full
 def test_a_listener_that_falls_behind_misses_nothing(start_server: StartServer) -> None:
     server, bucket = start_server(), fresh_name()

@@ -19,7 +19,8 @@ from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
 from tests.support.servers import RunningServer, boto_client
 
-pytestmark = pytest.mark.any_storage
+pytestmark = pytest.mark.each_engine
+
 
 AWKWARD = ["a", "a/b", "dir/", "a//b", "/lead", "a/./b", "a/../b", "q?#%+", "ü/é", "日本/語", "blank key", "x&<>'\""]
 

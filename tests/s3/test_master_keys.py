@@ -14,8 +14,6 @@ from tests.s3.test_encryption import command
 from tests.server.test_reload import Configured
 from tests.support.servers import RunningServer
 
-pytestmark = pytest.mark.any_storage
-
 FIRST, SECOND = ring("first"), ring("second")
 IMPOSTOR = SECOND.replace("second:", "first:")
 REFUSAL = "the key named first is not the one that this store has used"

@@ -23,7 +23,7 @@ from tests.s3.naming import fresh_name
 from tests.s3.tars import tar
 from tests.security.internal_metadata import FORM, form_of
 
-pytestmark = [pytest.mark.any_storage, own_server_only]
+pytestmark = own_server_only
 
 SPEC = Path(__file__).parents[2] / "specs" / "minio-extensions.md"
 THEN = "2020-01-01T00:00:00Z"

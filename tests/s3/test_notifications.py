@@ -31,8 +31,6 @@ from tests.support.waiting import wait_until
 from tests.support.webhooks import Receiver
 from tests.support.workspaces import declare_bucket, in_memory
 
-pytestmark = pytest.mark.any_storage
-
 SECOND_ARN = QUEUE_ARN.replace("primary", "second")
 
 
@@ -77,6 +75,7 @@ def put(s3: Any, bucket: str, *keys: str) -> None:
         s3.put_object(Bucket=bucket, Key=key, Body=b"hello")
 
 
+@pytest.mark.each_engine
 def test_configuration_reads_back_and_an_empty_one_removes_it(s3: Any, bucket: str) -> None:
     function = "arn:aws:lambda:us-east-1:000000000000:function:primary"
     configuration = {
@@ -257,6 +256,7 @@ def test_a_rule_with_an_arn_of_minio_gets_the_format_of_minio(s3: Any, bucket: s
     assert summary([tagged]) == [("s3:ObjectCreated:PutTagging", "a+b%2B%2Fc")]
 
 
+@pytest.mark.each_engine
 def test_each_operation_sends_its_event_in_order(s3: Any, receiver: Receiver) -> None:
     bucket = fresh_name()
     s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
@@ -289,6 +289,7 @@ def test_each_operation_sends_its_event_in_order(s3: Any, receiver: Receiver) ->
     assert sequencers == sorted(set(sequencers))
 
 
+@pytest.mark.each_engine
 def test_forms_archives_annotations_and_legal_holds_send_their_events(
     server: RunningServer, s3: Any, receiver: Receiver
 ) -> None:
@@ -314,6 +315,7 @@ def test_forms_archives_annotations_and_legal_holds_send_their_events(
     assert {body["Records"][0]["userIdentity"]["principalId"] for body in bodies} == {"root"}
 
 
+@pytest.mark.each_engine
 def test_filters_select_keys_also_for_a_rename(s3: Any, bucket: str, receiver: Receiver) -> None:
     configure(s3, bucket, rule(CREATED, REMOVED, prefix="day%3D1+a/", suffix=".jpg"))
     s3.delete_object(Bucket=bucket, Key="day=1 a/absent.jpg")
@@ -327,6 +329,7 @@ def test_filters_select_keys_also_for_a_rename(s3: Any, bucket: str, receiver: R
     ]
 
 
+@pytest.mark.each_engine
 def test_a_hung_target_delays_nothing_else_and_outlives_the_bucket(
     s3: Any, bucket: str, receiver: Receiver, second: Receiver
 ) -> None:
@@ -345,6 +348,7 @@ def test_a_hung_target_delays_nothing_else_and_outlives_the_bucket(
     assert [key for _, key in summary(messages(second, bucket, 5))] == ["a", "b", "a", "b", "c"]
 
 
+@pytest.mark.each_engine
 def test_failed_deliveries_are_repeated_in_order(s3: Any, bucket: str, second: Receiver) -> None:
     configure(s3, bucket, rule(arn=SECOND_ARN), rule(arn=MINIO_ARN.replace("primary", "second")))
     answers = iter([200, 503, 200, 400, 200, 200, 401])
@@ -384,6 +388,7 @@ def test_refused_messages_block_nothing_and_can_be_sent_again(start_server: Star
         assert len(refused) == 2
 
 
+@pytest.mark.each_engine
 def test_an_event_never_has_the_metadata_of_a_later_upload(s3: Any, bucket: str, second: Receiver) -> None:
     configure(s3, bucket, rule(arn=MINIO_ARN.replace("primary", "second")))
     is_busy, may_answer = threading.Event(), threading.Event()

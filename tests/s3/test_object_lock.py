@@ -22,8 +22,6 @@ from tests.s3.conftest import Crowd, Person
 from tests.s3.naming import fresh_name
 from tests.server.clocked import TEN_MINUTES_S, Clock
 
-pytestmark = pytest.mark.any_storage
-
 SOON = datetime.now(UTC).replace(microsecond=0) + timedelta(days=3)
 LATER = SOON + timedelta(days=3)
 
@@ -42,6 +40,7 @@ def locked(crowd: Crowd) -> str:
     return name
 
 
+@pytest.mark.each_engine
 def test_versioning_cannot_be_suspended_on_a_bucket_with_object_lock(crowd: Crowd, locked: str) -> None:
     s3 = crowd.root.s3
     assert s3.get_bucket_versioning(Bucket=locked)["Status"] == "Enabled"
@@ -53,6 +52,7 @@ def test_versioning_cannot_be_suspended_on_a_bucket_with_object_lock(crowd: Crow
     s3.put_bucket_versioning(Bucket=locked, VersioningConfiguration={"Status": "Enabled"})
 
 
+@pytest.mark.each_engine
 def test_object_lock_can_be_enabled_on_an_existing_versioned_bucket(crowd: Crowd) -> None:
     s3, name = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=name)
@@ -64,6 +64,7 @@ def test_object_lock_can_be_enabled_on_an_existing_versioned_bucket(crowd: Crowd
     assert s3.get_object_lock_configuration(Bucket=name)["ObjectLockConfiguration"] == enabled
 
 
+@pytest.mark.each_engine
 @pytest.mark.parametrize(
     ("retention", "refusal"),
     [
@@ -105,6 +106,7 @@ def test_new_objects_get_the_buckets_retention(
     assert s3.head_object(Bucket=locked, Key="own")["ObjectLockRetainUntilDate"] == LATER
 
 
+@pytest.mark.each_engine
 def test_headers_lock_new_objects(crowd: Crowd, locked: str) -> None:
     s3 = crowd.root.s3
     lock = {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": SOON, "ObjectLockLegalHoldStatus": "ON"}
@@ -156,6 +158,7 @@ def test_legal_hold_requests_are_rejected_without_a_lock_configuration(crowd: Cr
     s3.delete_object(Bucket=name, Key="k", BypassGovernanceRetention=True)
 
 
+@pytest.mark.each_engine
 @pytest.mark.parametrize("mode", ["GOVERNANCE", "COMPLIANCE"])
 def test_retention_can_be_extended_but_weakened_only_by_governance_bypass(crowd: Crowd, locked: str, mode: str) -> None:
     s3 = crowd.root.s3
@@ -183,6 +186,7 @@ def test_retention_can_be_extended_but_weakened_only_by_governance_bypass(crowd:
         assert "Versions" not in s3.list_object_versions(Bucket=locked)
 
 
+@pytest.mark.each_engine
 def test_bypassing_governance_needs_the_permission_and_the_header(crowd: Crowd, locked: str) -> None:
     root, bob = crowd.root.s3, crowd.bob.s3
     allowed = ["s3:DeleteObjectVersion", "s3:DeleteObject", "s3:PutObject", "s3:GetObject"]

@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 
+pytestmark = [pytest.mark.each_backend, pytest.mark.each_engine]
+
 PARTS = {1: b"a" * (5 << 20), 3: b"the last one"}
 
 

@@ -14,7 +14,6 @@ from tests.s3.raw import request
 from tests.security.policies import policy, statement
 
 # EVERYWHERE lists the condition keys of every request that is signed in its headers, whatever the operation.
-pytestmark = pytest.mark.any_storage
 
 EVERYWHERE = [
     "aws:CurrentTime", "aws:EpochTime", "aws:PrincipalAccount", "aws:PrincipalArn", "aws:PrincipalIsAWSService",

@@ -12,8 +12,6 @@ from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
 from tests.security.policies import policy, statement
 
-pytestmark = pytest.mark.any_storage
-
 DENIED = (403, "AccessDenied")
 KEY = "a b?c"
 

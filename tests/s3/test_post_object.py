@@ -89,6 +89,7 @@ def keys(crowd: Crowd, bucket: str) -> list[str]:
 # -- the resulting object ----------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_backend
 @pytest.mark.parametrize("size_bytes", [0, 1, 20_000, 70_000, 3_000_000])
 def test_the_file_becomes_an_object(crowd: Crowd, bucket: str, size_bytes: int) -> None:
     data = (b"\r\n--" + BOUNDARY.encode()[:-1] + b"\r\n\n\r" + bytes(range(256)))[: size_bytes or 0]
@@ -300,6 +301,7 @@ def test_content_type_condition_applies_to_each_type_in_a_list(crowd: Crowd, buc
 # -- malformed forms ---------------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_backend
 def test_malformed_forms_are_rejected_and_store_nothing(crowd: Crowd, bucket: str) -> None:
     fields = signed(crowd, bucket, {}, [])
     whole = form(fields)

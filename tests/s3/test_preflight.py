@@ -13,8 +13,6 @@ from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, presign
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.any_storage
-
 PAGE = "https://app.example.com"
 ORIGIN = {"Origin": PAGE}
 METHODS = ("GET", "HEAD", "PUT", "POST", "DELETE")

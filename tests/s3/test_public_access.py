@@ -13,8 +13,6 @@ from tests.s3.naming import fresh_name, refusal
 from tests.s3.test_bucket_policy import put, statement, status_of
 from tests.s3.test_public_access_settings import deletes, post_form
 
-pytestmark = pytest.mark.any_storage
-
 SWITCHES = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
 REFUSED = (403, "AccessDenied")
 ALL_USERS = 'uri="http://acs.amazonaws.com/groups/global/AllUsers"'

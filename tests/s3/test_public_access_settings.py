@@ -13,8 +13,6 @@ from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
 from tests.s3.test_bucket_policy import put, statement, status_of
 
-pytestmark = pytest.mark.any_storage
-
 REFUSED = (403, "AccessDenied")
 PAYS = {"RequestPayer": "requester"}
 

@@ -13,7 +13,8 @@ import pytest
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
 
-pytestmark = pytest.mark.any_storage
+pytestmark = pytest.mark.each_engine
+
 
 FAILED = (412, "PreconditionFailed")
 DENIED = (403, "AccessDenied")
@@ -38,6 +39,7 @@ def body(s3: Any, bucket: str, key: str) -> bytes:
     return read
 
 
+@pytest.mark.each_backend
 @pytest.mark.parametrize("content", [SMALL, LARGE], ids=["small", "large"])
 def test_renamed_object_keeps_its_body_metadata_and_tags(crowd: Crowd, bucket: str, content: bytes) -> None:
     s3, source = crowd.root.s3, {"Bucket": bucket, "Key": "a b/ü+%"}
@@ -57,6 +59,7 @@ def test_renamed_object_keeps_its_body_metadata_and_tags(crowd: Crowd, bucket: s
     assert refusal(s3.get_object, **source) == ABSENT
 
 
+@pytest.mark.each_backend
 def test_renamed_multipart_object_keeps_its_parts(crowd: Crowd, bucket: str) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "old"}
     upload_id = s3.create_multipart_upload(**named)["UploadId"]

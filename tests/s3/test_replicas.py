@@ -118,6 +118,8 @@ def retention(mode: str, year: int) -> Sent:
     return {"x-amz-object-lock-mode": mode, "x-amz-object-lock-retain-until-date": f"{year}-01-01T00:00:00Z"}
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 @pytest.mark.parametrize("body", [b"", LARGE], ids=["empty", "large"])
 def test_a_replica_keeps_its_id_and_time_and_a_repeat_changes_nothing(s3: Any, sender: Sender, body: bytes) -> None:
     version_id = str(uuid4())
@@ -135,6 +137,7 @@ def test_a_replica_keeps_its_id_and_time_and_a_repeat_changes_nothing(s3: Any, s
     assert "ReplicationStatus" not in s3.head_object(**sender.named | {"Key": "copy"})
 
 
+@pytest.mark.each_engine
 def test_a_late_replica_or_marker_does_not_hide_a_newer_version(s3: Any, sender: Sender) -> None:
     local, late = s3.put_object(**sender.named)["VersionId"], str(uuid4())
     assert (sender.put(late).status, sender.mark(str(uuid4())).status) == (200, 204)
@@ -144,6 +147,8 @@ def test_a_late_replica_or_marker_does_not_hide_a_newer_version(s3: Any, sender:
     assert ids(s3, sender) == [late]
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 def test_a_multipart_replica_keeps_its_etag_checksum_and_small_parts(s3: Any, sender: Sender) -> None:
     version_id = str(uuid4())
     for _ in range(2):
@@ -163,12 +168,15 @@ def test_a_multipart_replica_keeps_its_etag_checksum_and_small_parts(s3: Any, se
     assert outcome(sender.finish(ordinary, document)) == (404, "NoSuchUpload")
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 def test_completing_a_replica_again_gives_the_same_answer(sender: Sender) -> None:
     upload_id = sender.begin(str(uuid4()))
     reply, document = sender.complete(upload_id, {1: (b"one", {})})
     assert (reply.status, sender.finish(upload_id, document).body) == (200, reply.body)
 
 
+@pytest.mark.each_engine
 def test_if_match_replaces_only_an_unlocked_null_version(s3: Any, sender: Sender) -> None:
     def matching(body: bytes) -> Sent:
         return {"if-match": f'"{hashlib.md5(body).hexdigest()}"'}
@@ -200,6 +208,7 @@ def test_an_etag_that_is_no_md5_needs_encryption_or_a_checksum(encrypting: Runni
     assert (got["ETag"], got["ServerSideEncryption"], got["Body"].read()) == (f'"{OTHER_ETAG}"', "aws:kms", BODY)
 
 
+@pytest.mark.each_backend
 @pytest.mark.parametrize("body", [b"", b"small", LARGE], ids=["empty", "small", "large"])
 def test_a_customers_key_opens_a_replica_that_was_sent_as_ciphertext(s3: Any, sender: Sender, body: bytes) -> None:
     key = Keys().make(EncryptionSpec(SSE_C, customer_key=b"c" * 32))
@@ -219,6 +228,7 @@ def test_a_customers_key_opens_a_replica_that_was_sent_as_ciphertext(s3: Any, se
         assert refusal(s3.get_object, **sender.named, VersionId=version_id, **customer_key(b"d")) == DENIED
 
 
+@pytest.mark.each_engine
 def test_changes_replace_tags_and_holds_but_never_weaken_a_retention(s3: Any, sender: Sender) -> None:
     version_id = s3.put_object(**sender.named, Tagging="a=b", ObjectLockLegalHoldStatus="ON")["VersionId"]
     for sent, kept in [
@@ -239,6 +249,7 @@ def test_changes_replace_tags_and_holds_but_never_weaken_a_retention(s3: Any, se
     assert ids(s3, sender) == [version_id]
 
 
+@pytest.mark.each_engine
 def test_every_kind_of_request_obeys_its_preconditions(s3: Any, sender: Sender) -> None:
     version_id, held = s3.put_object(**sender.named)["VersionId"], {"x-amz-object-lock-legal-hold": "ON"}
     for failing in ({"if-none-match": "*"}, {"if-match": OTHER_ETAG}):
@@ -375,7 +386,6 @@ def test_a_bucket_without_versioning_or_object_lock_says_what_it_lacks(crowd: Cr
 
 
 @pytest.mark.full
-@pytest.mark.any_storage
 def test_the_feed_marks_replicas_and_a_repeat_leaves_no_event_and_no_blob(start_server: StartServer) -> None:
     server = start_server("--metadata.engine", "sqlite", "--storage.backend", "local")
     s3 = server.client()

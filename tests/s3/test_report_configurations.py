@@ -13,8 +13,6 @@ from tests.s3.naming import refusal
 from tests.s3.report_files import inventory, put_inventory
 from tests.support.servers import RunningServer
 
-pytestmark = pytest.mark.any_storage
-
 TAG = "<Tag><Key>a</Key><Value>b</Value></Tag>"
 # Without a filter, a configuration would count its own PUT, and use up one of the shared server's label values.
 UNUSED = {"Filter": {"Prefix": "p"}}
@@ -24,6 +22,7 @@ def put_metrics(s3: Any, bucket: str, id_: str, **members: Any) -> None:
     s3.put_bucket_metrics_configuration(Bucket=bucket, Id=id_, MetricsConfiguration={"Id": id_, **members})
 
 
+@pytest.mark.each_engine
 def test_a_configuration_is_replaced_and_deleted_by_its_id_and_kind(s3: Any, bucket: str) -> None:
     put_metrics(s3, bucket, "all")
     s3.put_bucket_analytics_configuration(
@@ -45,6 +44,7 @@ def test_a_configuration_is_replaced_and_deleted_by_its_id_and_kind(s3: Any, buc
     assert found == {"Id": "all", "StorageClassAnalysis": {}}
 
 
+@pytest.mark.each_engine
 def test_concurrent_puts_lose_nothing_and_are_listed_in_pages(s3: Any, bucket: str) -> None:
     ids = [f"{number:03}" for number in range(PAGE_MAX + 2)]
     with ThreadPoolExecutor(4) as pool:

@@ -51,6 +51,8 @@ def one_inventory(s3: Any, source: str, target: str, format_: str = "CSV", **opt
     return manifest
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 @pytest.mark.parametrize("format_", ["CSV", "Parquet"])
 def test_every_field_describes_the_version(s3: Any, format_: str) -> None:
     source = created(s3, ObjectLockEnabledForBucket=True)
@@ -167,7 +169,6 @@ def test_a_killed_run_leaves_no_manifest_and_is_repeated(start_server: StartServ
     assert left not in json.dumps(manifest)
 
 
-@pytest.mark.any_storage
 def test_reports_continue_after_an_import_into_a_new_store(start_server: StartServer, tmp_path: Path) -> None:
     old = start_server()
     s3 = old.client()

@@ -16,7 +16,7 @@ from tests.server.wire import Wire, get
 from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.any_storage, own_server_only]  # another store need not serve /metrics
+pytestmark = own_server_only  # another store need not serve /metrics
 
 
 def counted(server: RunningServer, family: str, bucket: str) -> dict[str, float]:
@@ -63,6 +63,7 @@ def test_reads_are_counted_although_their_response_was_cached(server: RunningSer
     assert counted(server, "requests_total", bucket) == {"k 2xx get": 5}
 
 
+@pytest.mark.each_path
 @pytest.mark.full
 def test_filters_beyond_the_limit_share_one_series(start_server: StartServer) -> None:
     server = start_server("--observability.bucket_labels_max", "2", workers=2)

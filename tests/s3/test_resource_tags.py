@@ -54,6 +54,7 @@ def tags(server: RunningServer) -> Any:
     return control(server)
 
 
+@pytest.mark.each_engine
 def test_tags_are_added_replaced_one_by_one_and_removed(tags: Any, s3: Any, bucket: str) -> None:
     assert tags.list_tags_for_resource(**of(bucket))["Tags"] == []
     s3.put_bucket_tagging(Bucket=bucket, Tagging={"TagSet": [{"Key": "a b", "Value": "0"}, {"Key": "c", "Value": ""}]})
@@ -79,6 +80,7 @@ def test_tagging_works_without_the_account_id_in_the_host_name(server: RunningSe
     assert client.list_tags_for_resource(**of(bucket))["Tags"] == TAGS
 
 
+@pytest.mark.each_engine
 def test_concurrently_added_tags_are_all_kept(server: RunningServer, bucket: str) -> None:
     clients = [control(server) for _ in range(12)]
 

@@ -23,6 +23,7 @@ def extra(endpoint: Any) -> None:
     require_select()
 
 
+@pytest.mark.each_backend
 @pytest.mark.ci
 @pytest.mark.usefixtures("extra")
 def test_a_query_returns_records_progress_and_statistics(s3: Any, bucket: str) -> None:
@@ -39,6 +40,8 @@ def test_a_query_returns_records_progress_and_statistics(s3: Any, bucket: str) -
     assert events[-3:] == [{"Progress": details}, {"Stats": details}, {"End": {}}]
 
 
+@pytest.mark.each_path
+@pytest.mark.each_backend
 @pytest.mark.full
 @pytest.mark.usefixtures("extra")
 def test_a_multipart_object_with_an_append_is_read_whole_and_in_ranges(s3: Any, bucket: str) -> None:
@@ -75,7 +78,6 @@ def test_encrypted_objects(shared_server: StartServer, options: dict[str, str]) 
 
 
 @pytest.mark.full
-@pytest.mark.any_storage
 @pytest.mark.usefixtures("extra")
 def test_any_version_in_any_storage_class_can_be_queried(server: Any, bucket: str) -> None:
     s3 = server.client()
@@ -89,7 +91,6 @@ def test_any_version_in_any_storage_class_can_be_queried(server: Any, bucket: st
 
 
 @pytest.mark.ci
-@pytest.mark.any_storage
 @pytest.mark.usefixtures("extra")
 def test_an_early_error_is_a_response_and_a_late_one_is_an_event(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=LINES[:500_000] + b'"open\n')
@@ -101,7 +102,6 @@ def test_an_early_error_is_a_response_and_a_late_one_is_an_event(s3: Any, bucket
         records(stream)
 
 
-@pytest.mark.any_storage
 @pytest.mark.parametrize(
     ("code", "parameters"),
     [
@@ -132,7 +132,6 @@ def test_invalid_requests(s3: Any, bucket: str, code: str, parameters: dict[str,
 
 
 @pytest.mark.full
-@pytest.mark.any_storage
 def test_an_escape_sequence_is_no_record_delimiter(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"a\n")
     with pytest.raises(ClientError, match="Send the control character itself"):

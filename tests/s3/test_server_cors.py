@@ -13,8 +13,6 @@ from tests.server.wire import Answer, Wire, ask, get
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 
-pytestmark = pytest.mark.any_storage
-
 STRANGER = "https://stranger.example.org"
 TIMES = 6  # the first responses are computed, and later ones may come from the cache
 

@@ -21,10 +21,7 @@ from tests.support.waiting import eventually
 
 WAIT_MAX_S = 120.0  # for the server's next pass over the rules
 
-pytestmark = [
-    pytest.mark.any_storage,
-    pytest.mark.skipif(storages.VARIABLE in os.environ, reason="this server has backends of its own"),
-]
+pytestmark = pytest.mark.skipif(storages.VARIABLE in os.environ, reason="this server has backends of its own")
 
 MIB = 1 << 20
 

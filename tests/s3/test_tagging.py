@@ -22,6 +22,7 @@ def tag_set(*pairs: tuple[str, str]) -> bytes:
 # -- buckets -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_engine
 def test_bucket_tags_can_be_set_replaced_and_deleted(s3: Any, bucket: str) -> None:
     missing = (404, "NoSuchTagSet")
     assert refusal(s3.get_bucket_tagging, Bucket=bucket) == missing
@@ -59,6 +60,7 @@ def test_only_the_bucket_owner_may_access_bucket_tags(crowd: Crowd) -> None:
 # -- objects -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_engine
 def test_object_tags_are_set_counted_replaced_and_deleted(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"x")
     assert s3.get_object_tagging(Bucket=bucket, Key="k")["TagSet"] == []
@@ -84,6 +86,7 @@ def test_tags_are_shown_in_the_order_of_their_keys(s3: Any, bucket: str) -> None
     assert s3.get_bucket_tagging(Bucket=bucket)["TagSet"] == expected
 
 
+@pytest.mark.each_engine
 def test_tagging_keeps_the_objects_etag_date_and_metadata(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"x", Metadata={"m": "1"})
     before = s3.head_object(Bucket=bucket, Key="k")
@@ -93,6 +96,7 @@ def test_tagging_keeps_the_objects_etag_date_and_metadata(s3: Any, bucket: str) 
         assert after[field] == before[field]
 
 
+@pytest.mark.each_engine
 def test_overwriting_an_object_removes_its_tags(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"x", Tagging="a=b")
     assert s3.get_object_tagging(Bucket=bucket, Key="k")["TagSet"] == [{"Key": "a", "Value": "b"}]
@@ -120,6 +124,7 @@ def test_invalid_tags_are_rejected(
     assert (reply.status, reply.code) == (400, code)
 
 
+@pytest.mark.each_engine
 def test_tags_at_the_limits_are_accepted_and_an_eleventh_is_rejected(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     tags = [{"Key": str(number) + "k" * 127, "Value": "v" * 256} for number in range(10)]
@@ -145,6 +150,7 @@ def test_tagging_body_with_a_bad_digest_changes_nothing(server: RunningServer, s
     assert s3.get_object_tagging(Bucket=bucket, Key="k")["TagSet"] == [{"Key": "a", "Value": "b"}]
 
 
+@pytest.mark.each_engine
 def test_each_version_has_tags_of_its_own(server: RunningServer, s3: Any, bucket: str) -> None:
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     first, second = (s3.put_object(Bucket=bucket, Key="k", Body=b"")["VersionId"] for _ in range(2))

@@ -22,7 +22,6 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S
 
 # NOT_FOR_US lists the AWS operations that have no route here, each with the reason.
-pytestmark = pytest.mark.any_storage
 
 NOT_FOR_US = {
     "CreateSession": "of directory buckets only",

@@ -99,6 +99,7 @@ def test_unknown_access_key_is_rejected_before_the_body_is_requested(place: Runn
             assert client.recv(len(line), socket.MSG_WAITALL) == line
 
 
+@pytest.mark.each_path
 @pytest.mark.full
 def test_requests_signed_by_curl_are_accepted(place: RunningServer, tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"from a file")

@@ -15,6 +15,8 @@ from tests.s3 import raw
 from tests.s3.conftest import Crowd, Person
 from tests.s3.naming import fresh_name, refusal
 
+pytestmark = pytest.mark.each_engine
+
 PART = b"one part"
 ZEROS = "0" * 32
 
@@ -42,6 +44,7 @@ def upload_raw(crowd: Crowd, by: Person | None, bucket: str, upload_id: str, **o
     return crowd.request("PUT", f"/{bucket}/key?partNumber=1&uploadId={upload_id}", PART, by=by, **options)
 
 
+@pytest.mark.each_backend
 def test_repeated_completion_succeeds_only_with_the_same_part_list(crowd: Crowd, bucket: str) -> None:
     upload_id = raw_upload(crowd, crowd.alice, bucket)
     etag = upload_raw(crowd, crowd.alice, bucket, upload_id).headers["etag"]
@@ -53,6 +56,7 @@ def test_repeated_completion_succeeds_only_with_the_same_part_list(crowd: Crowd,
         assert complete(crowd, crowd.alice, bucket, upload_id, wrong).code in ("NoSuchUpload", "MalformedXML")
 
 
+@pytest.mark.each_backend
 def test_listed_part_checksum_is_verified_even_if_the_upload_has_no_algorithm(crowd: Crowd, bucket: str) -> None:
     crc32 = base64.b64encode(zlib.crc32(PART).to_bytes(4, "big")).decode()
     upload_id = raw_upload(crowd, crowd.alice, bucket)
@@ -64,6 +68,7 @@ def test_listed_part_checksum_is_verified_even_if_the_upload_has_no_algorithm(cr
     assert (done.status, done.text("ChecksumCRC32"), done.text("ChecksumType")) == (200, crc32, "FULL_OBJECT")
 
 
+@pytest.mark.each_backend
 def test_parts_of_different_algorithms_make_an_object_without_a_checksum(crowd: Crowd, bucket: str) -> None:
     crc32 = base64.b64encode(zlib.crc32(PART).to_bytes(4, "big")).decode()
     large = bytes(5 << 20)

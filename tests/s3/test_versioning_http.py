@@ -19,6 +19,7 @@ def test_versioning_that_was_never_configured_is_an_empty_document(server: Runni
     assert (document.tag, len(document), document.text) == (f"{raw.NAMESPACE}VersioningConfiguration", 0, None)
 
 
+@pytest.mark.each_engine
 def test_versioning_is_enabled_and_suspended_in_turn(s3: Any, bucket: str) -> None:
     for status in ("Enabled", "Suspended", "Suspended", "Enabled"):
         s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": status})
@@ -61,6 +62,8 @@ def test_only_the_owner_may_access_the_versioning_configuration(crowd: Crowd) ->
     assert refusal(crowd.bob.s3.get_bucket_versioning, Bucket=name) == (403, "AccessDenied")
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 def test_object_written_before_versioning_becomes_the_null_version(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"old", Tagging="a=b")
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
@@ -71,6 +74,8 @@ def test_object_written_before_versioning_becomes_the_null_version(s3: Any, buck
     assert s3.get_object_tagging(Bucket=bucket, Key="k", VersionId="null")["TagSet"] == [{"Key": "a", "Value": "b"}]
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 def test_a_suspended_bucket_keeps_its_versions_and_replaces_the_null_one(s3: Any, bucket: str) -> None:
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     kept = s3.put_object(Bucket=bucket, Key="k", Body=b"1")["VersionId"]

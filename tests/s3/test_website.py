@@ -104,6 +104,7 @@ def site(sites: Sites) -> str:
 # -- pages ---------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_backend
 def test_site_is_served_on_both_the_s3_and_website_ports(sites: Sites, site: str) -> None:
     for port in (sites.server.port, sites.port):
         for path, key in (
@@ -133,6 +134,7 @@ def test_a_directory_without_a_slash_is_redirected_if_it_has_an_index(sites: Sit
     assert sites.get(site, "/doc").status == 404
 
 
+@pytest.mark.each_backend
 def test_website_supports_ranges_and_conditional_requests(sites: Sites, site: str) -> None:
     whole = sites.get(site, "/film.bin")
     part = sites.get(site, "/film.bin", headers={"Range": "bytes=1000-1999"})
@@ -162,6 +164,7 @@ def test_website_follows_the_buckets_cors_rules(sites: Sites) -> None:
 # -- errors --------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.each_backend
 def test_error_document_is_served_with_the_errors_status(sites: Sites, site: str) -> None:
     conditional = {"If-None-Match": "*", "Range": "bytes=0-1"}
     for headers in ({}, conditional):
@@ -310,7 +313,6 @@ def test_website_configuration_round_trips_and_can_be_deleted(sites: Sites) -> N
     assert sites.get(name).status == 404
 
 
-@pytest.mark.any_storage
 def test_site_survives_a_kill(sites: Sites) -> None:
     name = sites.make()
     sites.server.restart()

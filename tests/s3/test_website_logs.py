@@ -12,6 +12,7 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S
 
 
+@pytest.mark.each_path
 @pytest.mark.full
 def test_website_requests_appear_in_the_access_log(tmp_path: Path) -> None:
     args = ("--server.website_domain", "web.test")

@@ -38,6 +38,7 @@ def test_website_domain_may_be_a_subdomain_of_the_s3_domain() -> None:
     load_config({"server.domain": "a.b", "server.website_domain": "web.a.b"}, {}, None)
 
 
+@pytest.mark.each_path
 @pytest.mark.full
 def test_requests_are_routed_to_s3_website_or_console_by_port_and_host(start_server: StartServer) -> None:
     console, websites = free_port(), free_port()

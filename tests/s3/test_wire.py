@@ -94,6 +94,7 @@ def test_client_configured_for_another_region_discovers_the_bucket_region(
     assert other.head_bucket(Bucket=bucket)["BucketRegion"] == "us-east-1"
 
 
+@pytest.mark.each_path
 @pytest.mark.full
 def test_reported_bucket_region_follows_a_change_of_server_region(start_server: StartServer) -> None:
     """A bucket keeps the region in which it was created, but the server's region may have changed since then."""
@@ -149,6 +150,7 @@ def test_405_response_lists_the_allowed_methods(
 # -- Metadata
 
 
+@pytest.mark.each_engine
 @pytest.mark.parametrize(
     ("sent", "text"),
     [

@@ -16,6 +16,8 @@ from tests.support.jobs import ACCOUNT, CSV, TAG, Jobs, generated, outcome, rows
 ODD_KEYS = ["=1+1", "-2", "@sum", "+x", "a b,c", 'q"\n', "é/日本", "/lead//ing/../x", "100%", "x?versionId=null"]
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 def test_a_job_tags_objects_and_reports_each_task(jobs: Jobs, bucket: str) -> None:
     for key in ODD_KEYS:
         jobs.s3.put_object(Bucket=bucket, Key=key)
@@ -37,6 +39,7 @@ def test_a_job_tags_objects_and_reports_each_task(jobs: Jobs, bucket: str) -> No
     assert not [cell for row in succeeded for cell in row if cell.startswith(("=", "+", "-", "@"))]
 
 
+@pytest.mark.each_engine
 @pytest.mark.full
 def test_a_job_waits_for_confirmation_and_can_be_cancelled(jobs: Jobs, bucket: str) -> None:
     jobs.s3.put_object(Bucket=bucket, Key="a")
@@ -56,6 +59,7 @@ def test_a_job_waits_for_confirmation_and_can_be_cancelled(jobs: Jobs, bucket: s
     assert refusal(jobs.describe, job_id="no-such-job") == (404, "NotFoundException")
 
 
+@pytest.mark.each_engine
 @pytest.mark.full
 def test_concurrent_requests_with_one_token_create_one_job(jobs: Jobs, bucket: str) -> None:
     request = jobs.request(TAG, rows(bucket, "a"), ClientRequestToken=bucket, Description=bucket)
@@ -68,6 +72,7 @@ def test_concurrent_requests_with_one_token_create_one_job(jobs: Jobs, bucket: s
     assert refusal(jobs.control.create_job, **request | {"Priority": 2}) == (400, "IdempotencyException")
 
 
+@pytest.mark.each_engine
 @pytest.mark.full
 def test_priority_and_tags_can_be_changed(jobs: Jobs, bucket: str) -> None:
     first, second = [{"Key": "team", "Value": "a"}], [{"Key": "é", "Value": ""}]

@@ -47,6 +47,7 @@ def test_an_empty_manifest_fails_the_job(jobs: Jobs, body: bytes) -> None:
     assert "names no objects" in failure(jobs.run(TAG, body))
 
 
+@pytest.mark.each_engine
 @pytest.mark.parametrize("names_version", [False, True])
 def test_a_replaced_manifest_is_never_used(jobs: Jobs, bucket: str, names_version: bool) -> None:
     jobs.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
@@ -80,6 +81,7 @@ def inventory(jobs: Jobs, bucket: str, *texts: str, **changes: Any) -> dict[str,
     return jobs.manifest(json.dumps(document | changes).encode(), Format=INVENTORY)
 
 
+@pytest.mark.each_backend
 def test_an_inventory_names_versions_in_several_files(jobs: Jobs, bucket: str) -> None:
     jobs.s3.put_object(Bucket=bucket, Key="a b")
     jobs.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})

@@ -43,6 +43,7 @@ def inventory(jobs: Jobs, bucket: str, versions: Sequence[tuple[str, str]]) -> d
     return jobs.manifest(json.dumps(document).encode(), Format="S3InventoryReport_CSV_20161130")
 
 
+@pytest.mark.each_engine
 @pytest.mark.parametrize("rows_before", [0, BATCH_TASKS - 2], ids=["within a batch", "at the end of a batch"])
 def test_a_copy_of_all_versions_makes_the_newest_one_current(jobs: Jobs, bucket: str, rows_before: int) -> None:
     others = write_versions(jobs, bucket, "a", b"") * rows_before
@@ -98,6 +99,7 @@ def test_a_copy_is_complete_when_repeated_onto_itself_or_to_a_changed_target(job
         copy(target)
 
 
+@pytest.mark.each_engine
 def test_a_generated_manifest_reports_the_objects_that_are_newer_than_the_job(jobs: Jobs, bucket: str) -> None:
     jobs.s3.create_bucket(Bucket=(target := fresh_name()))
     for key in ("kept", "replaced"):
@@ -114,6 +116,7 @@ def test_a_generated_manifest_reports_the_objects_that_are_newer_than_the_job(jo
     assert_alike(jobs.s3, bucket, jobs.s3, target, IDS_AND_TIMES)
 
 
+@pytest.mark.each_engine
 def test_nothing_is_copied_to_a_new_bucket_with_the_name_of_the_target(jobs: Jobs, bucket: str) -> None:
     jobs.s3.put_object(Bucket=jobs.bucket, Key="a")
     job_id = jobs.create(copy_to(bucket), rows(jobs.bucket, "a"), ConfirmationRequired=True)

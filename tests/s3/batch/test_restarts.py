@@ -21,7 +21,7 @@ from tests.support.identities import identities_of
 from tests.support.jobs import ACCOUNT, ENDED, TAG, Jobs, generated, outcome, rows
 from tests.support.waiting import attempts, wait_until
 
-pytestmark = [pytest.mark.full, pytest.mark.any_storage]
+pytestmark = pytest.mark.full
 
 OBJECTS = 50
 ROUNDS = 60  # each object is in the manifest this many times

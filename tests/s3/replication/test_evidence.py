@@ -250,7 +250,6 @@ def test_the_change_of_a_replica_reaches_its_copies_but_not_its_original(here: S
     assert_holds(s3, origin, original)
 
 
-@pytest.mark.any_storage
 @pytest.mark.parametrize(("name", "load"), [("there", "restore"), ("minio", "restore"), ("minio", "import")])
 def test_a_restored_store_adds_what_is_missing_and_undoes_nothing(
     request: pytest.FixtureRequest, start_server: StartServer, tmp_path: Path, name: str, load: str

@@ -95,6 +95,7 @@ def test_lost_responses_and_passing_errors_are_retried(here: Site, there: Site, 
     assert_alike(here.s3, source, there.s3, replica)
 
 
+@pytest.mark.each_engine
 @pytest.mark.parametrize("status", [403, 500])
 def test_a_refused_object_fails_alone_until_a_resync(here: Site, there: Site, proxy: FaultProxy, status: int) -> None:
     source, replica = pair_through(proxy, here, there)
@@ -196,7 +197,6 @@ def test_an_encrypted_object_fails_at_a_server_without_keys(here: Site, start_se
     assert listing(keyless.s3, replica) == []
 
 
-@pytest.mark.any_storage
 @pytest.mark.parametrize("where", ["local", "remote"])
 def test_a_damaged_object_fails_instead_of_getting_a_new_checksum(start_server: StartServer, where: str) -> None:
     """The destination encrypts, so even a local replica cannot share the blob."""
@@ -256,6 +256,7 @@ def test_a_lifecycle_rule_spares_what_waited_for_a_former_destination(
     assert [each["Key"] for each in listing(s3, source)] == ["a-waits", "a-waits", "z-sent"]
 
 
+@pytest.mark.each_engine
 def test_a_scan_finds_what_the_backlog_limit_dropped(there: Site, proxy: FaultProxy, start_server: StartServer) -> None:
     here = Site(start_server(environ=settings(BLEEPSTORE_FEED_BACKLOG_MAX="1000")))
     source, replica = pair_through(proxy, here, there)
@@ -275,7 +276,6 @@ def test_a_scan_finds_what_the_backlog_limit_dropped(there: Site, proxy: FaultPr
     assert_alike(here.s3, source, there.s3, replica)
 
 
-@pytest.mark.any_storage
 def test_a_target_survives_a_new_root_key_and_an_export(there: Site, start_server: StartServer, tmp_path: Path) -> None:
     here = Site(start_server(environ=settings()))
     source, replica = here.pair(there)

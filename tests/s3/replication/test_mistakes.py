@@ -86,6 +86,7 @@ def test_a_bucket_cannot_be_its_own_target(here: Site, there: Site) -> None:
     here.add_target(name, there, with_null_versions(there.s3, name))
 
 
+@pytest.mark.each_engine
 def test_changes_during_a_pause_arrive_when_the_rule_is_enabled_again(here: Site, there: Site) -> None:
     s3 = here.s3
     source, replica = versioned(s3, locks=True), versioned(there.s3, locks=True)
@@ -107,7 +108,6 @@ def test_changes_during_a_pause_arrive_when_the_rule_is_enabled_again(here: Site
     wait_until(lambda: not differences(s3, source, there.s3, replica), "the tags and the legal hold")
 
 
-@pytest.mark.any_storage
 def test_an_imported_store_sends_what_waits_without_a_write(
     there: Site, start_server: StartServer, tmp_path: Path
 ) -> None:
@@ -127,7 +127,6 @@ def test_an_imported_store_sends_what_waits_without_a_write(
     assert_alike(s3, source, there.s3, replica)
 
 
-@pytest.mark.any_storage
 def test_fsck_accepts_encrypted_replicas_with_parts_and_their_copies(here: Site, start_server: StartServer) -> None:
     there = Site(start_server(environ=settings()))
     source, replica = here.pair(there, SourceSelectionCriteria={"SseKmsEncryptedObjects": ON})

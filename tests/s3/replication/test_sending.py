@@ -40,6 +40,8 @@ def tags(**values: str) -> dict[str, Any]:
     return {"TagSet": [{"Key": name, "Value": value} for name, value in values.items()]}
 
 
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 def test_versions_arrive_with_their_ids_and_times(here: Site) -> None:
     s3, (source, replica) = here.s3, here.pair(here)
     key = "a dir/../ü?+%.txt"
@@ -52,6 +54,9 @@ def test_versions_arrive_with_their_ids_and_times(here: Site) -> None:
     assert_alike(s3, source, s3, replica)
 
 
+@pytest.mark.each_path
+@pytest.mark.each_engine
+@pytest.mark.each_backend
 @full
 @pytest.mark.parametrize("when", ["existing", "new"])
 @pytest.mark.parametrize("where", ["remote", "local"])
@@ -79,6 +84,7 @@ def test_every_kind_of_object_arrives_unchanged(here: Site, there: Site, where: 
     assert (scan["replicated"], scan["failed"]) == (0, 0), here.status(source)
 
 
+@pytest.mark.each_engine
 @full
 def test_a_null_version_goes_below_the_newer_ones(here: Site, there: Site) -> None:
     source, replica = "had-no-versions", versioned(there.s3)
@@ -121,6 +127,7 @@ def test_filters_priorities_and_several_destinations(here: Site) -> None:
     assert keys(s3, second) == ["a"]
 
 
+@pytest.mark.each_engine
 @full
 @pytest.mark.parametrize("where", ["remote", "local"])
 def test_later_changes_travel_both_ways_without_a_loop(here: Site, there: Site, where: str) -> None:
@@ -164,6 +171,7 @@ def test_an_acl_and_its_changes_arrive(here: Site, there: Site) -> None:
         here.s3.put_object_acl(Bucket=source, Key="k", ACL="private")
 
 
+@pytest.mark.each_engine
 @full
 @pytest.mark.parametrize("where", ["remote", "local"])
 def test_only_delete_replication_deletes_a_version_and_a_lifecycle_rule_never(here: Site, where: str) -> None:
@@ -208,6 +216,7 @@ def test_a_local_replica_gets_the_default_encryption_of_its_bucket(here: Site) -
     assert s3.head_object(Bucket=replica, Key="k")["ServerSideEncryption"] == "AES256"
 
 
+@pytest.mark.each_engine
 @full
 @pytest.mark.timeout(900)
 def test_a_resync_repairs_the_replica_and_refills_the_source(here: Site, there: Site) -> None:

@@ -1,129 +1,21 @@
-"""Tests that no tool loses or changes any kind of object, on any family of engines.
-
-A store is filled with all KINDS (kinds.py), and one of the TOOLS runs on it. After a sweep with no grace period,
-everything is read back. A feature that scans, copies, moves or frees objects must add a function to TOOLS.
-
-The test is known to fail if an import completes an upload with its oldest manifest, or if move-bucket reads only the
-first manifest.
-"""
+"""The tools of the cross test. A feature that scans, copies, moves or frees objects must add a function to TOOLS."""
 
 from __future__ import annotations
 
 import json
-import os
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack
 from itertools import cycle
-from pathlib import Path
 from urllib.parse import unquote_plus
 
-import pytest
-
 from bleepstore.domain.config.reports import OPTIONAL_FIELDS
-from tests.reliability.aftermath import NO_GRACE, run, sweep
+from tests.reliability.aftermath import NO_GRACE, sweep
 from tests.s3 import kinds, notified, report_files
-from tests.s3.kinds import BUCKETS, COLD, CURRENT, FOLDER, Held
-from tests.support import engines, replication, storages, tiers
+from tests.s3.cross.site import Site, Tool
+from tests.s3.kinds import BUCKETS, COLD, CURRENT, FOLDER
+from tests.support import replication
 from tests.support.comparer import assert_alike
 from tests.support.data_files import blob_files
-from tests.support.databases import Database, Redis, Rqlite
 from tests.support.jobs import Jobs, generated
-from tests.support.servers import METADATA_PREFIX, RunningServer
 from tests.support.webhooks import Receiver
-
-pytestmark = [
-    pytest.mark.any_storage,
-    pytest.mark.skipif(
-        storages.VARIABLE in os.environ or engines.VARIABLE in os.environ,
-        reason="these servers have engines and backends of their own",
-    ),
-]
-
-ENGINES: dict[str, type[Database] | None] = {"sqlite": None, "redis": Redis, "rqlite": Rqlite}
-ERASURE = "erasure"  # SQLite, with a main backend of 4+2 that loses a disk before the tool runs
-TIERED = "tiered"  # SQLite, with all blobs evicted before the tool runs, and with a rebuild afterwards
-
-
-class Site:
-    """A server with three backends.
-
-    `expected` is the content that the server must have. A tool that changes objects on purpose updates it.
-    """
-
-    def __init__(self, folder: Path, engine: type[Database] | None, stack: ExitStack, backend: str) -> None:
-        self.is_erasure = backend == ERASURE
-        self.service = stack.enter_context(storages.running("aws", folder)) if backend == TIERED else None
-        self.folder, self._engine, self._stack = folder, engine, stack
-        self.database: Database | None = None
-        self._databases = 0
-        self.server = RunningServer(folder / "data", ("--lifecycle.day_seconds", "1"))
-        stack.callback(self.server.kill9)
-        self.use_empty_storage("data")
-        self.use_empty_metadata()
-        self.s3 = self.server.start().client()
-        kinds.fill(self.s3)
-        self.expected: Held = kinds.read_all(self.s3)
-        if self.is_erasure:
-            (folder / "data-disk1").rename(folder / "unplugged")
-        if self.service:
-            tiers.command(self.server, "tier", "flush")
-            for path in folder.glob("data/objects/blobs/*/*/*"):
-                path.unlink()
-
-    def use_empty_storage(self, name: str) -> None:
-        self.server.data_dir = self.folder / name
-        backends = {
-            backend: {
-                "backend": "local",
-                "garbage_grace_s": 0,
-                "local": {"root_dir": f"{self.server.data_dir}-{backend}"},
-            }
-            for backend in ("cold", "other")
-        }
-        backends["cold"]["storage_class"] = COLD
-        self._set({"BLEEPSTORE_STORAGE_BACKENDS": json.dumps(backends), "BLEEPSTORE_ENCRYPTION_KEYS": f"k:{'A' * 43}="})
-        if self.service:
-            own = {"BLEEPSTORE_STORAGE_AWS_PREFIX": f"{name}/", "BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "65536"}
-            self._set(tiers.tiered(self.service, keep_hours=0) | own)
-        if self.is_erasure:
-            disks = f"{self.server.data_dir}-disk{{1...6}}"
-            self._set({"BLEEPSTORE_STORAGE_BACKEND": "erasure", "BLEEPSTORE_STORAGE_ERASURE_DISKS": disks})
-
-    def use_empty_metadata(self) -> None:
-        self._databases += 1
-        name = f"metadata{self._databases}"
-        if self._engine is None:
-            self._set({f"{METADATA_PREFIX}SQLITE_PATH": str(self.server.data_dir / f"{name}.db")})
-        else:
-            (self.folder / name).mkdir()
-            self.database = self._stack.enter_context(self._engine.running(self.folder / name))
-            self._set(dict(self.database.environ))
-
-    def _set(self, variables: dict[str, str]) -> None:
-        self.server.environ = {**self.server.environ, **variables}
-
-    def run(self, *words: str) -> str:
-        return run(self.server, *words)
-
-    def start_on_other_metadata(self) -> None:
-        """Start the server and let deletes resume, so that the sweep has an effect.
-
-        A store suspends deletes while it suspects that its metadata is incomplete.
-        """
-        self.server.start()
-        if self.service and "--storage.adopt" in (fence := tiers.command(self.server, "tier", "flush", code=None)):
-            tiers.adopt(self.server, fence)
-        self.run("fsck", "--adopt", *NO_GRACE)
-
-    def check_rebuild(self) -> None:
-        """Replay the whole log, which must give the same rows. Then delete all that the cold tier no longer needs."""
-        self.server.kill9()
-        tiers.command(self.server, "tier", "flush")
-        copy = tiers.rebuilt(self.server, self.folder / "rebuilt", "--read-only")
-        database = Path(self.server.environ[f"{METADATA_PREFIX}SQLITE_PATH"])
-        assert tiers.tables(copy.data_dir / "metadata.db") == tiers.tables(database)
-        tiers.command(self.server, "tier", "flush", "--checkpoint")
-        self.server.start()
 
 
 def export_and_import(site: Site) -> None:
@@ -231,7 +123,7 @@ def inventory(site: Site) -> None:
         ]
 
 
-def notify(site: Site) -> None:
+def mv_and_notify(site: Site) -> None:
     """Rename everything, and kill the server before it delivers. Each new object must be announced as it is listed."""
     with Receiver() as receiver:
         site.server.environ = {**site.server.environ, **notified.webhooks(primary=receiver)}
@@ -291,31 +183,20 @@ def scrub(site: Site) -> None:
     assert report["versions_verified"] == sum(len(kinds.versions(site.s3, bucket)) for bucket in BUCKETS)
 
 
-TOOLS: tuple[Callable[[Site], None], ...] = (
-    export_and_import, import_over_itself, backup_and_restore, move_bucket, mv, lifecycle_transition, lifecycle_expiry,
-    inventory, notify, replicate, batch_copy, fsck, scrub,
+def inspect(site: Site) -> None:
+    """Run the tools that only report on objects. They can share a store, because none of them may change it."""
+    fsck(site)
+    scrub(site)
+    inventory(site)
+
+
+def copy_elsewhere(site: Site) -> None:
+    """Run the tools that copy objects to other buckets and must leave the originals unchanged."""
+    replicate(site)
+    batch_copy(site)
+
+
+TOOLS: tuple[Tool, ...] = (
+    export_and_import, import_over_itself, backup_and_restore, move_bucket, mv_and_notify, lifecycle_transition,
+    lifecycle_expiry, inspect, copy_elsewhere,
 )  # fmt: skip
-IN_EVERY_RUN = ("sqlite", export_and_import)
-
-
-@pytest.fixture
-def site(engine: str, tmp_path: Path) -> Iterator[Site]:
-    with ExitStack() as stack:
-        yield Site(tmp_path, ENGINES.get(engine), stack, engine)
-
-
-@pytest.mark.parametrize(
-    ("engine", "tool"),
-    [
-        pytest.param(engine, tool, marks=() if (engine, tool) == IN_EVERY_RUN else pytest.mark.full)
-        for engine in (*ENGINES, ERASURE, TIERED)
-        for tool in TOOLS
-    ],
-)
-def test_every_kind_of_object_survives_each_tool_and_the_sweep(site: Site, tool: Callable[[Site], None]) -> None:
-    tool(site)
-    sweep(site.server)
-    if site.service:
-        site.check_rebuild()
-    assert kinds.read_all(site.s3) == site.expected
-    assert "errors 0, orphans 0, young orphans 0" in site.run("fsck")
