@@ -1,26 +1,20 @@
 """Which package may import which, and which third-party packages an embedded server may load.
 
-    util <- domain <- config, runtime <- observe, metadata, storage, keys, auth <- managed_rqlite
-         <- registry, core <- healing, tiering <- cluster <- s3, cli <- iam, admin, grpc_api <- console <- bootstrap <- server
-
-A package may import those to its left, and never its siblings. The tests read every import statement, including those
-inside functions and under TYPE_CHECKING, because an import for a type is a dependency too.
+A package may import those in earlier rows of `LAYERS`, and never its siblings. The tests read every import statement,
+including those inside functions and under TYPE_CHECKING, because an import for a type is a dependency too.
 """
 
 from __future__ import annotations
 
-import ast
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable
 from functools import cache
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
 import pytest
 
-from tests import ROOT
-
-APP = ROOT / "app/bleepstore"
+from tests.unit.project.source import APP, assert_none, imports, modules, relative
 
 LAYERS = (
     ("util", "version"),
@@ -49,7 +43,8 @@ EXCEPTIONS = {
     ("cli", "bootstrap"): "commands build a store from the configuration",
 }
 
-FLASK_USERS = {"s3/flask_adapter.py", "observe/endpoints.py", "tests/unit/__init__.py"}
+CLI_USERS = ("cli/", "__main__.py", "console/app.py")
+FLASK_USERS = {"s3/flask_adapter.py", "observe/endpoints.py"}
 FORM_READERS = {"s3/parsing/form.py"}  # uses Werkzeug's form parser, which is independent of requests
 FLASK_USERS_IN = ("admin/", "console/")
 GEVENT_USERS = {"runtime/gevent_hub.py", "runtime/greenlet_pool.py"}
@@ -65,27 +60,15 @@ VENDOR_ADAPTERS_IN = (
     "metadata/",
     "keys/",
 )
+CORE_AND_FEATURES = ("core/", "backup/", "events/", "jobs/", "replication/", "select/")
+STORES = ("bleepstore.metadata", "bleepstore.storage")
 DOMAIN_EXCEPTIONS = {"domain/digests.py": {"awscrt", "isal"}}
 
 
-def modules() -> list[Path]:
-    return sorted(APP.rglob("*.py"))
-
-
-@cache
-def imports(path: Path) -> tuple[str, ...]:
-    """Return the dotted names of everything a file imports. `from a.x import y` yields both a.x and a.x.y."""
-    return tuple(_imports(path))
-
-
-def _imports(path: Path) -> Iterator[str]:
-    for node in ast.walk(ast.parse(path.read_text(), str(path))):
-        if isinstance(node, ast.Import):
-            yield from (alias.name for alias in node.names)
-        elif isinstance(node, ast.ImportFrom):
-            assert node.level == 0, f"{path}: relative imports hide the layer"
-            assert node.module is not None
-            yield from (f"{node.module}.{alias.name}" for alias in node.names)
+def assert_no_import(is_wrong: Callable[[str, str], bool]) -> None:
+    """Fail with every import that breaks a rule. `is_wrong` receives the importing file and the imported name."""
+    files = {relative(path): imports(path) for path in modules()}
+    assert_none(f"{file} imports {name}" for file, names in files.items() for name in names if is_wrong(file, name))
 
 
 def test_there_are_no_import_cycles() -> None:
@@ -108,6 +91,7 @@ def module_name(path: Path) -> str:
     return ".".join(path.relative_to(APP.parent).with_suffix("").parts).removesuffix(".__init__")
 
 
+@cache
 def layer_of(name: str) -> str:
     """Return the layer that a dotted name in the package belongs to."""
     parts = name.split(".")
@@ -118,13 +102,13 @@ def layer_of(name: str) -> str:
     )
 
 
-def layer_of_file(path: Path) -> str:
-    first = path.relative_to(APP).parts[0].removesuffix(".py")
+def layer_of_file(file: str) -> str:
+    first = file.partition("/")[0].removesuffix(".py")
     return "bleepstore" if first == "__init__" else first
 
 
-def relative(path: Path) -> str:
-    return path.relative_to(APP).as_posix()
+def package_of(name: str) -> str:
+    return name.partition(".")[0]
 
 
 def may_import(user: str, used: str) -> bool:
@@ -134,23 +118,27 @@ def may_import(user: str, used: str) -> bool:
 
 
 def test_every_module_has_a_layer() -> None:
-    assert {layer_of_file(path) for path in modules()} <= set(LEVELS)
+    assert {layer_of_file(relative(path)) for path in modules()} <= set(LEVELS)
 
 
-@pytest.mark.parametrize("path", modules(), ids=relative)
-def test_modules_import_only_from_lower_layers(path: Path) -> None:
-    user = layer_of_file(path)
-    wrong = [
-        name for name in imports(path) if name.split(".")[0] == "bleepstore" and not may_import(user, layer_of(name))
-    ]
-    assert not wrong, f"{relative(path)} ({user}) imports {', '.join(wrong)}"
+def test_modules_import_only_from_lower_layers() -> None:
+    assert_no_import(
+        lambda file, name: package_of(name) == "bleepstore" and not may_import(layer_of_file(file), layer_of(name))
+    )
+
+
+def test_only_the_entry_point_imports_the_command_line() -> None:
+    """`cli` imports the highest layers, so whatever imports `cli` depends on them too."""
+    assert_no_import(lambda file, name: f"{name}.".startswith("bleepstore.cli.") and not file.startswith(CLI_USERS))
 
 
 def test_the_domain_is_pure_standard_library() -> None:
-    for path in sorted((APP / "domain").rglob("*.py")):
-        allowed = sys.stdlib_module_names | {"bleepstore"} | DOMAIN_EXCEPTIONS.get(relative(path), set())
-        foreign = {name.split(".")[0] for name in imports(path)} - allowed
-        assert not foreign, f"{relative(path)} imports {foreign}"
+    allowed = sys.stdlib_module_names | {"bleepstore"}
+    assert_no_import(
+        lambda file, name: (
+            file.startswith("domain/") and package_of(name) not in allowed | DOMAIN_EXCEPTIONS.get(file, set())
+        )
+    )
 
 
 @pytest.mark.parametrize(
@@ -166,11 +154,9 @@ def test_the_domain_is_pure_standard_library() -> None:
 def test_frameworks_are_imported_only_by_the_permitted_modules(
     packages: set[str], files: set[str], folders: tuple[str, ...]
 ) -> None:
-    for path in modules():
-        if relative(path) in files or relative(path).startswith(folders):
-            continue
-        found = {name for name in imports(path) if name.split(".")[0] in packages}
-        assert not found, f"{relative(path)} imports {found}"
+    assert_no_import(
+        lambda file, name: package_of(name) in packages and file not in files and not file.startswith(folders)
+    )
 
 
 def test_core_imports_the_interfaces_but_no_engine_or_backend() -> None:
@@ -180,16 +166,15 @@ def test_core_imports_the_interfaces_but_no_engine_or_backend() -> None:
         "bleepstore.storage.base",
         "bleepstore.storage.buffers",
     )
-    for path in sorted((APP / "core").rglob("*.py")):
-        for name in imports(path):
-            if name.startswith(("bleepstore.metadata", "bleepstore.storage")):
-                assert name.startswith(allowed), f"{relative(path)} imports {name}"
+    assert_no_import(
+        lambda file, name: (
+            file.startswith(CORE_AND_FEATURES) and name.startswith(STORES) and not name.startswith(allowed)
+        )
+    )
 
 
 def test_the_s3_layer_imports_neither_metadata_nor_storage() -> None:
-    for path in sorted((APP / "s3").rglob("*.py")):
-        wrong = [name for name in imports(path) if name.startswith(("bleepstore.metadata", "bleepstore.storage"))]
-        assert not wrong, f"{relative(path)} imports {wrong}"
+    assert_no_import(lambda file, name: file.startswith("s3/") and name.startswith(STORES))
 
 
 def test_the_layer_rule_rejects_upward_and_sibling_imports() -> None:

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
+from functools import cache
 from pathlib import Path
-
-import pytest
+from typing import Any
 
 from bleepstore.domain import identity_errors  # noqa: F401 - defines the errors of IAM and STS
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.views import BLUEPRINTS
 from tests import ROOT
 from tests.unit.project.openapi import errors
+from tests.unit.project.source import assert_none
 
 SPECS = sorted((ROOT / "specs").glob("*.md"))
 DECISIONS = sorted((ROOT / "specs" / "decisions").glob("*.md"))
@@ -19,33 +21,30 @@ PAGES = sorted((ROOT / "docs").glob("*.md"))
 TEXTS = [*SPECS, *DECISIONS, *PAGES, ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "app" / "DESIGN.md"]
 CODES = {error.code for error in errors(S3Error)}
 
-EACH = pytest.mark.parametrize("text", TEXTS, ids=lambda path: str(path.relative_to(ROOT)))
+
+def found(pattern: str, texts: Sequence[Path] = TEXTS) -> list[tuple[Path, Any]]:
+    """Return every match of a pattern, together with the document that contains it."""
+    return [(text, match) for text in texts for match in re.findall(pattern, text.read_text(), re.MULTILINE)]
 
 
-@EACH
-def test_links_point_to_existing_files(text: Path) -> None:
-    for target in re.findall(r"\]\(([^)#]+)[^)]*\)", text.read_text()):
-        if "://" not in target:
-            assert (text.parent / target).exists(), target
+def test_links_point_to_existing_files() -> None:
+    links = found(r"\]\(([^)#]+)[^)]*\)")
+    assert_none((text, target) for text, target in links if "://" not in target and not (text.parent / target).exists())
 
 
-@EACH
-def test_mentioned_repository_paths_exist(text: Path) -> None:
-    for path in re.findall(r"`((?:app|tests|specs|schemas)/[\w./-]+)`", text.read_text()):
-        assert (ROOT / path).exists(), path
+def test_mentioned_repository_paths_exist() -> None:
+    paths = found(r"`((?:app|tests|specs|schemas)/[\w./-]+)`")
+    assert_none((text, path) for text, path in paths if not (ROOT / path).exists())
 
 
-@EACH
-def test_every_aws_command_has_an_endpoint_url(text: Path) -> None:
+def test_every_aws_command_has_an_endpoint_url() -> None:
     """Without --endpoint-url, a command would send the reader's keys and data to Amazon.
 
     AWS CLI releases before 2.13 ignore AWS_ENDPOINT_URL. A bare name such as `aws s3api put-bucket-website` does not
     count as a command, and `aws configure set` only writes a local file.
     """
-    found = re.findall(
-        r"(?:^ *|[`(|] ?|&& )aws ((?:--\S+ \S+ )*[a-z0-9]+ [a-z-]+ [^`\n]+)", text.read_text(), re.MULTILINE
-    )
-    assert [each for each in found if "--endpoint-url " not in each and not each.startswith("configure set ")] == []
+    commands = found(r"(?:^ *|[`(|] ?|&& )aws (?!configure set )((?:--\S+ \S+ )*[a-z0-9]+ [a-z-]+ [^`\n]+)")
+    assert_none((text, command) for text, command in commands if "--endpoint-url " not in command)
 
 
 # Maps each feature that the README lists as missing to an operation that the server rejects until it is added.
@@ -68,16 +67,18 @@ def test_the_readme_links_to_every_documentation_page() -> None:
     assert [page.name for page in PAGES if f"](docs/{page.name})" not in readme] == []
 
 
-@EACH
-def test_link_anchors_point_to_existing_headings(text: Path) -> None:
-    for target, section in re.findall(r"\]\(([^)#:]*)#([^)]+)\)", text.read_text()):
-        headings = re.findall(r"^#+ (.+)$", (text.parent / target if target else text).read_text(), re.MULTILINE)
-        assert section in {_anchor(heading) for heading in headings}, f"{target}#{section}"
+def test_link_anchors_point_to_existing_headings() -> None:
+    assert_none(
+        (text, f"{target}#{section}")
+        for text, (target, section) in found(r"\]\(([^)#:]*)#([^)]+)\)")
+        if section not in _anchors(text.parent / target if target else text)
+    )
 
 
-def _anchor(heading: str) -> str:
-    """Return the anchor that GitHub generates for a heading."""
-    return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
+@cache
+def _anchors(text: Path) -> set[str]:
+    """Return the anchors that GitHub generates for the headings of a document."""
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for _, heading in found(r"^#+ (.+)$", [text])}
 
 
 def test_every_spec_is_in_the_index() -> None:
@@ -88,21 +89,22 @@ def test_every_spec_is_in_the_index() -> None:
 
 def test_error_codes_mentioned_in_the_specs_exist() -> None:
     """This checks CamelCase words that begin or end like S3 error codes."""
-    looks = re.compile(
-        r"\b(?:NoSuch|Invalid|Malformed|Missing|Illegal|AccessDenied|Entity)[A-Z]\w+|\b\w+(?:Mismatch|TooLarge)\b"
-    )
+    looks = r"\b(?:NoSuch|Invalid|Malformed|Missing|Illegal|AccessDenied|Entity)[A-Z]\w+|\b\w+(?:Mismatch|TooLarge)\b"
     of_aws_only = {"MissingContentMD5"}
-    for spec in SPECS:
-        for word in looks.findall(spec.read_text()):
-            assert word in CODES | of_aws_only, (spec.name, word)
+    assert_none((spec, word) for spec, word in found(looks, SPECS) if word not in CODES | of_aws_only)
 
 
-@pytest.mark.parametrize("decision", DECISIONS, ids=lambda path: path.stem)
-def test_a_decision_record_has_the_standard_sections_and_fits_one_page(decision: Path) -> None:
-    text = decision.read_text()
-    assert re.match(rf"# {decision.stem[:4]} — \S", text)
-    assert re.findall(r"^## (.+)$", text, re.MULTILINE) == ["Context", "Choice", "Rejected", "Consequences"]
-    assert len(text.splitlines()) <= 65, "one page"
+def test_decision_records_begin_with_their_number() -> None:
+    assert_none(each for each in DECISIONS if not re.match(rf"# {each.stem[:4]} — \S", each.read_text()))
+
+
+def test_decision_records_have_the_standard_sections() -> None:
+    standard = ["Context", "Choice", "Rejected", "Consequences"]
+    assert_none(each for each in DECISIONS if [heading for _, heading in found(r"^## (.+)$", [each])] != standard)
+
+
+def test_decision_records_fit_one_page() -> None:
+    assert_none(each for each in DECISIONS if len(each.read_text().splitlines()) > 65)
 
 
 def test_decision_numbers_are_unique() -> None:

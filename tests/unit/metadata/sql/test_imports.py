@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.unit.project.test_layers import APP, imports, relative
+from tests.unit.project.source import APP, imports, relative
 
 ENGINES = tuple(f"bleepstore.metadata.{name}" for name in ("sqlite", "kv", "engines"))
 
