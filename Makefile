@@ -19,9 +19,9 @@ export UV_NATIVE_TLS := true
 # Extra arguments: make run ARGS="--port 9001", make test ARGS="-k listing"
 ARGS ?=
 
-# tests/groups.py runs the tests. JOBS is the number of processes (0 for a debugger), and SEED reproduces a run with
-# random examples. GROUPS selects groups for `make test-full`, and BACKENDS selects backends and engines for `make
-# test-backends`.
+# tests/groups runs the tests. JOBS is the number of processes (0 for a debugger), and SEED reproduces a run with random
+# examples. `make test-full` takes GROUPS, or selects the groups for the changes SINCE a commit. It omits those that have
+# passed on this commit, unless AGAIN is set. BACKENDS selects backends and engines for `make test-backends`.
 RUN_GROUPS = exec $(BIN)/python -m tests.groups $(if $(JOBS),--jobs $(JOBS)) $(if $(SEED),--seed $(SEED))
 
 .PHONY: help
@@ -43,13 +43,14 @@ cluster: $(BIN)/bleepstore ## Start three nodes on 127.0.0.1:9000, 9010 and 9020
 
 .PHONY: test
 test: $(VENV)/.test ## Run the tests that need nothing but Python
-	@$(if $(GROUPS),echo "GROUPS belongs to make test-full." >&2; exit 1)
+	@$(if $(GROUPS)$(SINCE),echo "$(if $(GROUPS),GROUPS,SINCE) belongs to make test-full." >&2; exit 1)
 	@$(RUN_GROUPS) quick -- $(ARGS)
 
 .PHONY: test-full
-test-full: $(VENV)/.dev ## Run all tests with every engine, backend and client, or some groups: GROUPS="clients helm"
+test-full: $(VENV)/.dev ## Run all tests with every engine, backend and client, or some: GROUPS="clients helm", SINCE=main
 	@PYTHON="$(PYTHON)" sh tests/install-components.sh || echo "Tests that need what was not installed will fail."
-	@export BLEEPSTORE_REQUIRE_COMPONENTS="$${BLEEPSTORE_REQUIRE_COMPONENTS:-1}"; $(RUN_GROUPS) $(GROUPS) -- $(ARGS)
+	@export BLEEPSTORE_REQUIRE_COMPONENTS="$${BLEEPSTORE_REQUIRE_COMPONENTS:-1}"; \
+	$(RUN_GROUPS) $(if $(AGAIN)$(SEED),,--resume) $(if $(SINCE),--since '$(SINCE)') $(GROUPS) -- $(ARGS)
 
 .PHONY: test-endpoint
 test-endpoint: $(VENV)/.test ## Run the S3 tests against the server at BLEEPSTORE_ENDPOINT
@@ -157,7 +158,7 @@ sbom-cluster: $(VENV)/.run ## Write sbom.json for the image's target cluster, wi
 
 .PHONY: clean
 clean: ## Remove the environment, caches and build output, but keep ./data
-	@rm -rf $(VENV) .venv-test .pytest_cache .mypy_cache .ruff_cache .hypothesis build dist tests/clients/node_modules
+	@rm -rf $(VENV) .venv-test .pytest_cache .mypy_cache .ruff_cache .hypothesis .test-passes build dist tests/clients/node_modules
 	@find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 # -- The environment ---------------------------------------------------------------------------------------------------

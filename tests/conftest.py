@@ -21,7 +21,7 @@ from tests.support.components import MISSING
 from tests.support.nowhere import NO_IDENTITY
 from tests.support.servers import RunningServer
 
-# By default, every run draws the same examples. To vary them, tests/groups.py passes --hypothesis-seed together with a
+# By default, every run draws the same examples. To vary them, tests/groups passes --hypothesis-seed together with a
 # random profile.
 settings.register_profile(
     "default", deadline=None, max_examples=100, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
@@ -168,10 +168,15 @@ def pytest_configure(config: Any) -> None:
         config.add_cleanup(lambda: recording.save(folder))
 
 
-def pytest_collection_finish() -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
     """Exclude modules and collected tests from garbage collection, because each pass over them costs a second."""
-    gc.collect()
-    gc.freeze()
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.hookimpl(wrapper=True)

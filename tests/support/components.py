@@ -22,6 +22,7 @@ from tests import ROOT
 
 MISSING = "component missing: "  # The prefix of these skip reasons, by which the final summary counts them.
 PYTHON_ONLY = "BLEEPSTORE_TEST_PYTHON_ONLY"  # Set by `make test`, which must pass on a machine that has only Python.
+REQUIRED = "BLEEPSTORE_REQUIRE_COMPONENTS"
 NODE_MAJOR_MIN = 20  # required by the AWS SDK for JavaScript
 TOOLS = ROOT / ".tools"  # filled by install-components.sh
 NODE_MODULES = ROOT / "tests" / "clients" / "node_modules"
@@ -189,7 +190,7 @@ def _refuse_in_make_test(name: str) -> None:
 
 def _missing(name: str, how: str) -> NoReturn:
     _refuse_in_make_test(name)
-    if os.environ.get("BLEEPSTORE_REQUIRE_COMPONENTS") == "1":
+    if os.environ.get(REQUIRED) == "1":
         pytest.fail(
             f"{MISSING}{name}; BLEEPSTORE_REQUIRE_COMPONENTS=1 forbids the skip. Get it by: {how}", pytrace=False
         )

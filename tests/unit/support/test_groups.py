@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import fnmatch
 import importlib
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -15,7 +17,8 @@ from pathlib import Path
 import pytest
 from hypothesis import given, settings, strategies
 
-from tests.groups import CI_MARKS, FULL, OTHERS, ROOT, USUAL, Group, group_of
+from tests import ROOT
+from tests.groups import CI_MARKS, EACH_STORE, FULL, OTHERS, USUAL, Group, changes, group_of
 from tests.support import components
 
 TESTS = ROOT / "tests"
@@ -29,12 +32,16 @@ def files_of(groups: Iterable[Group]) -> set[Path]:
     return {path for path in FILES if any(path.is_relative_to(place) for place in places)}
 
 
-def run(*words: str) -> subprocess.CompletedProcess[str]:
+def run(*words: str, cwd: Path = ROOT, **variables: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "tests.groups", "--jobs", "0", *words]
-    environ = {"PATH": os.environ["PATH"]}
+    environ = {"PATH": os.environ["PATH"], **variables}
     # Run as in a terminal. A shell starts background jobs with SIGINT ignored, and their children inherit that.
     as_job = {"start_new_session": True, "preexec_fn": partial(signal.signal, signal.SIGINT, signal.SIG_DFL)}
-    return subprocess.run(command, cwd=ROOT, env=environ, capture_output=True, text=True, **as_job)
+    return subprocess.run(command, cwd=cwd, env=environ, capture_output=True, text=True, **as_job)
+
+
+def outcomes(done: subprocess.CompletedProcess[str]) -> dict[str, str]:
+    return dict(re.findall(r"^(\S+) +[\d.]+ +[\d.]+  (.+)", done.stdout, re.MULTILINE))
 
 
 def test_make_test_full_runs_every_file() -> None:
@@ -56,9 +63,10 @@ def test_the_manual_names_every_group() -> None:
 def test_a_backend_and_an_engine_can_be_combined() -> None:
     group = group_of("on-sqlite+metadata-rocksdb")
     assert group.environ == {"BLEEPSTORE_TEST_STORAGE": "sqlite", "BLEEPSTORE_TEST_METADATA": "rocksdb"}
-    assert group.marks == f"{USUAL} and not any_storage and not needs_sqlite and not beside_the_server"
+    assert group.marks == f"({EACH_STORE}) and {USUAL} and not needs_sqlite and not beside_the_server"
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("name", ["units", "on-metadata-mysql"])
 def test_an_unknown_group_is_rejected_with_the_list_of_groups(name: str) -> None:
     done = run(name)
@@ -66,18 +74,73 @@ def test_an_unknown_group_is_rejected_with_the_list_of_groups(name: str) -> None
     assert f"'{name.removeprefix('on-')}'. The groups: unit contract" in done.stderr
 
 
+@pytest.mark.ci
 def test_the_run_continues_after_a_failure_and_prints_the_command_to_repeat_it(tmp_path: Path) -> None:
     sample = tmp_path / "test_sample.py"
     sample.write_text("import os\ndef test_way():\n    assert 'BLEEPSTORE_SERVER_SHORT_WAY' not in os.environ\n")
     done = run("long-way", "s3", "--seed", "7", "--", str(sample), "-p", "no:cacheprovider")
     assert done.returncode == 1
-    assert re.findall(r"^(\S+) +[\d.]+ min  (.*)", done.stdout, re.MULTILINE) == [
-        ("long-way", "FAILED"),
-        ("s3", "passed"),
-    ]
+    assert outcomes(done) == {"long-way": "FAILED", "s3": "passed"}
     assert done.stdout.endswith(f"make test-full GROUPS=long-way SEED=7 ARGS='{sample} -p no:cacheprovider'\n")
 
 
+@pytest.mark.full
+def test_a_run_resumes_only_what_has_passed_whole_on_the_same_commit(tmp_path: Path) -> None:
+    def git(*words: str) -> None:
+        author = ["-c", "user.name=test", "-c", "user.email=test@example.com"]
+        subprocess.run(["git", *author, *words], cwd=tmp_path, check=True, capture_output=True)
+
+    def resume(*words: str, **variables: str) -> dict[str, str]:
+        return outcomes(run("--resume", *words, cwd=tmp_path, **{components.REQUIRED: "1"} | variables))
+
+    omitted = shutil.ignore_patterns("test_*", "conftest.py", "released", "node_modules")
+    shutil.copytree(TESTS, tmp_path / "tests", ignore=omitted)
+    shutil.copy(ROOT / ".gitignore", tmp_path)
+    (tmp_path / "app").symlink_to(ROOT / "app")
+    for name in ("pages", "pythons"):
+        sample = f"import os\ndef test_sample():\n    assert os.environ.get('FAIL') != '{name}'\n"
+        (tmp_path / "tests" / name / "test_sample.py").write_text(sample)
+    git("init")
+    git("add", ".")
+    git("commit", "-m", "first")
+
+    assert resume("pages", "--", "-k", "sample") == {}  # a run with arguments prints only pytest's summary
+    assert resume("pages", **{components.REQUIRED: "0"}) == {"pages": "passed"}
+    assert resume("--jobs", "1", "pages", "pythons", FAIL="pythons") == {"pages": "passed", "pythons": "FAILED"}
+    assert resume("pages", "pythons", FAIL="pages") == {"pages": "passed earlier", "pythons": "passed"}
+    assert outcomes(run("pythons", cwd=tmp_path, FAIL="pythons")) == {"pythons": "FAILED"}
+    assert resume("pythons") == {"pythons": "passed"}
+    (tmp_path / "tests/pages/new file.txt").touch()
+    assert resume("--since", "HEAD") == {"unit": "no tests", "pages": "passed"}
+    git("add", ".")
+    git("commit", "-m", "second")
+    assert resume("pages") == {"pages": "passed"}
+
+
+@pytest.mark.parametrize(
+    ("path", "some", "other"),
+    [
+        ("app/bleepstore/console/app.py", {"console", "unit"}, {"cluster"}),
+        ("helm/bleepstore/values.yaml", {"helm", "kubernetes"}, {"s3"}),
+        ("tests/s3/kinds.py", {"s3", "on-aws"}, {"helm"}),
+        ("tests/support/brokers.py", {"contract", "server"}, {"pages"}),
+        ("tests/support/ports.py", set(FULL), set()),
+        ("app/bleepstore/core/store.py", set(FULL), set()),
+        ("README.md", {"unit", "image"}, {"mutants"}),
+        ("a/new/folder.py", set(FULL), set()),
+    ],
+)
+def test_changed_paths_select_groups(path: str, some: set[str], other: set[str]) -> None:
+    assert set(changes.groups_for([path])) & (some | other) == some
+
+
+def test_the_table_of_paths_names_real_files_and_groups() -> None:
+    for path, names in changes.AFFECTED.items():
+        assert (ROOT / path).exists()
+        assert [name for name in names.split() if not fnmatch.filter(FULL, name)] == []
+
+
+@pytest.mark.ci
 def test_a_run_without_any_test_fails(tmp_path: Path) -> None:
     assert run("s3", "--", str(tmp_path), "-p", "no:cacheprovider").returncode == 1
 

@@ -1,0 +1,139 @@
+"""The named groups of tests. `python -m tests.groups` runs them, and tests/README.md describes them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from tests.s3 import endpoint, on_cluster
+from tests.support import engines, storages
+from tests.support.components import PYTHON_ONLY
+from tests.support.servers import EMBEDDED_ENGINES
+
+ENDPOINT = (endpoint.URL, endpoint.ACCESS_KEY, endpoint.SECRET_KEY, endpoint.REGION)
+USUAL = "not nightly and not image"
+EACH_STORE = "each_backend or each_engine"
+
+
+@dataclass(frozen=True)
+class Group:
+    paths: str  # relative to tests/, separated by spaces
+    marks: str = USUAL
+    environ: Mapping[str, str] = field(default_factory=dict)
+    arguments: Sequence[str] = ()
+    is_serial: bool = False
+    has_random_examples: bool = False
+    has_random_hashes: bool = False
+    needs_containers: bool = False
+    needs_kubernetes: bool = False
+
+
+def on(choice: str) -> Group:
+    """Return the S3 tests that depend on a backend (`aws`), an engine (`metadata-redis`), or either (`aws+metadata-redis`)."""
+    environ, wanted, omitted = {}, [], []
+    for part in choice.split("+"):
+        engine = part.removeprefix("metadata-")
+        if engine != part and engine in (*engines.SERVICES, *EMBEDDED_ENGINES):
+            environ[engines.VARIABLE] = engine
+            wanted.append("each_engine")
+            omitted += ["needs_sqlite", *(["beside_the_server"] if engine in EMBEDDED_ENGINES else [])]
+        elif part in storages.SERVICES:
+            environ[storages.VARIABLE] = part
+            wanted.append("each_backend")
+        else:
+            raise KeyError(part)
+    marks = " and not ".join([f"({' or '.join(wanted)}) and {USUAL}", *omitted])
+    return Group(f"s3 {SMOKE} clients/test_boto3_transfers.py", marks, environ)
+
+
+def in_cluster(condition: str, marks: str) -> Group:
+    return Group("s3", f"({marks}) and {USUAL} and not needs_sqlite", {on_cluster.VARIABLE: condition}, is_serial=True)
+
+
+QUICK = "admin conformance console contract iam released s3 security server state testing tiering unit"
+SMOKE = "clients/test_boto3.py"
+CI_MARKS = f"ci and not full and {USUAL}"
+QUICK_MARKS = f"not full and not ci and {USUAL}"
+# Single-process engines are tested only in tests/contract. So are DynamoDB, Firestore and Cosmos DB, whose emulators
+# would take hours.
+BACKENDS = (
+    "local",
+    "memory",
+    "sqlite",
+    "erasure",
+    "tiered",
+    "aws",
+    "aws-moto+metadata-postgres",
+    "gcp+metadata-raft",
+    "azure+metadata-redis",
+)
+ON_BACKENDS = {f"on-{choice}": on(choice) for choice in BACKENDS}  # the name "backends" selects all of these
+
+FULL = {
+    "unit": Group("unit", has_random_hashes=True),
+    "contract": Group("contract", has_random_hashes=True),
+    "s3": Group("s3 conformance"),
+    "server": Group("server"),
+    "security": Group("security iam admin", has_random_hashes=True),
+    "released": Group("released"),
+    "reliability": Group("reliability"),
+    "cluster": Group("cluster"),
+    "tiering": Group("tiering"),
+    "moving-in": Group("migration state testing"),
+    "mutants": Group("mutants"),
+    "clients": Group("clients"),
+    "pythons": Group("pythons", arguments=("--timeout", "900"), is_serial=True),
+    "helm": Group("helm"),
+    "prometheus": Group("prometheus"),
+    "console": Group("console"),
+    "pages": Group("pages"),
+    "long-way": Group("s3", f"(not full or each_path) and {USUAL}", {"BLEEPSTORE_SERVER_SHORT_WAY": "false"}),
+    **ON_BACKENDS,
+    "s3-cluster": in_cluster(on_cluster.WHOLE, f"not full or {EACH_STORE}"),
+    "s3-cluster-degraded": in_cluster(on_cluster.DEGRADED, EACH_STORE),
+    # Mutants are excluded, because only the fixed examples are certain to detect them.
+    "random": Group(
+        "unit contract security reliability/test_reference_model.py",
+        f"hypothesis and not full and {USUAL}",
+        arguments=("-k", "not mutant"),
+        has_random_examples=True,
+        has_random_hashes=True,
+    ),
+    "image": Group("image", "image", arguments=("--timeout", "1500"), is_serial=True, needs_containers=True),
+    "kubernetes": Group(
+        "kubernetes",
+        "image",
+        arguments=("--timeout", "3600"),
+        is_serial=True,
+        needs_containers=True,
+        needs_kubernetes=True,
+    ),
+}
+OTHERS = {
+    "quick": Group(QUICK, QUICK_MARKS, {PYTHON_ONLY: "1"}),
+    "ci-chart": Group("helm", CI_MARKS),
+    "ci-clients": Group("clients", CI_MARKS),
+    "ci-engines": Group(QUICK, CI_MARKS),
+    "ci-postgres-aws": replace(on("aws+metadata-postgres"), paths=SMOKE, marks=USUAL, is_serial=True),
+    "ci-rqlite": replace(on("metadata-raft"), paths=SMOKE, marks=USUAL, is_serial=True),
+    "ci-durability": Group("reliability", CI_MARKS),
+    "ci-cluster": Group("cluster", CI_MARKS),
+    "nightly": Group(
+        f"{QUICK} clients reliability",
+        "not image",
+        {"BLEEPSTORE_TEST_PROFILE": "nightly"},
+        ("--timeout", "14400", "-k", "not mutant"),
+        has_random_examples=True,
+        has_random_hashes=True,
+    ),
+    "limits": Group("limits", "", arguments=("--timeout", "1500"), is_serial=True, needs_containers=True),
+    "endpoint": Group(
+        "s3", environ={name: os.environ.get(name, "") for name in ENDPOINT}, arguments=("-rfE",), is_serial=True
+    ),
+}
+
+
+def group_of(name: str) -> Group:
+    """Return the group with this name. Raise KeyError if the name is unknown."""
+    return on(name.removeprefix("on-")) if name.startswith("on-") else (FULL | OTHERS)[name]
