@@ -21,7 +21,7 @@ from tests.clients.scenarios import ODD_KEY, RECENT_SCENARIOS, SCENARIOS, Scenar
 from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import NEVER_S, PATIENCE_S
 
-pytestmark = pytest.mark.ci
+pytestmark = [pytest.mark.ci, pytest.mark.each_backend, pytest.mark.each_engine]
 
 
 @pytest.mark.parametrize("scenario", [*SCENARIOS, *RECENT_SCENARIOS], ids=lambda scenario: scenario.__name__)

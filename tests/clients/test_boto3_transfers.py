@@ -14,7 +14,7 @@ from tests.clients.scenarios import ODD_KEY, PART_BYTES
 from tests.support.components import require_python
 from tests.support.servers import RunningServer
 
-pytestmark = pytest.mark.ci
+pytestmark = [pytest.mark.ci, pytest.mark.each_backend]
 
 IN_PARTS = TransferConfig(multipart_threshold=PART_BYTES, multipart_chunksize=PART_BYTES, max_concurrency=4)
 CHECKSUM_TYPES = [

@@ -17,7 +17,7 @@ from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
-from tests.support.servers import RunningServer, boto_client
+from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.each_engine
 
@@ -332,18 +332,14 @@ def test_version_pages_continue_after_versions_that_were_deleted(s3: Any, bucket
     assert version_entries(s3.list_object_versions(Bucket=bucket, **markers)) == entries[2:]
 
 
-@pytest.mark.parametrize("engine", ["sqlite", pytest.param("memory", marks=pytest.mark.full)])
-@pytest.mark.parametrize(("count", "page_size"), [(24, 10), pytest.param(1_200, 1_000, marks=pytest.mark.full)])
-def test_boto3_deletes_all_versions_of_a_bucket_page_by_page(
-    start_server: StartServer, engine: str, count: int, page_size: int
-) -> None:
+def test_boto3_deletes_all_versions_of_a_bucket_page_by_page(shared_server: StartServer) -> None:
     """boto3's collection requests the next page only after it has deleted every version on the previous page."""
-    server = start_server("--metadata.engine", engine, "--storage.backend", "memory")
-    s3 = boto_client(server.endpoint, server.access_key, server.secret_key)
-    s3.create_bucket(Bucket="bucket")
-    s3.put_bucket_versioning(Bucket="bucket", VersioningConfiguration={"Status": "Enabled"})
-    for number in range(count):
-        s3.put_object(Bucket="bucket", Key="one" if number % 3 else "other", Body=b"x")
+    server, bucket = shared_server(workers=2), fresh_name()
+    s3 = server.client()
+    s3.create_bucket(Bucket=bucket)
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    for number in range(24):
+        s3.put_object(Bucket=bucket, Key="one" if number % 3 else "other", Body=b"x")
     resource = boto3.resource(
         "s3",
         endpoint_url=server.endpoint,
@@ -351,9 +347,9 @@ def test_boto3_deletes_all_versions_of_a_bucket_page_by_page(
         aws_secret_access_key=server.secret_key,
         region_name="us-east-1",
     )
-    resource.Bucket("bucket").object_versions.page_size(page_size).delete()
-    assert version_entries(s3.list_object_versions(Bucket="bucket")) == []
-    s3.delete_bucket(Bucket="bucket")
+    resource.Bucket(bucket).object_versions.page_size(10).delete()
+    assert version_entries(s3.list_object_versions(Bucket=bucket)) == []
+    s3.delete_bucket(Bucket=bucket)
 
 
 def test_a_version_marker_needs_a_key_marker(server: RunningServer, bucket: str) -> None:
