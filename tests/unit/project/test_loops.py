@@ -33,6 +33,7 @@ ENDS = {
         "tiering/tasks._ship",
     ],
     "the work that holds the lease ends": ["core/background.renew"],
+    "no pause is left": ["runtime/back_off.retry"],
     "each round consumes input or rows": [
         "core/objects/read.__next__",
         "core/objects/ingest.run",
