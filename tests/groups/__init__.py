@@ -120,7 +120,7 @@ OTHERS = {
     "ci-durability": Group("reliability", CI_MARKS),
     "ci-cluster": Group("cluster", CI_MARKS),
     "nightly": Group(
-        f"{QUICK} clients reliability",
+        f"{QUICK} clients cluster migration reliability",
         "not image",
         {"BLEEPSTORE_TEST_PROFILE": "nightly"},
         ("--timeout", "14400", "-k", "not mutant"),
