@@ -4,6 +4,7 @@ This cuts the time for a command to a third. Each command is one JSON line on st
 environment, the working directory and the files for the standard streams. The reply is a line with the exit code.
 """
 
+import gc
 import json
 import os
 import sys
@@ -40,6 +41,7 @@ def run(command: dict[str, Any]) -> None:
         os._exit(code or 0)
 
 
+gc.disable()  # a collection in a child would copy most of the parent's memory
 for line in sys.stdin:
     child = os.fork()
     if not child:

@@ -1,7 +1,8 @@
-"""Sixteen clients that write to a cluster without a pause, each through one node, whatever happens to that node."""
+"""Sixteen clients that keep writing to a cluster, each through one node, whatever happens to that node."""
 
 from __future__ import annotations
 
+import math
 import random
 import threading
 from collections.abc import Callable, Collection
@@ -22,6 +23,8 @@ from tests.support.waiting import PATIENCE_S, eventually, let_pass
 CLIENTS = 16
 LEDGER_SHARE = 0.8  # the other requests overwrite, copy, delete and read objects, and so give the sweep work
 RETRY_S = 0.05
+BURST_WRITES = 10  # that each client makes at full speed after a wait, so that the next fault interrupts requests
+REST_S = 1.0  # between a client's later writes
 RESPONSE_MAX_S = 4 * PATIENCE_S  # longer than any node stays frozen
 UNAVAILABLE = "status=503"  # the only error that a fault excuses
 
@@ -31,10 +34,15 @@ class Client:
     node: RunningNode
     tally: Tally = field(default_factory=lambda: Tally(UNAVAILABLE))
     acknowledged_at: list[float] = field(default_factory=list)
+    rests_after: float = math.inf  # a number of acknowledged writes
 
 
 class Load:
-    """Creates the buckets, and writes until the `with` block ends. `clock` gives the times in `acknowledged_at`."""
+    """Creates the buckets, and writes until the `with` block ends. `clock` gives the times in `acknowledged_at`.
+
+    The clients slow down between the calls of `wait_for_writes`. Otherwise they would take the CPU from a repair, and
+    leave thousands of writes to check. With a real clock they never do, because a pause would be measured as a stall.
+    """
 
     def __init__(self, cluster: Cluster, clock: Callable[[], float] = tick) -> None:
         self.ledger = Ledger()
@@ -72,11 +80,16 @@ class Load:
         """Wait until each client has had `count` more writes acknowledged, except for the clients of `without`."""
         clients = [each for each in self.clients if each.node not in without]
         starts = [len(each.acknowledged_at) for each in clients]
+        for client in self.clients:
+            client.rests_after = math.inf
         for more in range(1, count + 1):
             for client, start in zip(clients, starts, strict=True):
                 assert eventually(lambda: len(client.acknowledged_at) >= start + more, 2 * PATIENCE_S), (  # noqa: B023
                     f"stalled: {client.node.name} acknowledges no writes: {self.complaints()[:10]}"
                 )
+        if self.clock is tick:
+            for client in self.clients:
+                client.rests_after = len(client.acknowledged_at) + BURST_WRITES
 
     def _write_on(self, number: int) -> None:
         client, dice = self.clients[number], random.Random(f"ledger {number}")
@@ -98,6 +111,8 @@ class Load:
                         tally.complain(f"unexpected: {error!r}")
                 if tally.writes > writes:
                     client.acknowledged_at.append(self.clock())
+                    if len(client.acknowledged_at) > client.rests_after:
+                        let_pass(REST_S)
                 elif tally.reads == reads:
                     let_pass(RETRY_S)
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import json
 import random
 import signal
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
 from tests.support.cluster import RunningNode
 from tests.support.servers import RunningServer
-from tests.support.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S, attempts
 
 Objects = dict[str, bytes]
 
@@ -44,6 +45,12 @@ def status(node: RunningNode) -> dict[str, Any]:
     found: dict[str, Any] = json.loads(done.stdout)
     assert done.returncode == (0 if found["can_lose_node"] else 1)
     return found
+
+
+def wait_for_storage(node: RunningNode, condition: Callable[[dict[str, Any]], object], what: str) -> None:
+    """Wait until the status of the storage meets a condition. This polls slowly, because each poll starts a process."""
+    polls = attempts(5 * PATIENCE_S, pause_s=3)
+    assert any(condition(status(node)["storage"]) for _ in polls), f"gave up waiting for {what}"
 
 
 def healthy(node: RunningNode) -> dict[str, Any]:

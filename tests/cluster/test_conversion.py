@@ -1,46 +1,23 @@
-"""`cluster init`, backups, export and import, on a store that a released version filled with every kind of object."""
+"""`cluster init`, on a store that a released version filled with every kind of object."""
 
 from __future__ import annotations
 
-import fcntl
-import json
 import shutil
 import tempfile
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from bleepstore.cluster import hello
-from bleepstore.server.locks import DataLock
 from tests.cluster.operating import assert_serves, copies_on, fails, fill, healthy, kill_at, status, succeeds
-from tests.released.dump import differences, dump
-from tests.released.identities import dump_identities
-from tests.released.stores import StoreServer, unpack
+from tests.cluster.released_store import SETTINGS, assert_has_the_released_data
+from tests.released.stores import StoreServer
 from tests.support.advice import advised
 from tests.support.cluster import Cluster, RunningNode
-from tests.support.databases import Postgres
 from tests.support.servers import RunningServer, ServerDied
-from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(900)
-
-RELEASED = "schema8-v0.4-local"
-SETTINGS = {
-    "BLEEPSTORE_STORAGE_UPLOAD_EXPIRY_DAYS": "3650",
-    "BLEEPSTORE_AUTH_USERS": '[{"name": "ann", "access_key": "ann-key", "secret_key": "ann-secret-of-a-test"}]',
-    "BLEEPSTORE_ENCRYPTION_KEYS": "released:AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=",
-}
-
-
-@pytest.fixture
-def embedded(tmp_path: Path) -> Iterator[StoreServer]:
-    server = unpack(RELEASED, tmp_path)
-    yield server
-    server.kill9()
 
 
 @pytest.fixture
@@ -50,18 +27,6 @@ def cluster(embedded: StoreServer, tmp_path: Path) -> Iterator[Cluster]:
     cluster.nodes[0].data_dir = embedded.data_dir
     yield cluster
     cluster.kill9()
-
-
-def assert_has_the_released_data(server: RunningServer, folder: Path) -> None:
-    def is_read(key: str) -> bool:
-        return not key.startswith("public/") or key.endswith("00")
-
-    before: dict[str, Any] = json.loads((folder / "dump.json").read_text())
-    for bucket in before.values():
-        bucket["versions"] = [each for each in bucket["versions"] if is_read(each["key"])]
-    found = differences(before, dump(server.client(), is_read=is_read))
-    assert not found, "\n".join(found)
-    assert differences(json.loads((folder / "identities.json").read_text())["dump"], dump_identities(server)) == []
 
 
 def assert_refuses_to_start(server: RunningServer, reason: str) -> None:
@@ -105,7 +70,10 @@ def test_a_killed_conversion_loses_nothing_and_never_lets_both_stores_start(
     if is_in_place:
         erasure = {"DISKS": f"{tmp_path}/disk,{embedded.data_dir}/objects", "DATA": "4", "PARITY": "2"}
         first.environ = {**first.environ, **{f"BLEEPSTORE_STORAGE_ERASURE_{name}": erasure[name] for name in erasure}}
-    for number, function in enumerate(("single_voter", "RqliteAdmin.boot", "Pool.publish", "Conversion._retire")):
+    before_the_disks = (
+        () if is_in_place else ("single_voter", "RqliteAdmin.boot")
+    )  # these steps are alike in both cases
+    for number, function in enumerate((*before_the_disks, "Pool.publish", "Conversion._retire")):
         kill_at(function, first, "cluster", "init")
         assert "cluster init" in first.refusal()
         objects |= fill(embedded.start(), f"between-{number}", 3)
@@ -153,103 +121,3 @@ def test_a_store_with_suspended_deletes_is_converted_after_the_advised_check(unf
     succeeds(plain, *advised(fails(first, "cluster", "init"), "fsck", "has suspended deletes"))
     succeeds(first, "cluster", "init")
     assert_serves(first.start(), objects)
-
-
-def test_backups_move_between_embedded_stores_and_clusters(embedded: StoreServer, tmp_path: Path) -> None:
-    (tmp_path / "nodes").mkdir()
-    with ExitStack() as stack:
-        embedded.start().kill9()
-        plain = RunningNode(embedded.data_dir, environ=SETTINGS)  # without peers, it is an embedded store
-        succeeds(plain, "backup", str(tmp_path / "of-embedded"))
-        cluster = stack.enter_context(Cluster(tmp_path / "nodes", environ=SETTINGS).running())
-        first, second, third = cluster.nodes
-        restore = ("restore", str(tmp_path / "of-embedded"))
-        kill_at("SnapshotReader.restore_metadata", first, *restore)
-        assert "without --metadata-only" in fails(second, *restore, "--metadata-only")  # this also ends the pause
-        wait_until(lambda: "A restore into this store has not finished" in third.log(), "the node to refuse")
-        assert not third.is_ready()
-        succeeds(second, *restore)
-        healthy(first)
-        assert_has_the_released_data(third, tmp_path)
-        assert "has buckets or users already" in fails(second, *restore)
-
-        objects = fill(second, "afterwards")
-        succeeds(second, "export", str(tmp_path / "export.jsonl"), "--with-secrets")
-        third.kill9()
-        assert "Start node3" in fails(first, "import", str(tmp_path / "export.jsonl"))
-        cluster.leader()
-        succeeds(first, "backup", str(tmp_path / "of-cluster"))  # while a node is down
-        cluster.start(third)
-        succeeds(third, "fsck")
-        succeeds(first, "restore", "--verify", str(tmp_path / "of-cluster"))
-        cluster.kill9()
-
-        plain.data_dir = tmp_path / "restored"
-        succeeds(plain, "restore", str(tmp_path / "of-cluster"))
-        succeeds(plain, "fsck")
-        server = RunningServer(plain.data_dir, environ=SETTINGS)
-        stack.callback(server.kill9)
-        assert_has_the_released_data(server.start(), tmp_path)
-        assert_serves(server, objects)
-
-
-def test_backups_move_between_embedded_stores_and_clusters_on_postgresql(embedded: StoreServer, tmp_path: Path) -> None:
-    with ExitStack() as stack:
-        embedded.start().kill9()
-        plain = RunningNode(embedded.data_dir, environ=SETTINGS)
-        succeeds(plain, "backup", str(tmp_path / "of-embedded"))
-        database = stack.enter_context(Postgres.running(tmp_path))
-        cluster = stack.enter_context(Cluster(tmp_path, environ={**SETTINGS, **database.environ}).running())
-        first, second, third = cluster.nodes
-        restore = ("restore", str(tmp_path / "of-embedded"))
-        kill_at("Reader._blobs", first, *restore)  # some rows have been inserted by then
-        succeeds(second, *restore)  # this would be refused if any of them had been kept
-        healthy(first)
-        assert_has_the_released_data(third, tmp_path)
-        assert "has buckets or users already" in fails(second, *restore)
-        objects = fill(second, "afterwards")
-        succeeds(third, "fsck")
-        succeeds(second, "backup", str(tmp_path / "of-cluster"))
-        cluster.kill9()
-
-        plain.data_dir = tmp_path / "restored"
-        succeeds(plain, "restore", str(tmp_path / "of-cluster"))
-        succeeds(plain, "fsck")
-        server = RunningServer(plain.data_dir, environ=SETTINGS)
-        stack.callback(server.kill9)
-        assert_has_the_released_data(server.start(), tmp_path)
-        assert_serves(server, objects)
-
-
-def test_an_import_reaches_every_node(tmp_path: Path) -> None:
-    with Cluster(tmp_path).running() as cluster:
-        first, second, third = cluster.nodes
-        objects = fill(first, "exported")
-        succeeds(second, "export", str(tmp_path / "export.jsonl"))
-        third.client().delete_object(Bucket="exported", Key="1")
-        command = ("import", "--replace", str(tmp_path / "export.jsonl"))
-        kill_at("Importer.run", first, *command)
-        succeeds(first, *command)
-        healthy(first)
-        assert_serves(third, objects)
-
-
-def test_an_import_waits_for_a_process_that_outlives_the_paused_server(tmp_path: Path) -> None:
-    """The test holds the lock, as the recovery process of a server that was just starting would."""
-    with Cluster(tmp_path).running() as cluster, ThreadPoolExecutor(1) as pool:
-        first, export = cluster.nodes[0], tmp_path / "export.jsonl"
-        lock = DataLock(str(first.data_dir / "cluster"))._path
-
-        def is_waiting() -> bool:
-            for process in Path("/proc").glob("[0-9]*"):
-                with suppress(OSError):
-                    if bytes(export) in (process / "cmdline").read_bytes():
-                        return any(each.samefile(lock) for each in (process / "fd").iterdir())
-            return False
-
-        succeeds(first, "export", str(export))
-        with lock.open() as held:
-            fcntl.flock(held, fcntl.LOCK_SH)
-            command = pool.submit(succeeds, first, "import", "--replace", str(export))
-            wait_until(lambda: command.done() or is_waiting(), "the command to wait for the lock")
-        command.result()

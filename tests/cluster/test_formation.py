@@ -49,8 +49,16 @@ def test_nodes_wait_for_each_other_and_survive_the_loss_of_the_leader_and_of_all
     leader.assert_intact()
 
 
-@pytest.mark.parametrize("step", ["node.json", "disk/disk.json", "layout.json", "raft/stamp", "raft/raft.db", ".lock"])
-@pytest.mark.parametrize("victims", ["node1", "node1 node2 node3"])
+@pytest.mark.parametrize(
+    ("step", "victims"),
+    [
+        pytest.param(step, victims, marks=pytest.mark.nightly if (row + column) % 2 else ())
+        for row, step in enumerate(
+            ["node.json", "disk/disk.json", "layout.json", "raft/stamp", "raft/raft.db", ".lock"]
+        )
+        for column, victims in enumerate(["node1 node2 node3", "node1"])
+    ],
+)
 def test_formation_resumes_after_a_crash(unformed: Cluster, step: str, victims: str) -> None:
     """The nodes are killed as soon as the last of them has the file that a step of the formation creates."""
     killed = [node for node in unformed.nodes if node.name in victims.split()]

@@ -40,6 +40,7 @@ def fill(disk: Path, free_bytes: int = 0) -> None:
                 break
 
 
+@pytest.mark.parametrize("voters", [pytest.param("nodes", marks=pytest.mark.nightly), "machine"], indirect=True)
 def test_a_store_that_is_full_of_small_objects(voters: Voters) -> None:
     for disk in voters.disks:
         fill(disk, RESERVE_BYTES + 20 * MIB)
@@ -61,7 +62,15 @@ def test_a_store_that_is_full_of_small_objects(voters: Voters) -> None:
     voters.succeed("put_object", Key="large", Body=bytes(6 * MIB))
 
 
-@pytest.mark.parametrize("is_running", [True, False])
+@pytest.mark.parametrize(
+    ("voters", "is_running"),
+    [
+        ("nodes", False),
+        ("machine", True),
+        *(pytest.param(*each, marks=pytest.mark.nightly) for each in [("nodes", True), ("machine", False)]),
+    ],
+    indirect=["voters"],
+)
 def test_another_program_takes_the_last_byte(voters: Voters, is_running: bool) -> None:
     voters.succeed("put_object", Key="large", Body=bytes(80 * MIB))
     if not is_running:

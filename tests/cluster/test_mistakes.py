@@ -6,6 +6,7 @@ import shutil
 import socket
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -19,8 +20,16 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
 
 
-def test_a_wrong_secret(formed: Cluster) -> None:
-    third = formed.nodes[2]
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Like `formed`, for tests that undo their mistakes and leave all three nodes running."""
+    with Cluster(tmp_path_factory.mktemp("mistakes")).running() as cluster:
+        cluster.nodes[0].store_sample()
+        yield cluster
+
+
+def test_a_wrong_secret(shared: Cluster) -> None:
+    third = shared.nodes[2]
     third.kill9()
     third.environ = {"BLEEPSTORE_CLUSTER_SECRET": "another-secret-of-a-test-cluster-012"}
     third.start(wait=False).wait_for("waiting", "different secrets")
@@ -139,9 +148,9 @@ def test_a_node_restored_from_a_snapshot_does_not_vote(formed: Cluster, tmp_path
         hello.prepare(first.config(), second.address)
 
 
-def test_an_operator_may_accept_a_restored_node(formed: Cluster, tmp_path: Path) -> None:
-    third = formed.nodes[2]
-    _snapshot(formed, tmp_path, third)
+def test_an_operator_may_accept_a_restored_node(shared: Cluster, tmp_path: Path) -> None:
+    third = shared.nodes[2]
+    _snapshot(shared, tmp_path, third)
     _restore(tmp_path, third)
     third.start(wait=False).wait_for("refused", "restored from a snapshot")
     (third.directory / "accept-restored").touch()
@@ -150,11 +159,11 @@ def test_an_operator_may_accept_a_restored_node(formed: Cluster, tmp_path: Path)
     assert not (third.directory / "accept-restored").exists()
 
 
-def test_a_directory_or_a_disk_of_another_cluster(formed: Cluster, tmp_path: Path) -> None:
+def test_a_directory_or_a_disk_of_another_cluster(shared: Cluster, tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
     with Cluster(tmp_path / "other").running() as other:
         stranger = other.nodes[2]
-    third = formed.nodes[2]
+    third = shared.nodes[2]
     third.kill9()
     own, third.data_dir = third.data_dir, stranger.data_dir
     third.start(wait=False).wait_for("waiting", "belong to different clusters")

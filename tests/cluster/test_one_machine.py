@@ -63,8 +63,16 @@ def machine(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Machine]
         server.kill9()
 
 
-@pytest.mark.parametrize("lost", [1, 2, 4])
-@pytest.mark.parametrize("is_running", [True, False])
+@pytest.mark.parametrize(
+    ("lost", "is_running"),
+    [
+        (1, True),
+        (1, False),
+        (2, True),
+        (4, False),
+        *(pytest.param(*each, marks=pytest.mark.nightly) for each in [(2, False), (4, True)]),
+    ],
+)
 def test_any_disk_may_be_lost(machine: Machine, tmp_path: Path, lost: int, is_running: bool) -> None:
     """The first disk has the leader, the second a follower, and the fourth no voter."""
     assert machine.voters() == machine.disks[:3]
@@ -126,7 +134,7 @@ def test_with_two_voters_missing_the_server_waits_and_creates_nothing(machine: M
     machine.assert_intact()
 
 
-@pytest.mark.parametrize("machine", [3, 4], indirect=True)
+@pytest.mark.parametrize("machine", [3, pytest.param(4, marks=pytest.mark.nightly)], indirect=True)
 def test_the_last_voter_recovers_the_metadata_after_two_disks_are_lost(machine: Machine, tmp_path: Path) -> None:
     """With three disks, the last voter must serve alone, because `disk replace` needs the metadata."""
     recover = ("cluster", "recover", "--accept-data-loss")

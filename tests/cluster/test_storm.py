@@ -37,10 +37,3 @@ def test_killed_and_frozen_nodes(tmp_path: Path) -> None:
 def test_partitions(tmp_path: Path) -> None:
     """The code is 2+1, so the nodes store copies while they are partitioned, and encode them afterwards."""
     endure(NetworkedCluster(tmp_path, environ=CODES["2+1"]), faults.NETWORK_FAULTS, has_copies=False)
-
-
-@pytest.mark.parametrize("code", CODES)
-def test_wiped_disks_and_flipped_bits(tmp_path: Path, code: str) -> None:
-    """C-11. The first disk is wiped while some blobs still lack the fragment of a node that was killed."""
-    plan = (faults.follower_killed, *faults.DISK_FAULTS)
-    endure(Cluster(tmp_path, environ=CODES[code]), plan, has_copies=code == "copies")

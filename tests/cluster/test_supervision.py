@@ -93,17 +93,17 @@ def test_a_pause_stops_only_gunicorn_and_keeps_what_was_reloaded(node: RunningNo
     boto_client(node.endpoint, "ann-key", "ann-secret-of-a-test").list_buckets()
 
 
-def test_sigterm_stops_gunicorn_first_and_hands_over_the_leadership(formed: Cluster) -> None:
-    for node in formed.nodes:
+def test_sigterm_stops_gunicorn_first_and_hands_over_the_leadership(unformed: Cluster) -> None:
+    for node in unformed.nodes:
         node.args = ["--log-level", "debug"]
-    formed.kill9()
-    leader = formed.start().leader()
+    unformed.start().nodes[0].store_sample()
+    leader = unformed.leader()
     pids = leader.pids()
     assert leader.terminate() == 0
     log = leader.log()
     assert log.index("Shutting down: Master") < log.index("stepping down as Leader") < log.index("rqlited.stopped")
     wait_until(lambda: have_ended(pids), "all processes to end")
-    formed.leader().assert_intact()
+    unformed.leader().assert_intact()
 
 
 def test_a_leader_is_suspended_while_its_block_device_hangs(tmp_path: Path) -> None:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
+from itertools import cycle
 from typing import Any
 
 import pytest
@@ -181,9 +183,15 @@ UNKNOWN: list[tuple[dict[str, Any], str]] = [
 ]
 
 
-@pytest.mark.parametrize("major", MAJORS)
+def on_alternate_majors(cases: Sequence[tuple[dict[str, Any], str]]) -> list[tuple[int, dict[str, Any], str]]:
+    """Give each case one version of Helm. The rules belong to the chart, so a second version would only repeat them."""
+    return [(major, *case) for major, case in zip(cycle(MAJORS), cases)]
+
+
 @pytest.mark.parametrize(
-    ("values", "reason"), REASONED, ids=lambda each: ",".join(each) if isinstance(each, dict) else ""
+    ("major", "values", "reason"),
+    on_alternate_majors(REASONED),
+    ids=lambda each: ",".join(each) if isinstance(each, dict) else "",
 )
 def test_unworkable_values_are_rejected_with_the_reason(major: int, values: dict[str, Any], reason: str) -> None:
     with pytest.raises(Refused) as refusal:
@@ -191,8 +199,11 @@ def test_unworkable_values_are_rejected_with_the_reason(major: int, values: dict
     assert reason in " ".join(str(refusal.value).split())
 
 
-@pytest.mark.parametrize("major", MAJORS)
-@pytest.mark.parametrize(("values", "name"), UNKNOWN, ids=lambda each: ",".join(each) if isinstance(each, dict) else "")
+@pytest.mark.parametrize(
+    ("major", "values", "name"),
+    on_alternate_majors(UNKNOWN),
+    ids=lambda each: ",".join(each) if isinstance(each, dict) else "",
+)
 def test_the_schema_rejects_unknown_and_invalid_values(major: int, values: dict[str, Any], name: str) -> None:
     with pytest.raises(Refused) as refusal:
         with_values(major, values)

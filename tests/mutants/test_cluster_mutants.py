@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster import faults, ledger, test_conversion
+from tests.cluster import faults, ledger, released_store, test_conversion
 from tests.cluster.load import Load
 from tests.cluster.registers import Registers
 from tests.cluster.storm import Storm, prepared
@@ -82,8 +82,8 @@ def test_orphans_that_remain_on_other_nodes_are_detected(tmp_path: Path) -> None
 
 def test_a_conversion_that_drops_versions_is_detected(tmp_path: Path) -> None:
     """C-14"""
-    embedded = unpack(test_conversion.RELEASED, tmp_path)
-    environ = {**test_conversion.SETTINGS, serve_node.VARIABLE: "conversion_drops_old_versions"}
+    embedded = unpack(released_store.RELEASED, tmp_path)
+    environ = {**released_store.SETTINGS, serve_node.VARIABLE: "conversion_drops_old_versions"}
     cluster = Cluster(tmp_path, environ=environ)
     cluster.nodes[0].data_dir, cluster.nodes[0].module = embedded.data_dir, serve_node.__name__
     try:

@@ -213,7 +213,7 @@ TIMED = ([0.82, 0.94, 1.0], [1.14, 0.94, 1.12])
     ("place", "backup_kills", "restore_kills"),
     [
         pytest.param("folder", *CHOSEN, marks=pytest.mark.ci, id="folder-chosen"),
-        pytest.param("folder", *TIMED, id="folder"),
+        pytest.param("folder", *TIMED, marks=nightly, id="folder"),
         pytest.param("bleepstore", *TIMED, marks=nightly, id="bleepstore"),
         pytest.param("moto", *TIMED, marks=nightly, id="moto"),
     ],

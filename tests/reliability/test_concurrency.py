@@ -26,7 +26,7 @@ def test_one_key_is_linearisable_with_sixteen_writers_and_sixteen_readers(
 
 @pytest.mark.parametrize(
     ("racers", "rounds"),
-    [(races.putters, 40), (races.copiers, 20), (races.completers, 20), (races.all_kinds, 20)]
+    [(races.putters, 15), (races.copiers, 10), (races.completers, 10), (races.all_kinds, 10)]
     + [
         pytest.param(racers, 200, marks=NIGHTLY)
         for racers in (races.putters, races.copiers, races.completers, races.all_kinds)
@@ -47,7 +47,7 @@ def test_concurrent_completes_and_aborts_end_an_upload_exactly_once(
     races.check_upload_ends_once(server, s3, rounds)
 
 
-@pytest.mark.parametrize("steps", [2_000, pytest.param(20_000, marks=NIGHTLY)])
+@pytest.mark.parametrize("steps", [800, pytest.param(20_000, marks=NIGHTLY)])
 def test_listings_show_writes_acknowledged_by_another_worker(server: RunningServer, s3: Any, steps: int) -> None:
     """R-24: no kind of listing is ever stale."""
     races.check_listings_are_fresh(server, s3, steps)

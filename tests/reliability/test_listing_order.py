@@ -18,7 +18,7 @@ from tests.support.signing import Draft, Keys, sign
 
 NAMESPACE = "{http://s3.amazonaws.com/doc/2006-03-01/}"
 KEYS = 5_000
-QUESTIONS = 48
+QUESTIONS = 30  # each delimiter twice
 COUNTS = (QUESTIONS, pytest.param(1_000, marks=pytest.mark.nightly))
 VERSIONED_KEYS = 800
 ROUNDS = 4

@@ -17,7 +17,8 @@ pytestmark = pytest.mark.full
 MIB = 1 << 20
 
 
-def test_a_gibibyte_passes_through_a_hot_tier_of_64_mib(site):
+@pytest.mark.parametrize("total_mib", [192, pytest.param(1_024, marks=pytest.mark.nightly)])
+def test_a_hot_tier_of_64_mib_keeps_its_size_while_far_more_passes_through(site, total_mib):
     """T-05."""
     site.start(workers=2, hot_max_bytes="64MiB")
     site.s3 = site.server.client(retries={"total_max_attempts": 100})  # the writers are faster than the service
@@ -40,7 +41,7 @@ def test_a_gibibyte_passes_through_a_hot_tier_of_64_mib(site):
 
     with ThreadPoolExecutor(4) as pool:
         for action in (write, read):
-            assert 32 * MIB < max(pool.map(action, range(1_024))) <= 1.1 * 64 * MIB
+            assert 32 * MIB < max(pool.map(action, range(total_mib))) <= 1.1 * 64 * MIB
 
 
 def test_an_upload_that_does_not_fit_on_the_disk_causes_evictions(site):

@@ -26,6 +26,7 @@ def fill(site):
     site.filled = snapshot(site.s3, BUCKET)
 
 
+@pytest.mark.ci
 def test_a_stopped_server_has_shipped_everything(site):
     site.gateway["BLEEPSTORE_SERVER_SHUTDOWN_TIMEOUT_S"] = "3600"
     site.start()

@@ -23,6 +23,7 @@ from bleepstore.tiering.shipper import Shipper
 from tests.tiering.simulation import Simulation
 
 SEEDS, STEPS, SEEDS_PER_TEST = 600, 80, 20
+NIGHTLY_FROM_SEED = 80
 
 SEAL = "tier.cold.put_segment(state.timeline, commits)"
 MUTANTS = {
@@ -69,13 +70,20 @@ def simulate(tmp_path, monkeypatch):
     return run
 
 
+@pytest.mark.ci
 def test_the_invariants_hold_for_a_few_seeds(simulate):
     counts = simulate(range(4))
     assert {"kills", "spoiled", "ship", "ship_twice", "compact", "evict", "read"} <= set(counts)
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("first", range(0, SEEDS, SEEDS_PER_TEST))
+@pytest.mark.parametrize(
+    "first",
+    [
+        pytest.param(first, marks=pytest.mark.nightly if first >= NIGHTLY_FROM_SEED else ())
+        for first in range(0, SEEDS, SEEDS_PER_TEST)
+    ],
+)
 def test_the_invariants_hold(simulate, first):
     counts = simulate(range(first, first + SEEDS_PER_TEST))
     assert {"kills", "lose_machine", "look_back"} <= set(counts)

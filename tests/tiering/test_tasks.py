@@ -123,6 +123,7 @@ def test_a_rebuild_finds_the_newest_state_without_a_good_marker(scene, machine, 
     assert scene.rebuilt().contents() == {"a": b"newest"}
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("is_killed", [False, True])
 @pytest.mark.parametrize("is_rival", [False, True])
 def test_a_slow_takeover_gives_way_to_a_server_that_has_shipped_meanwhile(scene, machine, is_rival, is_killed):

@@ -1,0 +1,18 @@
+"""A cluster under load loses no acknowledged write when a disk is wiped or damaged."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.cluster import faults
+from tests.cluster.test_storm import CODES, endure
+from tests.support.cluster import Cluster
+
+
+@pytest.mark.parametrize("code", CODES)
+def test_wiped_disks_and_flipped_bits(tmp_path: Path, code: str) -> None:
+    """C-11. The first disk is wiped while some blobs still lack the fragment of a node that was killed."""
+    plan = (faults.follower_killed, *faults.DISK_FAULTS)
+    endure(Cluster(tmp_path, environ=CODES[code]), plan, has_copies=code == "copies")
