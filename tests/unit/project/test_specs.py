@@ -18,7 +18,7 @@ from tests.unit.project.source import assert_none
 SPECS = sorted((ROOT / "specs").glob("*.md"))
 DECISIONS = sorted((ROOT / "specs" / "decisions").glob("*.md"))
 PAGES = sorted((ROOT / "docs").glob("*.md"))
-TEXTS = [*SPECS, *DECISIONS, *PAGES, ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "app" / "DESIGN.md"]
+TEXTS = [*SPECS, *DECISIONS, *PAGES, *sorted(ROOT.glob("*.md")), ROOT / "app" / "DESIGN.md"]
 CODES = {error.code for error in errors(S3Error)}
 
 
@@ -50,6 +50,9 @@ def test_every_aws_command_has_an_endpoint_url() -> None:
 # Maps each feature that the README lists as missing to an operation that the server rejects until it is added.
 NOT_THERE = {
     "intelligent tiering": "PutBucketIntelligentTieringConfiguration",
+    "metadata tables": "CreateBucketMetadataConfiguration",
+    "UpdateObjectEncryption": "UpdateObjectEncryption",
+    "torrents": "GetObjectTorrent",
 }
 
 
@@ -62,9 +65,9 @@ def test_features_that_the_readme_lists_as_missing_are_unimplemented() -> None:
     assert set(NOT_THERE.values()) <= refused
 
 
-def test_the_readme_links_to_every_documentation_page() -> None:
-    readme = (ROOT / "README.md").read_text()
-    assert [page.name for page in PAGES if f"](docs/{page.name})" not in readme] == []
+def test_every_page_of_the_manual_is_in_its_index() -> None:
+    index = (ROOT / "docs" / "README.md").read_text()
+    assert [page.name for page in PAGES if page.name != "README.md" and f"]({page.name})" not in index] == []
 
 
 def test_link_anchors_point_to_existing_headings() -> None:
