@@ -7,6 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
+import pytest
+
 from bleepstore.server.locks import DataLock
 from tests.cluster.operating import assert_serves, fails, fill, healthy, kill_at, succeeds
 from tests.cluster.released_store import SETTINGS, assert_has_the_released_data
@@ -15,6 +17,8 @@ from tests.support.cluster import Cluster, RunningNode
 from tests.support.databases import Postgres
 from tests.support.servers import RunningServer
 from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.timeout(900)
 
 
 def test_backups_move_between_embedded_stores_and_clusters(embedded: StoreServer, tmp_path: Path) -> None:

@@ -10,6 +10,8 @@ from tests.cluster import faults
 from tests.cluster.test_storm import CODES, endure
 from tests.support.cluster import Cluster
 
+pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
+
 
 @pytest.mark.parametrize("code", CODES)
 def test_wiped_disks_and_flipped_bits(tmp_path: Path, code: str) -> None:

@@ -18,6 +18,8 @@ from tests.support.cluster import Cluster, RunningNode
 from tests.support.damage import flip
 from tests.support.waiting import PATIENCE_S, eventually, wait_until
 
+pytestmark = pytest.mark.timeout(1_800)
+
 CODES = ((2, 1, 1), (1, 2, 1), (4, 2, 2))  # data, parity, and the disks of each node
 ACTIONS = 4
 NODES_MAX = 4

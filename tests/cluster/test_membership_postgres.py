@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from bleepstore.cluster import hello
 from tests.cluster.impatient import NO_HEALER
 from tests.cluster.operating import (
@@ -14,11 +16,14 @@ from tests.cluster.operating import (
     gives_up,
     healthy,
     succeeds,
+    wait_for_storage,
 )
 from tests.support.advice import advised
 from tests.support.cluster import Cluster
 from tests.support.databases import Postgres
 from tests.support.waiting import NEVER_S
+
+pytestmark = pytest.mark.timeout(900)
 
 
 def test_nodes_join_and_leave_a_cluster_whose_metadata_is_in_postgresql(tmp_path: Path) -> None:

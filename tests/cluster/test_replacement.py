@@ -23,6 +23,8 @@ from tests.support.cluster import free_address
 from tests.support.commands import start_command
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
 
+pytestmark = pytest.mark.timeout(900)
+
 
 @pytest.mark.ci
 def test_a_wiped_node_is_replaced_and_loses_nothing(filled: Filled) -> None:

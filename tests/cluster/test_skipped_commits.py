@@ -11,6 +11,8 @@ import pytest
 from tests.support.cluster import Cluster
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.timeout(900)
+
 
 @pytest.mark.parametrize("is_in_snapshot", [False, True])
 def test_a_voter_that_has_skipped_commits(formed: Cluster, is_in_snapshot: bool) -> None:

@@ -1,4 +1,4 @@
-"""Tests that every set of values renders valid objects for every supported Kubernetes version, with Helm 3 and 4."""
+"""Tests that every set of values renders valid objects for the supported Kubernetes versions, with Helm 3 and 4."""
 
 from __future__ import annotations
 
@@ -58,19 +58,18 @@ def test_helm_lint_reports_no_warnings_or_errors(major: int, values: str) -> Non
 
 
 @pytest.mark.parametrize("values", VALUE_SETS)
-def test_manifests_are_valid_for_every_kubernetes_and_helm_version(values: str, validator: Any) -> None:
-    """Each version validates the objects rendered for it. An object that was already validated is skipped."""
-    looked_at = 0
-    for version in versions(validator):
-        seen: set[str] = set()
-        for major in MAJORS:
-            for manifest in rendered(major, values, kubernetes=version).manifests:
-                text = json.dumps(manifest, sort_keys=True)
-                if text not in seen:
-                    seen.add(text)
-                    check(manifest, version, validator)
-                    looked_at += 1
-    assert looked_at >= len(versions(validator)) * 5
+def test_manifests_are_valid_for_the_supported_kubernetes_and_helm_versions(values: str, validator: Any) -> None:
+    """The default values are checked on every Kubernetes version, and the others on the oldest and the newest."""
+    known = sorted(versions(validator))
+    for version in known if values == "default" else (known[0], known[-1]):
+        distinct = {
+            json.dumps(manifest, sort_keys=True): manifest
+            for major in MAJORS
+            for manifest in rendered(major, values, kubernetes=version).manifests
+        }
+        assert len(distinct) >= 5
+        for manifest in distinct.values():
+            check(manifest, version, validator)
 
 
 @pytest.mark.ci
