@@ -23,15 +23,16 @@ from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
-PREVIOUS_RELEASE = "04733c38b0e812907a3cb92d1bef594c37c84d20"  # the commit of 0.11.2
+PREVIOUS_RELEASE = "0f3227348a6cd28a270ea8a770ca60773617d2d3"  # the commit of 0.14.0
+BEFORE_ARRIVALS = "04733c38b0e812907a3cb92d1bef594c37c84d20"  # 0.11.2, which cannot read the arrival times of replicas
 WRITES_EACH = 3
 
 
-def unpack_previous_release(folder: Path) -> Path:
-    """Return a directory with the previous release's package."""
-    done = subprocess.run([require("git"), "archive", PREVIOUS_RELEASE, "app"], cwd=ROOT, capture_output=True)
+def unpack_release(commit: str, folder: Path) -> Path:
+    """Return a directory with the package as of a commit."""
+    done = subprocess.run([require("git"), "archive", commit, "app"], cwd=ROOT, capture_output=True)
     if done.returncode:
-        pytest.skip(f"{MISSING}the commit {PREVIOUS_RELEASE}. Get it by: git fetch --unshallow")
+        pytest.skip(f"{MISSING}the commit {commit}. Get it by: git fetch --unshallow")
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
         archive.extractall(folder, **SAFELY)
     return folder / "app"
@@ -41,9 +42,10 @@ def records_arrivals(node: RunningNode) -> bool:
     return build_store(node.config()).are_nodes_upgraded()
 
 
-def test_a_rolling_upgrade_loses_no_write(tmp_path: Path) -> None:
+@pytest.mark.parametrize("commit", [PREVIOUS_RELEASE, BEFORE_ARRIVALS], ids=["previous", "0.11.2"])
+def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, commit: str) -> None:
     """tests/mutants/test_cluster_mutants.py shows that the ledger's checks can fail."""
-    cluster, previous = Cluster(tmp_path, environ=REAL_TIMEOUTS), unpack_previous_release(tmp_path / "previous")
+    cluster, previous = Cluster(tmp_path, environ=REAL_TIMEOUTS), unpack_release(commit, tmp_path / "previous")
     for node in cluster.nodes:
         node.cwd = previous  # `python -m` looks in the working directory first
     with cluster.running(), ExitStack() as writing:
@@ -51,7 +53,8 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path) -> None:
         load.wait_for_writes(WRITES_EACH)
         for node in cluster.nodes:
             healthy(node)
-            assert not records_arrivals(cluster.nodes[0])
+            if commit == BEFORE_ARRIVALS:
+                assert not records_arrivals(cluster.nodes[0])
             assert node.terminate() == 0
             load.wait_for_writes(WRITES_EACH, without=[node])
             node.cwd = ROOT
