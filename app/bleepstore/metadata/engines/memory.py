@@ -66,7 +66,9 @@ class MemoryKeyspace(Keyspace):
             self._apply(scope, batch)
 
     def _apply(self, scope: bytes, batch: Batch) -> None:
-        entries, keys = self._scopes.setdefault(scope, {}), self._keys.setdefault(scope, SortedKeys())
+        if scope not in self._scopes:
+            self._scopes[scope], self._keys[scope] = {}, SortedKeys()
+        entries, keys = self._scopes[scope], self._keys[scope]
         for key, value in batch.writes.items():
             exists = key in entries
             if value is not None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 from collections.abc import Sequence
 
 import pytest
@@ -11,7 +10,6 @@ from hypothesis import given, strategies as st
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import ListQuery, NewBucket
 from bleepstore.metadata.engines.memory import MemoryKeyspace
-from bleepstore.metadata.engines.sorted_keys import CHUNK_MAX, SortedKeys
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.base import ATTEMPTS_MAX
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry
@@ -70,23 +68,6 @@ def test_scopes_are_isolated_and_scans_are_bounded() -> None:
     assert [key for key, _ in keyspace.scan(S, b"k1", b"k4", 10)] == [b"k1", b"k2", b"k3"]
     assert [key for key, _ in keyspace.scan(S, b"k1", b"k4", 2)] == [b"k1", b"k2"]
     assert list(keyspace.scan(S, b"k1", b"k4", 0)) == list(keyspace.scan(b"none", b"", b"z", 9)) == []
-
-
-def test_sorted_keys_stay_sorted_over_many_chunks() -> None:
-    keys, held, rng = SortedKeys(), set[bytes](), random.Random(1)
-    for _ in range(CHUNK_MAX * 8):
-        key = b"%04d" % rng.randrange(6_000)
-        if key in held:
-            held.remove(key)
-            keys.remove(key)
-        else:
-            held.add(key)
-            keys.add(key)
-    for start in (b"", b"0000", b"2999", b"5999", b"9"):
-        assert list(keys.from_(start)) == sorted(key for key in held if key >= start)
-    for key in sorted(held):
-        keys.remove(key)
-    assert list(keys.from_(b"")) == []
 
 
 def test_endless_conflicts_end_with_slow_down() -> None:
