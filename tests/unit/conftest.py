@@ -9,7 +9,7 @@ import pytest
 
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
-from bleepstore.metadata.sqlite import writer
+from bleepstore.metadata.sqlite import write_connection, writer
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.contract.patience import lift_common_timeouts
 
@@ -27,6 +27,7 @@ def still_writer_clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     """Stop the SQLite writer's clock, so that a slow transaction neither splits a group nor fails the health check."""
     clock = SimpleNamespace(monotonic=lambda: 0.0, perf_counter=lambda: 0.0)
     monkeypatch.setattr(writer, "time", clock)
+    monkeypatch.setattr(write_connection, "time", clock)
     return clock
 
 

@@ -51,3 +51,16 @@ def rejection_for(error: BaseException) -> SlowDown | ServiceUnavailable:
 
 def outcome_unknown(error: BaseException) -> OutcomeUnknown:
     return OutcomeUnknown(f"The outcome is unknown: {error}")
+
+
+def fail_as_unknown(done: list[Ticket], rest: list[Ticket], error: Exception) -> list[Ticket]:
+    """Fail a group of requests after a commit whose outcome is unknown. Return an empty list, as no tickets remain.
+
+    The requests in `done` were part of the commit, and fail with OutcomeUnknown. Those in `rest` were never executed,
+    and are rejected.
+    """
+    # The affected keys and buckets stay marked as "commit in progress", because `GenerationCounters.end()` is not
+    # called. Reads of those keys and buckets therefore bypass the cache in every process (metadata/sql/generations.py).
+    fail(done, outcome_unknown(error))
+    fail(rest, rejection_for(error))
+    return []

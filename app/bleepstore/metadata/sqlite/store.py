@@ -26,6 +26,7 @@ from bleepstore.metadata.sqlite.connections import open_writer
 from bleepstore.metadata.sqlite.create import UNUSABLE, create_or_migrate, unusable
 from bleepstore.metadata.sqlite.final_checkpoint import settle
 from bleepstore.metadata.sqlite.migrate import Prepare, end_leases
+from bleepstore.metadata.sqlite.observer import WriterObserver
 from bleepstore.metadata.sqlite.open_files import OpenFiles
 from bleepstore.metadata.sqlite.readers import Reader
 from bleepstore.metadata.sqlite.space import DiskSpace, ballast_of
@@ -33,7 +34,7 @@ from bleepstore.metadata.sqlite.state import StateRecord
 from bleepstore.metadata.sqlite.version_check import check_library, is_safe_for_multiple_writers
 from bleepstore.metadata.sqlite.wal_check import record_content
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
-from bleepstore.metadata.sqlite.writer import Writer, WriterObserver
+from bleepstore.metadata.sqlite.writer import Writer
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -225,7 +226,7 @@ class SqliteStore(SqlStore):
 
     @property
     def is_tiered(self) -> bool:
-        return self._opened_writer.recorder is not None
+        return self._opened_writer.connection.recorder is not None
 
     def rows(self, sql: str, named: Params) -> list[Any]:
         """Run a query in the calling thread."""

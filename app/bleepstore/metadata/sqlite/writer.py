@@ -19,48 +19,38 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final
 
 import apsw
 
 from bleepstore import runtime
 from bleepstore.domain.errors import S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import Health
-from bleepstore.metadata.sql import changes
-from bleepstore.metadata.sql.execution import Request, execute
+from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import IDENTITIES_COUNTER, GenerationCounters
-from bleepstore.metadata.sql.mutation import Outcome
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
-from bleepstore.metadata.sqlite.connections import has_commit_log, sync_log
-from bleepstore.metadata.sqlite.failures import Ticket, TransactionLost, error_of, fail, outcome_unknown, rejection_for
+from bleepstore.metadata.sqlite.connections import sync_log
+from bleepstore.metadata.sqlite.failures import (
+    Ticket,
+    TransactionLost,
+    fail,
+    fail_as_unknown,
+    outcome_unknown,
+    rejection_for,
+)
 from bleepstore.metadata.sqlite.housekeeping import Housekeeping
+from bleepstore.metadata.sqlite.observer import WriterObserver
 from bleepstore.metadata.sqlite.open_files import FilesReplaced, OpenFiles
 from bleepstore.metadata.sqlite.simple_writes import SimpleWriter
 from bleepstore.metadata.sqlite.space import DiskSpace
+from bleepstore.metadata.sqlite.write_connection import WriteConnection
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
-
-if TYPE_CHECKING:
-    from bleepstore.metadata.sqlite.commit_log import CommitRecorder
 
 # A group has at most GROUP_ROWS_MAX requests. When a transaction exceeds GROUP_BYTES_MAX or GROUP_MS_MAX, the writer
 # commits it, and continues the group in a new transaction without releasing the write lock.
 GROUP_ROWS_MAX: Final = 256
 GROUP_BYTES_MAX: Final = 4 << 20
 GROUP_MS_MAX: Final = 20
-BEGIN_NAP_S: Final = 0.002
-
-
-class WriterObserver(Protocol):
-    """Receives the writer's measurements, in the writer's thread."""
-
-    def committed(self, writes: int, seconds: float) -> None:
-        """Record a COMMIT: the number of write requests that it contained, and its duration."""
-
-    def busy(self) -> None:
-        """Count one occasion on which SQLite was busy when the writer tried to begin a transaction or to checkpoint."""
-
-    def checkpointed(self, seconds: float) -> None:
-        """Record one step of a checkpoint and its duration."""
 
 
 class Writer:
@@ -91,7 +81,6 @@ class Writer:
         self._watch = watch
         self._files = files
         self._is_lazy = is_lazy
-        self._connect = connect
         self._write_lock = write_lock
         self._space = space
         self._keeper = keeper
@@ -99,12 +88,9 @@ class Writer:
         self._housekeeping = Housekeeping(space)
         self._now_ms = now_ms
         self._wait_max_s = wait_max_s
-        self._connection: apsw.Connection | None = None
+        self.connection = WriteConnection(connect, keeper, watch)
         self._rejection: Exception | None = None  # if set, every request of this group fails with it
         self._shortage: str | None = None  # if set, why requests that need disk space are rejected
-        self._is_logging = False
-        self.recorder: CommitRecorder | None = None  # only in a tiered store
-        self._sequence = 0  # the last sequence number assigned before this transaction
         self._busy_since_s: float | None = None
         self._last_failure = ""  # the last failure; empty again after a successful commit
         self._are_replaced = False  # files of the database were replaced: write nothing, not even a checkpoint
@@ -118,15 +104,13 @@ class Writer:
 
     def start(self) -> None:
         """Open the write connection and start the thread. Raises: any error of `connect`."""
-        self._open()
+        self.connection.open()
         self._thread.start()
 
     def stop(self) -> None:
         self._thread.stop()
         self._keeper.close()
-        if self._connection is not None:
-            self._connection.close()
-            self._connection = None
+        self.connection.close()
 
     def submit(self, request: Request) -> Any:
         """Queue a request, and return its result after the commit.
@@ -204,33 +188,11 @@ class Writer:
                 "Please reduce your request rate."
             )
         try:
-            return self._begin_in(self._connection or self._open())
+            return self.connection.begin(self._wait_max_s)
         except (apsw.Error, ServiceUnavailable, OSError) as error:
             self._last_failure = f"a transaction could not begin: {error}"
-            self._discard_connection()
+            self.connection.discard()
             return rejection_for(error)
-
-    def _begin_in(self, connection: apsw.Connection) -> Exception | None:
-        until_s = time.monotonic() + self._wait_max_s
-        while True:
-            try:
-                connection.execute("BEGIN IMMEDIATE")
-                break
-            except apsw.BusyError:
-                # This process holds the write lock, so no other server process is writing. Another program must have
-                # locked the database, for example a tool that an operator has opened it with.
-                if self._watch is not None:
-                    self._watch.busy()
-                if time.monotonic() > until_s:
-                    return SlowDown("Another program has locked the metadata database.")
-            runtime.sleep(BEGIN_NAP_S)
-        if self.recorder is not None:
-            self.recorder.begin()
-        has_consumers, can_trim, self._sequence = connection.execute(changes.HAS_CONSUMERS).get
-        self._is_logging = bool(has_consumers)
-        if can_trim:
-            connection.execute(changes.TRIM, {"limit": changes.TRIM_ROWS_MAX})
-        return None
 
     def _save_log(self, error: FilesReplaced) -> None:
         """Stop writing because database files were deleted or replaced, and rescue the write-ahead log if possible.
@@ -239,9 +201,9 @@ class Writer:
         deleted, a checkpoint copies its committed writes into the database file, so that they are not lost.
         """
         self._are_replaced, self._last_failure = True, error.detail
-        if self._connection is not None and self._files is not None and self._files.can_save_deleted_log():
+        if self.connection.current is not None and self._files is not None and self._files.can_save_deleted_log():
             with suppress(apsw.Error):
-                self._connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE)
+                self.connection.current.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE)
 
     def _perform(self, tickets: list[Ticket]) -> None:
         left = tickets
@@ -259,7 +221,7 @@ class Writer:
             fail(
                 [ticket for ticket in tickets if ticket.result is None and ticket.error is None], outcome_unknown(error)
             )
-            self._discard_connection()
+            self.connection.discard()
         self._end_group()
 
     def _transaction(
@@ -269,24 +231,28 @@ class Writer:
 
         Return the tickets of the requests that have not been executed yet.
         """
-        connection = self._connection
+        own = self.connection
+        connection = own.current
         assert connection is not None
         now_ms, until_s, size_bytes = self._now_ms(), time.monotonic() + GROUP_MS_MAX / 1000, 0
         simple_writer = (
-            None if has_savepoints else SimpleWriter(connection, self._sequence, now_ms, is_logging=self._is_logging)
+            None if has_savepoints else SimpleWriter(connection, own.sequence, now_ms, is_logging=own.is_logging)
         )
         outcomes: list[object] = []
         try:
             for ticket in tickets:
                 request = ticket.item
-                outcomes.append(self._execute(connection, simple_writer, request, now_ms))
+                if self._shortage is not None and request.mutation.grows:
+                    outcomes.append(SlowDown(self._shortage))
+                else:
+                    outcomes.append(own.execute(connection, simple_writer, request, now_ms))
                 size_bytes += request.size_bytes
                 if size_bytes > GROUP_BYTES_MAX or time.monotonic() > until_s:
                     break
             if simple_writer is not None:
                 simple_writer.settle()
-            if self.recorder is not None:
-                self.recorder.finish(now_ms)
+            if own.recorder is not None:
+                own.recorder.finish(now_ms)
         except TransactionLost as lost:
             return self._start_over(tickets, lost.error, may_retry)
         except Exception as error:
@@ -300,34 +266,6 @@ class Writer:
             fail(tickets, self._rejection)
             return []
         return self._commit(connection, tickets, outcomes, may_retry=may_retry)
-
-    def _execute(
-        self, connection: apsw.Connection, simple_writer: SimpleWriter | None, request: Request, now_ms: int
-    ) -> object:
-        """Execute one request in the open transaction. Return its result, or the error that rejects it.
-
-        If this method raises an exception, the transaction must not be committed. It raises TransactionLost if the disk
-        is full or SQLite has aborted the transaction. Exceptions from `simple_writer` propagate unchanged.
-        """
-        if self._shortage is not None and request.mutation.grows:
-            return SlowDown(self._shortage)
-        if self.recorder is not None and (rejection := self.recorder.rejection(request)) is not None:
-            return rejection
-        if simple_writer is not None:
-            # The result is None if the request is not a simple write.
-            outcome = request.execute_simple(simple_writer)
-            if outcome is not None:
-                return outcome
-            simple_writer.settle()
-        outcome = execute(connection, request, self._is_logging, now_ms)
-        if isinstance(outcome, apsw.FullError) or not connection.in_transaction:
-            raise TransactionLost(error_of(outcome))
-        if request.mutation is changes.REGISTER:
-            self._is_logging = True
-        if simple_writer is not None:
-            found = outcome.found if isinstance(outcome, Outcome) else None
-            simple_writer.resume(None if found is None else found.sequence, is_logging=self._is_logging)
-        return outcome
 
     def _commit(
         self, connection: apsw.Connection, tickets: list[Ticket], outcomes: list[object], *, may_retry: bool
@@ -352,16 +290,16 @@ class Writer:
             return self._start_over(tickets, error, may_retry)
         except apsw.Error as error:
             self._last_failure = f"a commit failed: {error}"
-            self._discard_connection()
-            return _fail_as_unknown(done, rest, error)
+            self.connection.discard()
+            return fail_as_unknown(done, rest, error)
         try:
             self._sync_and_check(connection, done)
         except FilesReplaced as error:
             self._save_log(error)
-            return _fail_as_unknown(done, rest, error)
+            return fail_as_unknown(done, rest, error)
         except apsw.Error as error:
             self._last_failure = f"a sync failed: {error}"
-            return _fail_as_unknown(done, rest, error)
+            return fail_as_unknown(done, rest, error)
         self._generations.end(counters)
         if self._watch is not None:
             self._watch.committed(len(done), time.perf_counter() - began_s)
@@ -397,7 +335,7 @@ class Writer:
         Return the tickets of the requests that still have no outcome.
         """
         self._last_failure = f"a transaction failed: {error}"
-        self._discard_connection()
+        self.connection.discard()
         rejection = rejection_for(error)
         if isinstance(error, apsw.FullError) and may_retry and self._space.drop_ballast():
             self._shortage = rejection.message
@@ -411,12 +349,12 @@ class Writer:
 
         If a checkpoint or other maintenance is due, keep the lock instead, for `_run_housekeeping` to release.
         """
-        connection = self._connection
+        connection = self.connection.current
         try:
             if connection is not None and connection.in_transaction:
                 connection.execute("ROLLBACK")
         except apsw.Error:
-            self._discard_connection()
+            self.connection.discard()
         if self._are_replaced or not (self._keeper.is_due() or self._housekeeping.is_due()):
             self._release_lock()
 
@@ -426,7 +364,7 @@ class Writer:
         The tasks are to checkpoint the log, to recreate the file that reserves disk space, and to return free pages to
         the file system.
         """
-        connection = self._connection
+        connection = self.connection.current
         try:
             if self._write_lock.is_held and connection is not None:
                 if self._keeper.is_due():
@@ -451,39 +389,6 @@ class Writer:
     def _release_lock(self) -> None:
         self._write_lock.leave()
         self._busy_since_s = None
-
-    def _open(self) -> apsw.Connection:
-        self._connection = self._connect()
-        self._keeper.watch(self._connection)
-        if has_commit_log(self._connection):
-            from bleepstore.metadata.sqlite.commit_log import CommitRecorder
-
-            self.recorder = CommitRecorder(self._connection)
-        return self._connection
-
-    def _discard_connection(self) -> None:
-        """Roll back and close the connection. The next transaction opens another one."""
-        connection, self._connection = self._connection, None
-        if connection is not None:
-            try:
-                if connection.in_transaction:
-                    connection.execute("ROLLBACK")
-            except apsw.Error:
-                pass  # closing rolls back too
-            connection.close(force=True)
-
-
-def _fail_as_unknown(done: list[Ticket], rest: list[Ticket], error: Exception) -> list[Ticket]:
-    """Fail a group of requests after a commit whose outcome is unknown. Return an empty list, as no tickets remain.
-
-    The requests in `done` were part of the commit, and fail with OutcomeUnknown. Those in `rest` were never executed,
-    and are rejected.
-    """
-    # The affected keys and buckets stay marked as "commit in progress", because `GenerationCounters.end()` is not
-    # called. Reads of those keys and buckets therefore bypass the cache in every process (metadata/sql/generations.py).
-    fail(done, outcome_unknown(error))
-    fail(rest, rejection_for(error))
-    return []
 
 
 def _counters_of(tickets: list[Ticket], outcomes: list[object]) -> list[int]:
