@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, TypeAlias
 
@@ -39,6 +39,7 @@ SHORT_FLAGS = {
 
 
 _Parser = argparse.ArgumentParser
+_Add = Callable[..., _Parser]  # creates the parser of one command
 _Commands: TypeAlias = "argparse._SubParsersAction[_Parser]"
 
 
@@ -253,35 +254,23 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -
 
     add("serve", serve, "Run the server. Options without a command do the same.")
     _add_server(add("server", server, "Run the server with MinIO's command line: server DIR --address :9000."))
-    if "serve" in groups or "server" in groups:
-        return parser
-    from bleepstore.cli import export_import, identity_key
-    from bleepstore.cli.backup import command as backup
-    from bleepstore.cli.migrate.options import add_options
+    if "serve" not in groups and "server" not in groups:
+        _add_storage_commands(commands, add, groups)
+        _add_data_commands(commands, add)
+        _add_tools(commands, add, groups)
+    return parser
 
-    check = add(
-        "fsck",
-        fsck,
-        "Check that every object's data is intact and that no data is orphaned. Read-only by default.",
+
+def _add_storage_commands(commands: _Commands, add: _Add, groups: Collection[str]) -> None:
+    from bleepstore.cli import options
+
+    options.fsck(
+        add(
+            "fsck", fsck, "Check that every object's data is intact and that no data is orphaned. Read-only by default."
+        )
     )
-    check.add_argument("--quick", action="store_true", help="check only that each blob exists and has the right size")
-    check.add_argument(
-        "--adopt",
-        action="store_true",
-        help="first recover orphaned blobs as objects in the bucket lost-and-found",
-    )
-    check.add_argument(
-        "--renew-checksums",
-        action="store_true",
-        help="first rewrite the checksums of a database that another program, such as sqlite3, has copied or "
-        "modified; the server must be stopped",
-    )
-    clean = add("sweep", sweep, "Delete data that no object refers to. A running server does this automatically.")
-    clean.add_argument(
-        "--confirm-orphans",
-        action="store_true",
-        help="first resume deletes that were suspended because of too many orphans; those orphans are deleted "
-        "when their quarantine ends",
+    options.sweep(
+        add("sweep", sweep, "Delete data that no object refers to. A running server does this automatically.")
     )
     add(
         "scrub", scrub, "Verify the stored data, and repair it from other copies. Exits with 3 if data is lost."
@@ -301,73 +290,47 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -
         from bleepstore.cli import cluster_options
 
         cluster_options.add_commands(group, partial(add, command=cluster))
-    move = add("move-bucket", move_bucket, "Move a bucket's data to another backend while the bucket is in use.")
-    move.usage = "bleepstore move-bucket [OPTION …] BUCKET BACKEND"
-    move.add_argument("bucket", metavar="BUCKET")
-    move.add_argument("backend", metavar="BACKEND", help="a name from storage.backends, or main for storage.backend")
-    move.add_argument(
-        "--dry-run", action="store_true", dest="dry_run", help="show what would be moved, without moving it"
+
+
+def _add_data_commands(commands: _Commands, add: _Add) -> None:
+    from bleepstore.cli import export_import, identity_key, options
+    from bleepstore.cli.backup import command as backup
+    from bleepstore.cli.migrate.options import add_options
+
+    options.move_bucket(
+        add("move-bucket", move_bucket, "Move a bucket's data to another backend while the bucket is in use.")
     )
-    rename = add("mv", move_prefix, "Rename all objects under a prefix while the bucket is in use. No data is copied.")
-    rename.usage = "bleepstore mv [OPTION …] s3://BUCKET/SOURCE/ s3://BUCKET/DESTINATION/"
-    rename.add_argument("source", metavar="SOURCE", help="the prefix to rename, as s3://BUCKET/PREFIX/")
-    rename.add_argument("destination", metavar="DESTINATION", help="the new prefix, in the same bucket")
-    rename.add_argument(
-        "--overwrite", action="store_true", help="replace existing objects at the destination instead of keeping both"
+    options.move_prefix(
+        add("mv", move_prefix, "Rename all objects under a prefix while the bucket is in use. No data is copied.")
     )
     rules = commands.add_parser("lifecycle", help="Inspect lifecycle rules.", allow_abbrev=False)
-    preview = add(
-        "preview",
-        lifecycle_preview,
-        "List what a bucket's lifecycle rules will delete, and when. Changes nothing.",
-        rules.add_subparsers(metavar="COMMAND", required=True),
-        "lifecycle ",
+    options.lifecycle_preview(
+        add(
+            "preview",
+            lifecycle_preview,
+            "List what a bucket's lifecycle rules will delete, and when. Changes nothing.",
+            rules.add_subparsers(metavar="COMMAND", required=True),
+            "lifecycle ",
+        )
     )
-    preview.usage = "bleepstore lifecycle preview [OPTION …] BUCKET"
-    preview.add_argument("bucket", metavar="BUCKET")
-    preview.add_argument(
-        "--rules",
-        metavar="FILE",
-        help="preview these rules instead of the bucket's: XML, or JSON in the format of `aws s3api`",
-    )
-    date = add("clock", clock, "Compare the store's date, which governs object locks and expiry, with the wall clocks.")
-    date.add_argument(
-        "--accept",
-        action="store_true",
-        help="first set the store's date to this machine's clock; make sure that it is correct, because objects "
-        "that have expired by then are deleted",
+    options.clock(
+        add("clock", clock, "Compare the store's date, which governs object locks and expiry, with the wall clocks.")
     )
     backup.add_commands(add)
     export_import.add_commands(add)
     identity_key.add_command(add)
     add_options(add("migrate", migrate, "Copy a running MinIO or another S3 service into a running BleepStore."))
-    health = add(
-        "healthcheck", healthcheck, "Check whether the configured server is ready. The exit code is 0 if it is."
+
+
+def _add_tools(commands: _Commands, add: _Add, groups: Collection[str]) -> None:
+    from bleepstore.cli import options
+
+    options.healthcheck(
+        add("healthcheck", healthcheck, "Check whether the configured server is ready. The exit code is 0 if it is.")
     )
-    health.add_argument("--live", action="store_true", help="only check whether the server is running")
-    health.set_defaults(is_anonymous=True, needs_no_data=True)
-    link = add(
-        "presign", presign, "Print a presigned URL, which lets anyone make the given request without credentials."
+    options.presign(
+        add("presign", presign, "Print a presigned URL, which lets anyone make the given request without credentials.")
     )
-    link.set_defaults(needs_no_data=True)
-    link.usage = "bleepstore presign [OPTION …] METHOD BUCKET KEY"
-    link.add_argument("method", metavar="METHOD", help="GET, PUT, HEAD, DELETE")
-    link.add_argument("bucket", metavar="BUCKET")
-    link.add_argument("key", metavar="KEY")
-    link.add_argument(
-        "--expires",
-        type=int,
-        default=3_600,
-        metavar="SECONDS",
-        help="how long the URL is valid; default: 3600, maximum: 604800",
-    )
-    link.add_argument(
-        "--endpoint",
-        default="",
-        metavar="URL",
-        help="URL of the server; default: built from server.host and server.port",
-    )
-    link.add_argument("--user", default="", metavar="NAME", help="user whose key signs the URL; default: the root user")
     group = commands.add_parser("config", help="Inspect the configuration.", allow_abbrev=False)
     inner = group.add_subparsers(metavar="COMMAND", required=True)
     add("check", config_check, "Check whether the server would start.", inner, "config ").add_argument(
@@ -387,7 +350,6 @@ def _parser(*, groups: Collection[str] = ("admin", "cluster", "disk", "tier")) -
     commands.add_parser("version", help="Print the version.", allow_abbrev=False).set_defaults(
         prints=lambda _: VERSION_LINE
     )
-    return parser
 
 
 def _add_server(parser: _Parser) -> None:

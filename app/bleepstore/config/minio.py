@@ -50,7 +50,6 @@ VARIABLES = {
 }
 ENV_FILE = "MINIO_CONFIG_ENV_FILE"
 SECRETS_DIR = "/run/secrets"  # the base directory of relative secret file names
-DEFAULT_PORT = "9000"
 
 _RANGE = re.compile(r"\{\d+\.\.\.\d+\}")
 _ASSIGNMENT = re.compile(r"(?:export\s+)?([\w.-]+)\s*=\s*(.*)")

@@ -20,7 +20,6 @@ from bleepstore.util import file_modes, syscalls
 
 READ_BYTES: Final = 1 << 20
 _PARTIAL = re.compile(r"[0-9a-f]{16}\.partial", re.ASCII)
-_OWN_DIRECTORIES: Final = ("metadata", "objects", "running", "snapshots")
 
 
 class DirectoryRepository(Repository):

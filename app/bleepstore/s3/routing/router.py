@@ -21,7 +21,6 @@ from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES, EVENTS, OBJE
 
 View = Callable[[S3Request], S3Response]
 
-XML_MAX_BYTES = 1 << 20
 METHODS = ("GET", "HEAD", "PUT", "POST", "DELETE")  # every method that a rule can have
 REPLICATION_REQUEST = "x-minio-source-replication-request"
 
