@@ -20,7 +20,7 @@ import time
 from collections.abc import Callable
 from functools import partial
 
-from bleepstore.observe.logging import Lines, timestamp
+from bleepstore.observe.logging import FinishedRequest, Lines, RequestLog, timestamp
 
 CHECK_INTERVAL_S = 1.0
 ERROR_LOG_INTERVAL_S = 60.0
@@ -81,11 +81,8 @@ class AuditFile:
             _log.error("audit.failed", extra={"path": self._path, "reason": error.strerror or "", "lost": self.lost})
 
 
-def audit_log(path: str) -> Callable[..., None]:
-    """Return a function that writes one finished request to the audit log at `path`.
-
-    The keyword arguments of that function become the fields of the JSON line.
-    """
+def audit_log(path: str) -> RequestLog:
+    """Return a function that writes one finished request to the audit log at `path`."""
     return partial(_record, AuditFile(path).write)
 
 
@@ -102,8 +99,21 @@ def _event(write: Callable[[bytes], None], **fields: str) -> None:
     write(_encode({"time": timestamp(), **named}).encode() + b"\n")
 
 
-def _record(write: Callable[[bytes], None], *, seconds: float, **fields: str | int) -> None:
-    event: dict[str, str | int | float] = {"time": timestamp()}
-    event.update((name, value) for name, value in fields.items() if value != "")
-    event["ms"] = round(seconds * 1_000, 3)
-    write(_encode(event).encode() + b"\n")
+def _record(write: Callable[[bytes], None], request: FinishedRequest, seconds: float) -> None:
+    fields = {
+        "time": timestamp(),
+        "request_id": request.request_id,
+        "remote_address": request.remote_address,
+        "principal": request.principal.name,
+        "access_key": request.principal.access_key,
+        "method": request.method,
+        "operation": request.operation,
+        "bucket": request.bucket,
+        "key": request.key,
+        "status": request.status,
+        "code": request.code,
+        "bytes_in": request.bytes_in,
+        "bytes_out": request.bytes_out,
+        "ms": round(seconds * 1_000, 3),
+    }
+    write(_encode({name: value for name, value in fields.items() if value != ""}).encode() + b"\n")

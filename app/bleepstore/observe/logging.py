@@ -22,9 +22,12 @@ import select
 import time
 from collections.abc import Callable, Iterable
 from functools import lru_cache
-from typing import IO, Protocol
+from typing import IO, TYPE_CHECKING, Protocol
 
 from bleepstore import runtime
+
+if TYPE_CHECKING:
+    from bleepstore.domain.principals import Principal
 
 ROOT_LOGGER = "bleepstore"
 TEXT_CHARS_MAX = 1_024  # longer field values are truncated
@@ -40,23 +43,23 @@ _UNDERLINES = re.compile(r"^ +[~^]+\n", re.MULTILINE)  # in tracebacks
 Field = tuple[str, object]
 
 
-class RequestLog(Protocol):
-    def __call__(
-        self,
-        *,
-        request_id: str,
-        operation: str,
-        bucket: str,
-        key: str,
-        status: int,
-        code: str,
-        bytes_in: int,
-        bytes_out: int,
-        seconds: float,
-        principal: str,
-        remote_address: str,
-    ) -> None:
-        """Log a finished request. `code` is the S3 error code and `principal` the user's name. Both may be empty."""
+class FinishedRequest(Protocol):
+    """The fields of a finished request that the logs and traces record."""
+
+    request_id: str
+    method: str
+    operation: str
+    bucket: str
+    key: str
+    status: int
+    code: str  # the S3 error code, or ""
+    bytes_in: int
+    bytes_out: int
+    principal: Principal
+    remote_address: str
+
+
+RequestLog = Callable[[FinishedRequest, float], None]  # takes a request and its duration in seconds
 
 
 def configure(level: str, log_format: str) -> None:
@@ -82,28 +85,10 @@ def request_log(level: str, log_format: str, write: Callable[[bytes], None] | No
     line = _request_json if log_format == "json" else _request_text
     status_min = {"debug": 0, "info": 0}.get(level, 500)
 
-    def log_request(
-        *,
-        request_id: str,
-        operation: str,
-        bucket: str,
-        key: str,
-        status: int,
-        code: str,
-        bytes_in: int,
-        bytes_out: int,
-        seconds: float,
-        principal: str,
-        remote_address: str,
-    ) -> None:
-        if status < status_min:
-            return
-        level = "error" if status >= 500 else "info"
-        numbers = (status, bytes_in, bytes_out, seconds * 1000)
-        text = line(
-            level, request_id, operation, bucket[:BUCKET_CHARS_MAX], key, code, principal, remote_address, numbers
-        )
-        write(text.encode("utf-8", "backslashreplace"))
+    def log_request(request: FinishedRequest, seconds: float) -> None:
+        if request.status >= status_min:
+            text = line("error" if request.status >= 500 else "info", request, seconds * 1000)
+            write(text.encode("utf-8", "backslashreplace"))
 
     return log_request
 
@@ -138,42 +123,33 @@ class Lines:
             self._write(b"".join(batch))
 
 
-Numbers = tuple[int, int, int, float]  # status, bytes in, bytes out, milliseconds
-
-
-def _request_text(
-    level: str, request_id: str, operation: str, bucket: str, key: str, code: str, principal: str, remote: str,
-    numbers: Numbers,
-) -> str:  # fmt: skip
+def _request_text(level: str, request: FinishedRequest, ms: float) -> str:
     """Format a `request.finished` event as a line of text.
 
     This is a faster equivalent of `text_line`. It uses a single f-string, because it runs for every request.
     """
-    status, bytes_in, bytes_out, ms = numbers
+    key = request.key
     return (
-        f"{timestamp()} {level} request.finished request_id={request_id} operation={operation}"
-        f"{_field('bucket', bucket)}"
-        f"{f' key={key if _PLAIN_KEY(key) else _quoted(key)}' if key else ''} status={status}{_field('code', code)} "
-        f"bytes_in={bytes_in} bytes_out={bytes_out} ms={ms:.3f}{_field('principal', principal)}"
-        f"{_field('remote_address', remote)}\n"
+        f"{timestamp()} {level} request.finished request_id={request.request_id} operation={request.operation}"
+        f"{_field('bucket', request.bucket[:BUCKET_CHARS_MAX])}"
+        f"{f' key={key if _PLAIN_KEY(key) else _quoted(key)}' if key else ''} status={request.status}"
+        f"{_field('code', request.code)} bytes_in={request.bytes_in} bytes_out={request.bytes_out} ms={ms:.3f}"
+        f"{_field('principal', request.principal.name)}{_field('remote_address', request.remote_address)}\n"
     )
 
 
-def _request_json(
-    level: str, request_id: str, operation: str, bucket: str, key: str, code: str, principal: str, remote: str,
-    numbers: Numbers,
-) -> str:  # fmt: skip
+def _request_json(level: str, request: FinishedRequest, ms: float) -> str:
     """Format a `request.finished` event as a line of JSON.
 
     This is a faster equivalent of `json_line`. It uses a single f-string, because it runs for every request.
     """
-    status, bytes_in, bytes_out, ms = numbers
     return (
-        f'{{"time": "{timestamp()}", "level": "{level}", "event": "request.finished", "request_id": "{request_id}", '
-        f'"operation": "{operation}"{_json_field("bucket", bucket)}{_json_field.__wrapped__("key", key)}, '
-        f'"status": {status}{_json_field("code", code)}, "bytes_in": {bytes_in}, '
-        f'"bytes_out": {bytes_out}, "ms": {ms:.3f}'
-        f"{_json_field('principal', principal)}{_json_field('remote_address', remote)}}}\n"
+        f'{{"time": "{timestamp()}", "level": "{level}", "event": "request.finished", '
+        f'"request_id": "{request.request_id}", "operation": "{request.operation}"'
+        f"{_json_field('bucket', request.bucket[:BUCKET_CHARS_MAX])}{_json_field.__wrapped__('key', request.key)}, "
+        f'"status": {request.status}{_json_field("code", request.code)}, "bytes_in": {request.bytes_in}, '
+        f'"bytes_out": {request.bytes_out}, "ms": {ms:.3f}'
+        f"{_json_field('principal', request.principal.name)}{_json_field('remote_address', request.remote_address)}}}\n"
     )
 
 

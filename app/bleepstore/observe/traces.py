@@ -17,7 +17,7 @@ import socket
 import threading
 import time
 from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 from bleepstore.config.kinds import ConfigError
 from bleepstore.version import __version__
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from opentelemetry.sdk.trace import TracerProvider
     from opentelemetry.trace import Tracer
 
-    from bleepstore.domain.principals import Principal
+    from bleepstore.observe.logging import FinishedRequest
 
 SERVICE = "bleepstore"
 QUEUE_MAX = 2_048  # maximum number of spans waiting for export; further spans are dropped
@@ -36,22 +36,6 @@ SEND_TIMEOUT_S = 3.0
 TRACEPARENT = "traceparent"
 
 _NS = 1_000_000_000
-
-
-class FinishedRequest(Protocol):
-    """The fields of a finished request that a span records."""
-
-    request_id: str
-    method: str
-    operation: str
-    bucket: str
-    key: str
-    status: int
-    code: str
-    bytes_in: int
-    bytes_out: int
-    principal: Principal
-    remote_address: str
 
 
 class Traces:

@@ -81,8 +81,7 @@ class HandledOutcome(Outcome):
     filters: Callable[[str], Sequence[str]] | None = None
 
 
-class Recorder(Protocol):
-    def __call__(self, outcome: Outcome, seconds: float) -> None: ...
+Recorder = Callable[[Outcome, float], None]  # takes an outcome and the duration in seconds
 
 
 class Counts(Protocol):

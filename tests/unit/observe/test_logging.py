@@ -10,7 +10,9 @@ from typing import Any
 import pytest
 from hypothesis import given, strategies as st
 
+from bleepstore.domain.principals import Principal
 from bleepstore.observe.logging import TEXT_CHARS_MAX, EventHandler, configure, request_log
+from bleepstore.s3.outcome import Outcome
 
 REQUEST: dict[str, Any] = {
     "request_id": "4442587FB7D0A2F9",
@@ -21,15 +23,15 @@ REQUEST: dict[str, Any] = {
     "code": "",
     "bytes_in": 5,
     "bytes_out": 0,
-    "seconds": 0.0012341,
-    "principal": "root",
+    "method": "PUT",
+    "principal": Principal(id="1", name="root"),
     "remote_address": "127.0.0.1",
 }
 
 
 def logged(log_format: str, level: str = "info", **changes: Any) -> str:
     lines: list[bytes] = []
-    request_log(level, log_format, lines.append)(**REQUEST | changes)
+    request_log(level, log_format, lines.append)(Outcome(**REQUEST | changes), 0.0012341)
     assert len(lines) <= 1
     return b"".join(lines).decode()
 
