@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 import flask
@@ -11,7 +12,7 @@ import flask
 from bleepstore import runtime
 from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.admin.fields import Fields
-from bleepstore.core import lookup
+from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import crud as buckets, quotas
 from bleepstore.domain.quotas import Quota
 from bleepstore.domain.types import Bucket, BucketQuery, BucketUsage
@@ -76,12 +77,7 @@ def _limits() -> Fields:
 
 def _all(prefix: str, after: str) -> Iterator[Bucket]:
     """Yield the buckets of all owners in name order, starting after `after`."""
-    while True:
-        page = buckets.list_buckets(call().store, BucketQuery(None, prefix, after, _PAGE))
-        yield from page.entries
-        if not page.is_truncated:
-            return
-        after = page.last
+    return iterate.entries(partial(buckets.list_buckets, call().store), BucketQuery(None, prefix, after, _PAGE))
 
 
 def _usage() -> dict[str, BucketUsage]:

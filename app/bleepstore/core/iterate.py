@@ -3,12 +3,37 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from typing import TypeVar
 
-from bleepstore.domain.types import BucketQuery, Upload, UploadQuery, Version, VersionQuery
+from bleepstore.domain.types import BucketQuery, ListQuery, Page, Upload, UploadQuery, Version, VersionQuery
 from bleepstore.metadata.base import MetadataStore
 
 PAGE_ROWS = 1_000
+
+Query = TypeVar("Query", BucketQuery, ListQuery, VersionQuery, UploadQuery)
+Entry = TypeVar("Entry")
+
+
+def pages(list_page: Callable[[Query], Page[Entry]], query: Query) -> Iterator[Sequence[Entry]]:
+    """Yield the entries of each page of a listing, beginning at `query`. A page is read only when it is needed."""
+    while True:
+        page = list_page(query)
+        yield page.entries
+        if not page.is_truncated:
+            return
+        query = replace(query, after=page.last)
+        if isinstance(query, VersionQuery):
+            query = replace(query, after_version_id=page.last_id)
+        elif isinstance(query, UploadQuery):
+            query = replace(query, after_upload_id=page.last_id)
+
+
+def entries(list_page: Callable[[Query], Page[Entry]], query: Query) -> Iterator[Entry]:
+    """Yield all entries of a listing, beginning at `query`."""
+    for page in pages(list_page, query):
+        yield from page
 
 
 def bucket_names(metadata: MetadataStore) -> Iterator[str]:
@@ -24,23 +49,9 @@ def bucket_names(metadata: MetadataStore) -> Iterator[str]:
 
 def versions_of(metadata: MetadataStore, bucket: str, prefix: str = "") -> Iterator[Version]:
     """Yield the versions whose keys begin with `prefix`: keys ascending, newest first within a key."""
-    after, after_id = "", None
-    while True:
-        page = metadata.list_versions(
-            VersionQuery(bucket, prefix, after=after, after_version_id=after_id, limit=PAGE_ROWS)
-        )
-        yield from page.entries
-        if not page.is_truncated:
-            return
-        after, after_id = page.last, page.last_id
+    return entries(metadata.list_versions, VersionQuery(bucket, prefix, limit=PAGE_ROWS))
 
 
 def uploads_of(metadata: MetadataStore, bucket: str) -> Iterator[Upload]:
     """Yield a bucket's unfinished multipart uploads."""
-    after, after_id = "", None
-    while True:
-        page = metadata.list_uploads(UploadQuery(bucket, after=after, after_upload_id=after_id, limit=PAGE_ROWS))
-        yield from page.entries
-        if not page.is_truncated:
-            return
-        after, after_id = page.last, page.last_id
+    return entries(metadata.list_uploads, UploadQuery(bucket, limit=PAGE_ROWS))

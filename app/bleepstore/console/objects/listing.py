@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeVar
 
 from bleepstore.console import gateway
+from bleepstore.core import iterate
 from bleepstore.core.objects import versions
 from bleepstore.core.store import Store
 from bleepstore.domain.types import Listed, ListedVersion, ListQuery, Page, VersionQuery
@@ -65,22 +66,11 @@ def folder_rows(store: Store, query: Query) -> Rows:
 
 def below(bucket: str, prefix: str, after: str = "") -> Iterator[Listed]:
     """Yield all objects whose keys begin with `prefix`."""
-    while True:
-        page = current(ListQuery(bucket, prefix, after=after, limit=SCAN_ROWS, with_owners=False))
-        yield from page.entries
-        if not page.is_truncated:
-            return
-        after = page.last
+    return iterate.entries(current, ListQuery(bucket, prefix, after=after, limit=SCAN_ROWS, with_owners=False))
 
 
 def versions_below(bucket: str, prefix: str, after: str = "") -> Iterator[ListedVersion]:
-    after_id = None
-    while True:
-        page = history(VersionQuery(bucket, prefix, "", after, after_id, SCAN_ROWS))
-        yield from page.entries
-        if not page.is_truncated:
-            return
-        after, after_id = page.last, page.last_id
+    return iterate.entries(history, VersionQuery(bucket, prefix, after=after, limit=SCAN_ROWS))
 
 
 def target(query: Query) -> str:

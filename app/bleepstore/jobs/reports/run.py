@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
+from bleepstore.core import iterate
 from bleepstore.core.iterate import PAGE_ROWS
 from bleepstore.core.objects.write import Stored, delete_object
 from bleepstore.core.store import Store
@@ -42,16 +43,9 @@ class Run:
     def pages(self, *, all_versions: bool) -> Iterator[Sequence[Version]]:
         """Yield the current objects, or all versions and delete markers, under the configuration's prefix."""
         metadata, name, prefix = self.store.metadata, self.source.name, self.configuration.prefix
-        after, after_id = "", None
-        while True:
-            if all_versions:
-                page = metadata.list_versions(VersionQuery(name, prefix, "", after, after_id, PAGE_ROWS))
-            else:
-                page = metadata.list_current(ListQuery(name, prefix, "", after, PAGE_ROWS))
-            yield page.entries
-            if not page.is_truncated:
-                return
-            after, after_id = page.last, page.last_id
+        if all_versions:
+            return iterate.pages(metadata.list_versions, VersionQuery(name, prefix, limit=PAGE_ROWS))
+        return iterate.pages(metadata.list_current, ListQuery(name, prefix, limit=PAGE_ROWS))
 
     def destination_bucket(self) -> Bucket:
         """Return the destination bucket as it is now. Raises: Withdrawn, NoSuchBucket, InvalidArgument.

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
         list_objects_v2_result,
         list_parts_result,
         list_versions_result,
+        restore_status,
     )
     from bleepstore.s3.xml.read import (
         COMPLETE_MAX_BYTES,
@@ -107,6 +108,7 @@ __all__ = [
     "read_tagging",
     "read_versioning",
     "policy_status",
+    "restore_status",
     "tagging",
     "versioning_configuration",
 ]

@@ -80,8 +80,7 @@ def list_objects_result(
     directory: Directory,
     encode: bool,
     owner_id: str | None = None,
-    with_restore_status: bool = False,
-    metadata: Sequence[str] = (),
+    extras: Sequence[str] = (),
 ) -> bytes:
     """Render the ListObjects response.
 
@@ -90,8 +89,7 @@ def list_objects_result(
     The other object listings share the following parameters:
 
     * `owner_id`: the owner to show for all entries, or None to show each entry's own owner.
-    * `with_restore_status`: adds a RestoreStatus element to restored objects. The entries must be `Version`s.
-    * `metadata`: for each entry, its rendered UserMetadata and UserTags elements.
+    * `extras`: for each entry, rendered elements to append, such as RestoreStatus and UserMetadata.
     """
     more = page.is_truncated and query.delimiter
     return document(
@@ -103,7 +101,7 @@ def list_objects_result(
         f"<MaxKeys>{query.limit}</MaxKeys>",
         _group(query.delimiter, encode),
         boolean("IsTruncated", page.is_truncated),
-        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, with_restore_status, metadata)),
+        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, extras)),
         *_common_prefixes(page.common_prefixes, encode),
     )
 
@@ -118,8 +116,7 @@ def list_objects_v2_result(
     directory: Directory | None,
     encode: bool,
     owner_id: str | None = None,
-    with_restore_status: bool = False,
-    metadata: Sequence[str] = (),
+    extras: Sequence[str] = (),
 ) -> bytes:
     """Render the ListObjectsV2 response.
 
@@ -137,7 +134,7 @@ def list_objects_v2_result(
         f"<MaxKeys>{query.limit}</MaxKeys>",
         _group(query.delimiter, encode),
         boolean("IsTruncated", page.is_truncated),
-        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, with_restore_status, metadata)),
+        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, extras)),
         *_common_prefixes(page.common_prefixes, encode),
     )
 
@@ -150,8 +147,7 @@ def list_versions_result(
     directory: Directory,
     encode: bool,
     owner_id: str | None = None,
-    with_restore_status: bool = False,
-    metadata: Sequence[str] = (),
+    extras: Sequence[str] = (),
 ) -> bytes:
     """Render the ListObjectVersions response. Versions and delete markers are interleaved, in listing order."""
     return document(
@@ -165,7 +161,7 @@ def list_versions_result(
         f"<MaxKeys>{query.limit}</MaxKeys>",
         _group(query.delimiter, encode),
         boolean("IsTruncated", page.is_truncated),
-        *_versions(page.entries, encode, _owners(page.entries, directory, owner_id, with_restore_status, metadata)),
+        *_versions(page.entries, encode, _owners(page.entries, directory, owner_id, extras)),
         *_common_prefixes(page.common_prefixes, encode),
     )
 
@@ -301,23 +297,11 @@ def _common_prefixes(prefixes: Sequence[str], encode: bool) -> list[str]:
 
 
 def _owners(
-    entries: Sequence[Listed],
-    directory: Directory | None,
-    owner_id: str | None,
-    with_restore_status: bool = False,
-    metadata: Sequence[str] = (),
+    entries: Sequence[Listed], directory: Directory | None, owner_id: str | None, extras: Sequence[str] = ()
 ) -> Iterable[str]:
-    """Return one XML string for each listing entry, containing the entry's Owner element.
-
-    The Owner element is omitted if `directory` is None. If `with_restore_status` is true, the string also contains the
-    entry's RestoreStatus element, if any. That option requires the entries to be `Version` objects. The entry's
-    item of `metadata` comes last.
-    """
-    if metadata:
-        return map(str.__add__, _owners(entries, directory, owner_id, with_restore_status), metadata)
-    if with_restore_status:
-        owners = _owners(entries, directory, owner_id)
-        return [f"{owner}{_restore_status(row)}" for row, owner in zip(entries, owners, strict=False)]
+    """Return each entry's Owner element, followed by its item of `extras`. Without `directory`, omit the owners."""
+    if extras:
+        return map(str.__add__, _owners(entries, directory, owner_id), extras)
     if directory is None:
         return repeat("")
     if owner_id is not None:
@@ -326,7 +310,8 @@ def _owners(
     return [owner(row.owner_id) for row in entries]
 
 
-def _restore_status(row: Listed) -> str:
+def restore_status(row: Listed) -> str:
+    """Render the RestoreStatus of a restored object. Only a whole `Version` has one."""
     restored = row.attributes.restored if isinstance(row, Version) else None
     if restored is None:
         return ""

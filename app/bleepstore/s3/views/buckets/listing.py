@@ -5,12 +5,13 @@ Each response is one page of at most 1,000 entries, and takes a few milliseconds
 
 from __future__ import annotations
 
+from itertools import zip_longest
 from typing import TYPE_CHECKING
 
 from bleepstore.core.objects import versions
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import is_version_id
-from bleepstore.domain.types import ListQuery, VersionQuery
+from bleepstore.domain.types import ListQuery, Page, VersionQuery
 from bleepstore.s3 import xml
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
@@ -19,6 +20,7 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.s3 import listed_metadata
+    from bleepstore.s3.listed_metadata import Entry
 else:
     listed_metadata = LazyModule("bleepstore.s3.listed_metadata")
 
@@ -53,9 +55,7 @@ def list_objects_v2(request: S3Request) -> S3Response:
     directory = request.store.directory if parameters.get("fetch-owner") == "true" else None
     owner_id = versions.owner_of_all(request.bucket)
     query = _list_query(request, after or "", with_owners=directory is not None and owner_id is None)
-    with_restore_status, with_metadata = _asks_for_restores(request), _asks_for_metadata(request)
-    page = versions.list_current(request.store, query, whole=with_restore_status or with_metadata)
-    page, metadata = listed_metadata.describe(request, page) if with_metadata else (page, [])
+    page, extras = _with_extras(request, versions.list_current(request.store, query, whole=_has_extras(request)))
     document = xml.list_objects_v2_result(
         query,
         page,
@@ -65,8 +65,7 @@ def list_objects_v2(request: S3Request) -> S3Response:
         directory=directory,
         encode=encode,
         owner_id=owner_id,
-        with_restore_status=with_restore_status,
-        metadata=metadata,
+        extras=extras,
     )
     return xml_response(document)
 
@@ -80,9 +79,7 @@ def list_objects(request: S3Request) -> S3Response:
     encode, marker = encodes_urls(request.query), request.query.get("marker") or ""
     owner_id = versions.owner_of_all(request.bucket)
     query = _list_query(request, marker, with_owners=owner_id is None)
-    with_restore_status, with_metadata = _asks_for_restores(request), _asks_for_metadata(request)
-    page = versions.list_current(request.store, query, whole=with_restore_status or with_metadata)
-    page, metadata = listed_metadata.describe(request, page) if with_metadata else (page, [])
+    page, extras = _with_extras(request, versions.list_current(request.store, query, whole=_has_extras(request)))
     document = xml.list_objects_result(
         query,
         page,
@@ -90,8 +87,7 @@ def list_objects(request: S3Request) -> S3Response:
         directory=request.store.directory,
         encode=encode,
         owner_id=owner_id,
-        with_restore_status=with_restore_status,
-        metadata=metadata,
+        extras=extras,
     )
     return xml_response(document)
 
@@ -112,9 +108,7 @@ def list_object_versions(request: S3Request) -> S3Response:
         after_version_id=_version_id_marker(request),
         limit=_limit(request),
     )
-    with_restore_status, with_metadata = _asks_for_restores(request), _asks_for_metadata(request)
-    page = versions.list_versions(request.store, query, whole=with_restore_status or with_metadata)
-    page, metadata = listed_metadata.describe(request, page) if with_metadata else (page, [])
+    page, extras = _with_extras(request, versions.list_versions(request.store, query, whole=_has_extras(request)))
     document = xml.list_versions_result(
         query,
         page,
@@ -122,10 +116,22 @@ def list_object_versions(request: S3Request) -> S3Response:
         directory=request.store.directory,
         encode=encode,
         owner_id=versions.owner_of_all(request.bucket),
-        with_restore_status=with_restore_status,
-        metadata=metadata,
+        extras=extras,
     )
     return xml_response(document)
+
+
+def _has_extras(request: S3Request) -> bool:
+    return _asks_for_restores(request) or _asks_for_metadata(request)
+
+
+def _with_extras(request: S3Request, page: Page[Entry]) -> tuple[Page[Entry], list[str]]:
+    """Return the page, which may be shortened, and the optional elements of each entry if any were requested."""
+    page, extras = listed_metadata.describe(request, page) if _asks_for_metadata(request) else (page, [])
+    if _asks_for_restores(request):
+        statuses = map(xml.restore_status, page.entries)
+        extras = [status + metadata for status, metadata in zip_longest(statuses, extras, fillvalue="")]
+    return page, extras
 
 
 def _asks_for_metadata(request: S3Request) -> bool:

@@ -9,11 +9,12 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
-from bleepstore.core import lookup
+from bleepstore.core import iterate, lookup
 from bleepstore.core.objects import versions
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchKey
@@ -154,13 +155,9 @@ def _skips_unreadable(request: S3Request) -> bool:
 
 def _keys_below(request: S3Request) -> Iterator[str]:
     prefix, after = request.query.get("prefix") or "", request.query.get("start-after") or ""
-    while True:
-        query = ListQuery(request.bucket.name, prefix, after=after, limit=_PAGE, with_owners=False)
-        page = versions.list_current(request.store, query)
-        yield from (entry.key for entry in page.entries)
-        if not page.is_truncated:
-            return
-        after = page.last
+    query = ListQuery(request.bucket.name, prefix, after=after, limit=_PAGE, with_owners=False)
+    for entry in iterate.entries(partial(versions.list_current, request.store), query):
+        yield entry.key
 
 
 def _keys_in(document: bytes) -> list[str]:
