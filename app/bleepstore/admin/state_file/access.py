@@ -31,7 +31,7 @@ def authorise_sections(permissions: Permissions, document: Mapping[str, object])
 
 
 def authorise(permissions: Permissions, space: Workspace, state: State) -> None:
-    """Raises: AccessDenied."""
+    """Check all rights that a state needs, whether or not its sections were checked early. Raises: AccessDenied."""
     authorise_sections(permissions, state)
     for section, entries in () if permissions.is_root else state.items():
         for entry in paced(entries):

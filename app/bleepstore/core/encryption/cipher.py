@@ -26,7 +26,7 @@ from bleepstore.domain.digests import Digests
 from bleepstore.domain.encryption import CRC, FRAME_BYTES, TAG_BYTES, Seal, plain_bytes, sealed_bytes
 from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.types import BlobRef, Body, FileSpan
-from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobWriter, ObjectStorage
+from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobWriter, ObjectStorage, RoomWriter
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
 from bleepstore.util import syscalls
 
@@ -140,7 +140,7 @@ class SealedStorage:
         return _Writer(self._inner.create(hint), self, self._data_key)
 
 
-class _Writer(BlobWriter):
+class _Writer(RoomWriter):
     def __init__(self, inner: BlobWriter, storage: SealedStorage, data_key: bytes) -> None:
         self._inner = inner
         self._storage = storage
@@ -164,15 +164,6 @@ class _Writer(BlobWriter):
         self._filled += count
         if self._filled == BUFFER_BYTES and self._buffer is not None:
             self._flush(self._buffer, BUFFER_BYTES)
-
-    def write(self, chunk: bytes | memoryview) -> None:
-        left = memoryview(chunk)
-        while left:
-            room = self.room()
-            count = min(len(room), len(left))
-            room[:count] = left[:count]
-            self.wrote(count)
-            left = left[count:]
 
     def pause(self) -> None:
         self._flush_and_release(self._filled - self._filled % FRAME_BYTES)

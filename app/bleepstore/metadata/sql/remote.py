@@ -183,7 +183,10 @@ class RemoteSqlStore(SqlStore):
     def commit_alone(self, request: Request) -> Outcome:
         """Run a write request in a transaction of its own. If it is rejected, the outcome has only the reason."""
         try:
-            found, result, number = self._only_row(self.transact(list(self._statements(request))))
+            # `transact` returns a list with the one row of _TELL, or, if it cannot commit groups, that row's columns.
+            returned: Sequence[Any] = self.transact(list(self._statements(request)))
+            self._commits_groups = len(returned) == 1
+            found, result, number = returned[0] if self._commits_groups else returned
         except Refused as refused:
             return Outcome(None, (), refused.name)
         except Done:
@@ -199,11 +202,6 @@ class RemoteSqlStore(SqlStore):
 
     def _view_of(self, request: Request) -> View | None:
         return self._writer.view_of(request) if self._commits_groups else None
-
-    def _only_row(self, returned: Sequence[Any]) -> Any:
-        """Return the row of _TELL from either result of `transact`: a list of one row, or that row's three columns."""
-        self._commits_groups = len(returned) == 1
-        return returned[0] if self._commits_groups else returned
 
     def _shortage(self, request: Request) -> S3Error | None:
         """Return the error for a request that needs room which the server does not have."""

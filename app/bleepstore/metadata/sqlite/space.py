@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from bleepstore.util import file_modes, syscalls
+from bleepstore.util.sqlite_files import has_bytes
 
 MIB: Final = 1 << 20
 
@@ -98,10 +99,7 @@ class DiskSpace:
         return None
 
     def has_ballast(self) -> bool:
-        try:
-            return os.stat(self._ballast).st_size > 0
-        except OSError:
-            return False
+        return has_bytes(self._ballast)
 
     def drop_ballast(self) -> bool:
         """Delete the ballast file, to release the disk space that it reserves for emergencies.

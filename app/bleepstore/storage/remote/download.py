@@ -77,9 +77,7 @@ class RemoteBody:
         return chunks[0] if len(chunks) == 1 else b"".join(chunks)
 
     def close(self) -> None:
-        stream, self._stream = self._stream, None
-        if stream is not None:
-            stream.close()
+        self._drop()
         self._end = self._position
 
     def _read(self, count: int) -> bytes:
