@@ -33,7 +33,8 @@ from bleepstore.core.import_state import require_finished
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
-from bleepstore.metadata.base import STORE_NOTE, CopiedBlob, MetadataCopy
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import CopiedBlob, MetadataCopy
 from bleepstore.storage.base import PlaceUnavailable
 
 FIRST_PIN_MAX_S: Final = 600.0
@@ -63,7 +64,7 @@ class Backup:
         `supersedes` allows the snapshot to follow those of another copy of this store. Raises: BackupError, S3Error.
         """
         require_finished(self._store.metadata)  # a snapshot of a partial import could get a good one pruned
-        owner = self._store.metadata.note(STORE_NOTE) or ""
+        owner = properties.STORE_ID.read(self._store.metadata)
         backup_format.claim(self._repository, owner)
         self.repository_lock.enter(lambda: self._begin("waiting while another backup removes old snapshots"))
         if not supersedes:

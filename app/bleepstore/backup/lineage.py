@@ -14,9 +14,9 @@ from bleepstore.backup.format import newest_manifest
 from bleepstore.backup.repository import BackupError, Repository
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
-from bleepstore.metadata.base import MetadataStore, attempts_at
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
 
-NOTE: Final = "backup_runs"
 RUNS_MAX: Final = 100  # to all repositories together
 
 
@@ -25,7 +25,7 @@ def require_successor(store: Store, repository: Repository) -> None:
     newest = newest_manifest(repository)
     if newest is None:
         return
-    runs = (store.metadata.note(NOTE) or "").split()
+    runs = properties.BACKUP_RUNS.read(store.metadata).split()
     may_be_forgotten = len(runs) >= RUNS_MAX and newest.run < min(runs)
     if store.why_read_only():
         reason = f"this store is read-only, and {repository.location} has snapshots already"
@@ -45,8 +45,9 @@ def require_successor(store: Store, repository: Repository) -> None:
 def record(metadata: MetadataStore, run: str) -> str:
     """Remember a run, and return it. Return "" if the metadata rejects writes, which must not prevent a backup."""
     with suppress(S3Error):
-        for _ in attempts_at("the list of backups"):
-            text = metadata.note(NOTE)
-            if metadata.put_note(NOTE, " ".join([*(text or "").split(), run][-RUNS_MAX:]), text):
-                return run
+        properties.BACKUP_RUNS.update(metadata, lambda runs: " ".join([*runs.split(), run][-RUNS_MAX:]))
+        return run
     return ""
+
+
+NOTE = properties.BACKUP_RUNS.name  # former name

@@ -21,22 +21,13 @@ from bleepstore.backup import blob_copy, format as backup_format
 from bleepstore.backup.blob_copy import Damaged
 from bleepstore.backup.format import Manifest, RequiredBlob
 from bleepstore.backup.repository import BackupError, Repository, RepositoryError
-from bleepstore.backup.restore_marker import NOTE as RESTORING, RestoreMarker
+from bleepstore.backup.restore_marker import RestoreMarker
 from bleepstore.backup.workers import PROBLEMS_MAX, BackupReport, Progress, Workers
-from bleepstore.core.feed.lease import NOTE_PREFIX as FEED_LEASES
-from bleepstore.core.gc.quarantine import NOTE as ORPHANS
-from bleepstore.core.replication_progress import RESTORED_NOTE
 from bleepstore.domain.errors import S3Error
-from bleepstore.jobs.batch.records import EPOCH_NOTE as JOB_EPOCH
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import EditNotes, MetadataStore
+from bleepstore.metadata.system_property import Transfer
 from bleepstore.storage.base import MAIN, ObjectStorage
-
-# System properties that apply only to the server that was backed up: its GC pins, session and ownership records. A
-# restore also drops the quarantine lists (ORPHANS). Rows written after the backup may have referred to the listed
-# blobs, so their quarantine must start again.
-PINS: Final = "backup"
-SESSION: Final = "run"
-OWNERSHIP_RECORDS: Final = "place:"
 
 # The engines that use the snapshots of another (`MetadataCopy.engine`).
 _SNAPSHOT_ENGINES: Final = {"raft": "sqlite", "postgres": "sqlite"}
@@ -191,7 +182,8 @@ class Restore:
         else:
             self._marker.require_absent()
         self._reader.restore_metadata(
-            load or self._metadata.restore, notes_for_full_restore if has_objects else notes_for_metadata_restore
+            load or self._metadata.restore,
+            partial(restored_notes, Transfer.FULL_RESTORE if has_objects else Transfer.METADATA_RESTORE),
         )
         self._marker.remove()
 
@@ -229,41 +221,17 @@ class Restore:
                 )
 
 
-def notes_for_full_restore(notes: Mapping[str, str]) -> dict[str, str]:
-    """Return the system properties (store-wide metadata values) to keep when both metadata and blobs are restored.
+def restored_notes(transfer: Transfer, notes: Mapping[str, str]) -> dict[str, str]:
+    """Return the system properties for a store that goes back to an earlier state.
 
-    The result omits the records of which storage locations the backed-up store owned. The restored store does not need
-    those records. At start-up, its server recognises a location as its own because the location contains blobs that the
-    restored metadata refers to.
-
-    Both kinds of restore also omit the epoch of batch jobs, which suspends every job that was running. They
-    record the time of the restore, so that replication does not send outdated changes over newer ones.
+    Storage that stays in use may hold newer blobs, to which the restored metadata does not refer. To protect them, each
+    ownership record forgets who last used its location. At its next start, the server assumes that an unknown server
+    has used it, and suspends deletes there until the operator decides how to proceed, however recent the backup is.
     """
     return {
-        name: text
-        for name, text in notes.items()
-        if name not in (PINS, SESSION, RESTORING, JOB_EPOCH)
-        and not name.startswith((OWNERSHIP_RECORDS, ORPHANS, FEED_LEASES))
-    } | {RESTORED_NOTE: str(runtime.now_ms())}
-
-
-def notes_for_metadata_restore(notes: Mapping[str, str]) -> dict[str, str]:
-    """Return the system properties (store-wide metadata values) to keep when only the metadata is restored.
-
-    The storage may hold blobs that were written after the backup. The restored metadata does not refer to them, so they
-    must be protected from garbage collection.
-
-    The result therefore omits the record of who last used each storage location. At its next start, the server assumes
-    that an unknown server has used the location, and suspends deletes there until the operator decides how to proceed.
-    This happens even if the backup is very recent.
-    """
-    kept = {
-        name: text
-        for name, text in notes.items()
-        if name not in (PINS, RESTORING, JOB_EPOCH) and not name.startswith((ORPHANS, FEED_LEASES))
-    } | {RESTORED_NOTE: str(runtime.now_ms())}
-    # In an ownership record, the session ids identify the run of the server that last used the location.
-    return kept | {name: _without_session(text) for name, text in kept.items() if name.startswith(OWNERSHIP_RECORDS)}
+        name: _without_session(text) if properties.OWNERSHIP.covers(name) else text
+        for name, text in properties.kept(notes, transfer).items()
+    } | {properties.RESTORED_MS.name: str(runtime.now_ms())}
 
 
 def _without_session(text: str) -> str:
@@ -271,3 +239,7 @@ def _without_session(text: str) -> str:
         return json.dumps(json.loads(text) | {"session": "", "previous": ""}, indent=1)
     except (ValueError, TypeError):
         return text
+
+
+notes_for_full_restore = partial(restored_notes, Transfer.FULL_RESTORE)  # former name
+notes_for_metadata_restore = partial(restored_notes, Transfer.METADATA_RESTORE)  # former name

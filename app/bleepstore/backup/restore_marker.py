@@ -13,11 +13,9 @@ from typing import Final
 
 from bleepstore.backup.repository import BackupError
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.domain.restore_notes import LOADING, RESTORING
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.util import file_modes, syscalls
-
-NOTE: Final = RESTORING
 
 _START_AGAIN: Final = "start again with an empty database and empty storage"
 
@@ -54,7 +52,7 @@ class RestoreMarker:
 
     def write(self) -> None:
         if self._database is not None:
-            self._database.put_note(NOTE, self._snapshot, None)
+            properties.RESTORING.swap(self._database, self._snapshot, None)
             return
         with open(file_modes.open_file(self._path, os.O_WRONLY | os.O_TRUNC), "w", encoding="utf-8") as file:
             json.dump({"snapshot": self._snapshot}, file)
@@ -69,7 +67,7 @@ class RestoreMarker:
         if self._database is None:
             return None
         self._database.migrate()
-        return self._database.note(NOTE)
+        return properties.RESTORING.text(self._database)
 
     def _read_file(self) -> str | None:
         try:
@@ -83,10 +81,10 @@ class RestoreMarker:
 
 def require_no_restore(metadata: MetadataStore) -> None:
     """Raise ServiceUnavailable if a restore into this database server is unfinished."""
-    if (snapshot := metadata.note(NOTE)) is not None:
+    if (snapshot := properties.RESTORING.text(metadata)) is not None:
         raise ServiceUnavailable(
             f"A restore into this store has not finished. Resume it with `bleepstore restore --snapshot {snapshot} "
             f"PLACE`, or {_START_AGAIN}."
         )
-    if metadata.note(LOADING) is not None:
+    if properties.LOADING.text(metadata) is not None:
         raise ServiceUnavailable("A restore into this store has not finished. Run that command again.")

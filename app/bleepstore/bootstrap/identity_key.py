@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.domain.errors import S3Error
+from bleepstore.metadata import properties
 from bleepstore.util.file_modes import open_file
 
 if TYPE_CHECKING:
@@ -26,7 +27,7 @@ def prepare_identity_key(config: Config, store: Store, warn: Callable[[str], obj
     """
     if not store.metadata.keeps_identities:
         return
-    has_key, path = store.metadata.note("identity_key") is not None, config.auth.spare_identity_key_file
+    has_key, path = properties.IDENTITY_KEY.text(store.metadata) is not None, config.auth.spare_identity_key_file
     if has_key:
         store.identities().key.check()
         if config.auth.former_identity_key and (name := _first_lost_key(store)):

@@ -180,10 +180,11 @@ def _prepare_identities(store: Store) -> None:
 
     from bleepstore import runtime
     from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+    from bleepstore.metadata import properties
 
     metadata = store.metadata
     with suppress(ServiceUnavailable, SlowDown):  # the metadata server may be unavailable
-        if metadata.keeps_identities and metadata.keeps_notes and metadata.note("identity_key") is not None:
+        if metadata.keeps_identities and metadata.keeps_notes and properties.IDENTITY_KEY.text(metadata) is not None:
             runtime.spawn(store.identities().prepare)
 
 

@@ -25,7 +25,8 @@ from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.events.targets.base import TargetError
 from bleepstore.events.targets.factory import build_target
-from bleepstore.metadata.base import STORE_NOTE, MetadataDenied, MetadataMissing, MetadataStore
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataDenied, MetadataMissing, MetadataStore
 from bleepstore.metadata.sqlite.connections import SchemaOutdated
 from bleepstore.server import bind_errors, permission_errors, startup_log
 from bleepstore.server.certificate import check_certificate
@@ -152,7 +153,7 @@ def _open(store: Store) -> bool:
     metadata = store.metadata
     try:
         metadata.open_existing()
-        metadata.note(STORE_NOTE)
+        properties.STORE_ID.text(metadata)
     except (MetadataDenied, MetadataMissing):
         raise
     except S3Error as error:

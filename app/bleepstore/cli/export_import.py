@@ -62,9 +62,9 @@ def export(invocation: Invocation) -> int:
     from bleepstore.cli import export_target
     from bleepstore.cli.failures import print_error
     from bleepstore.cli.store import opened
-    from bleepstore.core.identities.sealing_key import TARGETS_NOTE
     from bleepstore.core.import_state import require_finished
     from bleepstore.domain.errors import S3Error
+    from bleepstore.metadata import properties
 
     options, config = invocation.options, invocation.config
     is_stream = export_target.is_stream(options.file)
@@ -90,7 +90,7 @@ def export(invocation: Invocation) -> int:
             else:
                 export_target.write_file(exporter.lines(), scratch, path)
             omitted = _undelivered(store)
-            has_targets = store.metadata.keeps_notes and store.metadata.note(TARGETS_NOTE)
+            has_targets = store.metadata.keeps_notes and properties.TARGETS.text(store.metadata)
         except (OSError, S3Error) as error:
             return print_error(error)
         display.end()

@@ -68,10 +68,10 @@ def reset(invocation: Invocation) -> int:
 
 
 def _losses(store: Store) -> Iterator[str]:
-    from bleepstore.core.identities.sealing_key import TARGETS_NOTE
     from bleepstore.core.iterate import bucket_names
     from bleepstore.domain.config.names import REMOTE_TARGETS
     from bleepstore.domain.identities import AccessKey
+    from bleepstore.metadata import properties
 
     yield "temporary credentials, and the console's logins and shared links"
     for key in store.identities().all(AccessKey):
@@ -80,5 +80,5 @@ def _losses(store: Store) -> Iterator[str]:
     for name in bucket_names(store.metadata):
         if store.metadata.bucket(name).documents.get(REMOTE_TARGETS):
             yield f"the replication targets of the bucket {name}: register them again"
-    if store.metadata.note(TARGETS_NOTE):
+    if properties.TARGETS.text(store.metadata):
         yield "stored notification targets: apply the state file, or run `mc admin config set`, again"

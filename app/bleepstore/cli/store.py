@@ -18,7 +18,7 @@ from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import NoSuchBucket, S3Error
-from bleepstore.metadata.base import STORE_NOTE
+from bleepstore.metadata import properties
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -240,7 +240,7 @@ def opened(config: Config) -> Iterator[Store]:
             for engine in (store.metadata, store.storage):
                 engine.open()
                 opened.callback(engine.close)
-            store.metadata.note(STORE_NOTE)  # fails here if the database server is unavailable
+            properties.STORE_ID.text(store.metadata)  # fails here if the database server is unavailable
             check_tiered(config, store)
             if store.tiered is not None and not store.metadata.is_tiered:
                 raise ConfigError(

@@ -22,18 +22,17 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.backup.restore import notes_for_full_restore
 from bleepstore.cluster import state
 from bleepstore.cluster.nodes import rqlite_of
 from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.voters import voter
 from bleepstore.config.kinds import chosen
 from bleepstore.core.access_logs.spool import DIRECTORY_NAME as SPOOL
-from bleepstore.core.gc import quarantine
 from bleepstore.core.ownership import marker
-from bleepstore.core.replication_progress import RESTORED_NOTE
+from bleepstore.metadata import properties
 from bleepstore.metadata.sqlite import rqlite_format
 from bleepstore.metadata.sqlite.store import SqliteStore
+from bleepstore.metadata.system_property import Transfer
 from bleepstore.storage.base import MAIN, MARK_NAME
 from bleepstore.storage.erasure import codec, placement
 from bleepstore.storage.erasure.disks.directory import BLOBS, TMP
@@ -231,21 +230,14 @@ class Conversion:
 
 
 def notes_to_keep(notes: Mapping[str, str]) -> dict[str, str]:
-    """Drop the ownership records, because the cluster recognises its disks by their blobs. Raises: Refusal.
-
-    Unlike a restore, the conversion loses no row, so the quarantine of orphans and its suspension remain valid.
-    """
-    record = marker.load(marker.OwnershipRecord, notes.get(marker.record_key(MAIN)) or '{"place":"","session":""}')
-    if record.unsettled:
+    """Return the system properties for the cluster. Raises: Refusal."""
+    text = notes.get(properties.OWNERSHIP.of(MAIN).name)
+    if text and (record := marker.load(marker.OwnershipRecord, text)).unsettled:
         raise Refusal(
             f"the store has suspended deletes ({record.unsettled}), and the cluster would not. Run "
             "`bleepstore fsck --adopt` with the embedded store's configuration first"
         )
-    kept = notes_for_full_restore(notes)
-    del kept[RESTORED_NOTE]  # a conversion goes back to no earlier state, so replication need not doubt it
-    return kept | {
-        name: text for name, text in notes.items() if name.startswith(quarantine.NOTE) or name == RESTORED_NOTE
-    }
+    return properties.kept(notes, Transfer.CONVERSION)
 
 
 def _rename(source: str, target: str) -> None:

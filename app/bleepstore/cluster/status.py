@@ -22,8 +22,8 @@ from bleepstore.cluster.voters import voter_reports
 from bleepstore.config.cluster_checks import VOTERS, VOTERS_MAX
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
-from bleepstore.domain.restore_notes import LOADING, RESTORING
 from bleepstore.healing.status import PoolStatus, pool_status
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.storage.erasure.layout import Layout
 from bleepstore.storage.erasure.pool import Pool
@@ -189,7 +189,7 @@ def cluster_status(config: Config, pool: Pool, metadata: MetadataStore | None) -
         blobs = pool_status(pool, None)
     if metadata is not None and blobs.survey is not None:
         with suppress(ServiceUnavailable, SlowDown):
-            faults += [_RESTORING] if metadata.note(RESTORING) or metadata.note(LOADING) else []
+            faults += [_RESTORING] if properties.RESTORING.text(metadata) or properties.LOADING.text(metadata) else []
     nodes = replace(nodes, faults=tuple(faults))
     return ClusterStatus(nodes, without_down_nodes(blobs, nodes), _metadata_disk(config, blobs))
 

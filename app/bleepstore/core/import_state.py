@@ -11,9 +11,9 @@ import json
 from typing import Final, NamedTuple
 
 from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 
-NOTE: Final = "import"
 UNFINISHED: Final = (
     "an import into this metadata store is under way or was interrupted. Run the same `bleepstore import` again to "
     "finish it, or abandon it with `bleepstore import --abandon`"
@@ -42,8 +42,11 @@ class ImportProgress(NamedTuple):
     quotas: tuple[tuple[str, int | None, int | None], ...] = ()  # (user, bytes, objects), lifted during the import
 
 
+PROGRESS: Final = properties.IMPORT.as_record(ImportProgress(""))
+
+
 def is_unfinished(metadata: MetadataStore) -> bool:
-    text = metadata.note(NOTE)
+    text = properties.IMPORT.text(metadata)
     return text is not None and bool(json.loads(text)["digest"])
 
 

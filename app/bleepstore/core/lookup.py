@@ -7,7 +7,8 @@ from itertools import islice
 
 from bleepstore.core.store import Store
 from bleepstore.domain.types import Bucket, Lookup
-from bleepstore.metadata.base import LOOK_UPS_MAX, STORE_NOTE
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import LOOK_UPS_MAX
 from bleepstore.metadata.features.consistency import NEEDS_CURRENT
 
 
@@ -39,7 +40,7 @@ def current_versions(
 
 def store_id(store: Store) -> str | None:
     """Return the id by which a client recognises this store under any address, if the engine keeps one."""
-    return store.metadata.note(STORE_NOTE) if store.metadata.keeps_notes else None
+    return properties.STORE_ID.text(store.metadata) if store.metadata.keeps_notes else None
 
 
 __all__ = ["NEEDS_CURRENT", "bucket", "current_versions", "store_id", "version"]

@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import enum
-import json
 import secrets
 from collections.abc import Callable
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from bleepstore.core.store import Store
 from bleepstore.domain.config.replication import rules_of
 from bleepstore.domain.replication_state import State
-from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.domain.types import Bucket, Version
-from bleepstore.metadata.base import MetadataStore, attempts_at
-
-RESTORED_NOTE: Final = "restored"  # when the store was last restored, rebuilt or imported, in milliseconds
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.system_property import Property
 
 T = TypeVar("T")
 
@@ -87,27 +85,27 @@ class Watch(NamedTuple):
 
 
 def read(metadata: MetadataStore, bucket: Bucket, destination_id: str) -> Progress:
-    return _load(Progress, metadata.note(_name(bucket, destination_id)))
+    return _stored(bucket, destination_id, Progress()).read(metadata)
 
 
 def edit(
     metadata: MetadataStore, bucket: Bucket, destination_id: str, change: Callable[[Progress], Progress]
 ) -> Progress:
     """Store and return the result of `change`, which is called again if another process has changed the record."""
-    return _edit(metadata, _name(bucket, destination_id), Progress, change)
+    return _stored(bucket, destination_id, Progress()).update(metadata, change)
 
 
 def read_watch(metadata: MetadataStore, bucket: Bucket, destination_id: str) -> Watch:
-    return _load(Watch, metadata.note(f"{_name(bucket, destination_id)}:watch"))
+    return _stored(bucket, f"{destination_id}:watch", Watch()).read(metadata)
 
 
 def set_watch(metadata: MetadataStore, bucket: Bucket, destination_id: str, **fields: Any) -> Watch:
-    return _edit(metadata, f"{_name(bucket, destination_id)}:watch", Watch, lambda old: old._replace(**fields))
+    return _stored(bucket, f"{destination_id}:watch", Watch()).update(metadata, lambda old: old._replace(**fields))
 
 
 def restored_ms(metadata: MetadataStore, bucket: Bucket) -> int:
     """Return when a bucket was last restored, or 0 if it never was."""
-    moment_ms = int(metadata.note(RESTORED_NOTE) or 0)
+    moment_ms = int(properties.RESTORED_MS.text(metadata) or 0)
     return moment_ms if moment_ms >= bucket.created_ms else 0
 
 
@@ -130,20 +128,5 @@ def is_in_doubt(metadata: MetadataStore, bucket: Bucket, version: Version) -> bo
     return any(scan and scan.depth >= Depth.COMPARE and version.key > scan.after for scan in scans)
 
 
-def _name(bucket: Bucket, destination_id: str) -> str:
-    return f"replication:{bucket.id}:{destination_id}"
-
-
-def _edit(metadata: MetadataStore, name: str, kind: type[T], change: Callable[[T], T]) -> T:
-    for _ in attempts_at("the progress of replication"):
-        text = metadata.note(name)
-        old = _load(kind, text)
-        new = change(old)
-        if new == old or metadata.put_note(name, json.dumps(to_plain(new), separators=(",", ":")), text):
-            break
-    return new
-
-
-def _load(kind: type[T], text: str | None) -> T:
-    found: T = from_plain(kind, json.loads(text or "{}"))
-    return found
+def _stored(bucket: Bucket, name: str, unset: T) -> Property[T]:
+    return properties.REPLICATION.of(f"{bucket.id}:{name}").as_record(unset)

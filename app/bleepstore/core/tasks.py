@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore import runtime
 from bleepstore.domain.errors import S3Error
-from bleepstore.metadata.base import MetadataStore, attempts_at
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
 
 if TYPE_CHECKING:
     from bleepstore.core.store import Store
 
-NOTE: Final = "tasks"
 FEED: Final = "feed"  # the task that runs the consumers of the change feed
 REPORTS: Final = "reports"
 CHECK_EVERY_S: Final = 5.0
@@ -30,11 +30,7 @@ def announce(store: Store, name: str) -> None:
 
 def record(metadata: MetadataStore, name: str) -> None:
     """Add a task to the list, without starting it in this process."""
-    for _ in attempts_at("the list of background tasks"):
-        text = metadata.note(NOTE)
-        names = (text or "").split()
-        if name in names or metadata.put_note(NOTE, " ".join([*names, name]), text):
-            break
+    properties.TASKS.update(metadata, lambda names: names if name in names.split() else f"{names} {name}".lstrip())
 
 
 def start_when_announced(store: Store, tasks: Mapping[str, Callable[[], object]]) -> None:
@@ -49,7 +45,7 @@ def start_when_announced(store: Store, tasks: Mapping[str, Callable[[], object]]
 def _watch(store: Store) -> None:
     while store.unstarted_tasks:
         with suppress(S3Error):  # the metadata may be unavailable
-            for name in (store.metadata.note(NOTE) or "").split():
+            for name in properties.TASKS.read(store.metadata).split():
                 _start(store, name)
         runtime.sleep(CHECK_EVERY_S)
 

@@ -19,14 +19,14 @@ from bleepstore.domain.errors import SlowDown
 from bleepstore.healing import survey_state
 from bleepstore.healing.parallel import in_parallel
 from bleepstore.healing.survey_state import SurveyState
-from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import RACES_MAX, MetadataStore
 from bleepstore.storage.erasure.disk import LAYOUT, DiskUnavailable, PoolRefused
 from bleepstore.storage.erasure.layout import DISKS_MAX, Layout, Member, UnreadableLayout
 from bleepstore.storage.erasure.pool import Pool
 
-NOTE: Final = "layout"
-TRIES_MAX: Final = 20
 ANSWER_MAX_S: Final = 5.0
+_CONTENDED: Final = "Other processes keep changing the layout of the disks. Try again."
 
 
 def change(metadata: MetadataStore, pool: Pool, edit: Callable[[Layout], Layout]) -> Layout:
@@ -36,7 +36,7 @@ def change(metadata: MetadataStore, pool: Pool, edit: Callable[[Layout], Layout]
     leave the layout as it is.
     """
     found = _learn_from_all_disks(pool)
-    for _ in range(TRIES_MAX):
+    for _ in range(RACES_MAX):
         layout, text = _newest(metadata, pool)
         rivals = {each for each in (*found, pool.layout) if _is_rival(each, layout)}
         edited = _with_disks_of(layout, rivals) if rivals else edit(layout)
@@ -49,11 +49,11 @@ def change(metadata: MetadataStore, pool: Pool, edit: Callable[[Layout], Layout]
         if rivals:
             survey_state.update(metadata, layout, partial(SurveyState.including, rivals={layout, *rivals}))
         edited = replace(edited, version=layout.version + 1)
-        if metadata.put_note(NOTE, edited.dump().decode(), text):
+        if properties.LAYOUT.swap(metadata, edited.dump().decode(), text):
             pool.publish(edited)
             if not rivals:
                 return edited
-    raise SlowDown("Other processes keep changing the layout of the disks. Try again.")
+    raise SlowDown(_CONTENDED)
 
 
 def synchronise(metadata: MetadataStore, pool: Pool) -> Layout:
@@ -111,16 +111,16 @@ def _learn_from_all_disks(pool: Pool) -> list[Layout]:
 
 def _newest(metadata: MetadataStore, pool: Pool) -> tuple[Layout, str]:
     """Return the newest layout, and the value of the system property, which holds the same layout."""
-    for _ in range(TRIES_MAX):
-        text = metadata.note(NOTE)
+
+    def newer(text: str) -> str:
         layout = pool.refresh()
-        if text is not None:
+        if text:
             noted = Layout.load(text.encode())
-            if noted.pool == layout.pool and noted.version > layout.version:
-                pool.publish(noted)
-                layout = noted
-            if noted == layout or _is_rival(noted, layout):
-                return noted, text
-        if metadata.put_note(NOTE, layout.dump().decode(), text):
-            return layout, layout.dump().decode()
-    raise SlowDown("Other processes keep changing the layout of the disks. Try again.")
+            if noted.pool == layout.pool and noted.version >= layout.version:
+                if noted.version > layout.version:
+                    pool.publish(noted)
+                return text
+        return layout.dump().decode()
+
+    text = properties.LAYOUT.update(metadata, newer, SlowDown(_CONTENDED))
+    return Layout.load(text.encode()), text

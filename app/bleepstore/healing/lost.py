@@ -11,18 +11,18 @@ from typing import Final
 
 from bleepstore.domain.types import BlobRef
 from bleepstore.healing import records
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 
-NOTE: Final = "lost"
 LOST_MAX: Final = 1_000  # further lost blobs are counted as waiting
 
 
 def read(metadata: MetadataStore, pool_id: str) -> tuple[BlobRef, ...]:
-    return tuple(records.load(pool_id, metadata.note(NOTE)).get("blobs", ()))
+    return tuple(records.load(pool_id, properties.LOST_BLOBS.text(metadata)).get("blobs", ()))
 
 
 def update(metadata: MetadataStore, pool_id: str, added: Collection[BlobRef], removed: Collection[BlobRef]) -> None:
     def edit(record: records.Record) -> records.Record:
         return {"blobs": sorted({*record.get("blobs", ()), *added} - {*removed})[:LOST_MAX]}
 
-    records.update(metadata, NOTE, pool_id, edit)
+    records.stored_in(properties.LOST_BLOBS, pool_id).update(metadata, edit)

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
+from functools import partial
 from typing import Any, Final
 
-from bleepstore.domain.errors import ServiceUnavailable, SlowDown
-from bleepstore.metadata.base import MetadataStore
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata.system_property import Property, compact_json
 
 FORMAT: Final = 1
-TRIES_MAX: Final = 20
 
 Record = Mapping[str, Any]
 
 
 def dump(pool_id: str, fields: Record) -> str:
-    return json.dumps({"format": FORMAT, "pool": pool_id, **fields}, separators=(",", ":"))
+    return compact_json({"format": FORMAT, "pool": pool_id, **fields})
 
 
 def load(pool_id: str, text: str | bytes | None) -> Record:
@@ -36,12 +36,5 @@ def load(pool_id: str, text: str | bytes | None) -> Record:
     return dict(found) if found.pop("pool", None) == pool_id else {}
 
 
-def update(metadata: MetadataStore, name: str, pool_id: str, edit: Callable[[Record], Record]) -> Record:
-    """Atomically replace the record in a system property by `edit(record)`, and return the result. Raises: SlowDown."""
-    for _ in range(TRIES_MAX):
-        text = metadata.note(name)
-        fields = edit(load(pool_id, text))
-        new = dump(pool_id, fields)
-        if new == text or metadata.put_note(name, new, text):
-            return fields
-    raise SlowDown(f"Other processes keep changing the system property {name}. Try again.")
+def stored_in(declared: Property[str], pool_id: str) -> Property[Record]:
+    return declared.encoded(partial(load, pool_id), partial(dump, pool_id))

@@ -11,10 +11,10 @@ from typing import Final, NamedTuple
 
 from bleepstore.healing import records
 from bleepstore.healing.tolerance import tolerance
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.erasure.layout import SETS, Layout
 
-NOTE: Final = "survey"
 LAYOUTS_MAX: Final = 8
 
 
@@ -125,14 +125,15 @@ class SurveyState:
 
 def read(metadata: MetadataStore, layout: Layout) -> SurveyState:
     """Return the state, with `layout` taken into account."""
-    return _loaded(records.load(layout.pool, metadata.note(NOTE)), layout)
+    return _loaded(records.load(layout.pool, properties.SURVEY.text(metadata)), layout)
 
 
 def update(
     metadata: MetadataStore, layout: Layout, edit: Callable[[SurveyState], SurveyState] = lambda state: state
 ) -> SurveyState:
     """Atomically take `layout` into account and apply `edit`. Return the new state."""
-    return _loaded(records.update(metadata, NOTE, layout.pool, lambda old: _dumped(edit(_loaded(old, layout)))), layout)
+    stored = records.stored_in(properties.SURVEY, layout.pool)
+    return _loaded(stored.update(metadata, lambda old: _dumped(edit(_loaded(old, layout)))), layout)
 
 
 def _loaded(record: records.Record, layout: Layout) -> SurveyState:

@@ -12,13 +12,13 @@ from bleepstore.core import iterate
 from bleepstore.core.buckets import crud, object_lock
 from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.clock.store_clock import StoreClock
-from bleepstore.core.lifecycle.cursors import NOTE as CURSORS
 from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import LIFECYCLE, REPLICATION
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Removal
+from bleepstore.metadata import properties
 from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.testing.faults import FaultyPipeline, Injection
 from bleepstore.testing.signatures import AnyDateAuthenticator
@@ -104,7 +104,7 @@ class Controls:
             self._clock.ahead_ms = start_ms + passed_ms
             while runner.run(moment._replace(date_ms=self.now_ms())):
                 pass
-        self._store.metadata.put_note(CURSORS, "{}", self._store.metadata.note(CURSORS))  # the clock will go back
+        properties.LIFECYCLE_CURSORS.offer(self._store.metadata, "{}")  # the clock will go back
         self._pipeline.written |= self._having(LIFECYCLE)
 
     def begin_test(self) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from functools import partial
@@ -12,11 +12,10 @@ from typing import Final, NamedTuple
 import apsw
 
 from bleepstore.backup.blob_copy import Damaged
-from bleepstore.backup.restore import notes_for_metadata_restore
-from bleepstore.core.ownership.marker import record_key
+from bleepstore.backup.restore import restored_notes
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable
 from bleepstore.metadata.sqlite import checksums, snapshot
-from bleepstore.storage.base import MAIN
+from bleepstore.metadata.system_property import Transfer
 from bleepstore.tiering.cold import TRANSFERS_MAX, ColdTier, reason_of, rereading
 from bleepstore.tiering.history import CHECKPOINT, SEGMENT, Gap, LogFile, Replay, exact_time, route
 from bleepstore.tiering.log import Commit
@@ -117,7 +116,7 @@ def _restore(
                 point = Point(timeline, commits[-1].position, commits[-1].committed_ms)
             connection.execute(_RESET, {**point._asdict(), "token": token, "fence": "" if token else READ_ONLY})
 
-    snapshot.restore(path, cold.read(checkpoint), _notes, replay)
+    snapshot.restore(path, cold.read(checkpoint), partial(restored_notes, Transfer.REBUILD), replay)
     return point
 
 
@@ -150,8 +149,3 @@ def _blaming(file: LogFile) -> Iterator[None]:
         yield
     except (Damaged, BlobMissing) as error:
         raise _Unusable(file) from error
-
-
-def _notes(notes: Mapping[str, str]) -> dict[str, str]:
-    """Forget the old hot tier. Further backends may have newer blobs, so they are treated as after a restore."""
-    return {name: text for name, text in notes_for_metadata_restore(notes).items() if name != record_key(MAIN)}

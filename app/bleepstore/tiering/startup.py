@@ -9,9 +9,9 @@ import apsw
 
 from bleepstore import runtime
 from bleepstore.core.ownership.check import first_blobs, token_of
-from bleepstore.core.ownership.marker import OwnershipMarker, dump, record_key
+from bleepstore.core.ownership.marker import OwnershipMarker, dump
 from bleepstore.core.ownership.marker_store import HEARTBEATS_MIN, home_in
-from bleepstore.metadata.base import STORE_NOTE
+from bleepstore.metadata import properties
 from bleepstore.metadata.sql.properties import READ_NOTE
 from bleepstore.metadata.sql.schema import SCHEMA_VERSION
 from bleepstore.metadata.sqlite import commit_log
@@ -49,8 +49,8 @@ def prepare(config: Config, connection: apsw.Connection, now_ms: Callable[[], in
             connection.execute(_ADD_BARRIER, {"now_ms": now_ms()})
         limit_bytes = config.storage.tiered.lag_limit_bytes
         connection.execute("UPDATE tier_state SET lag_max_bytes = ?1 WHERE lag_max_bytes <> ?1", (limit_bytes,))
-    if connection.execute(READ_NOTE, {"name": record_key(MAIN)}).get is None:
-        _mark_empty_hot_tier(config, connection.execute(READ_NOTE, {"name": STORE_NOTE}).get)
+    if connection.execute(READ_NOTE, {"name": properties.OWNERSHIP.of(MAIN).name}).get is None:
+        _mark_empty_hot_tier(config, connection.execute(READ_NOTE, {"name": properties.STORE_ID.name}).get)
 
 
 def _mark_empty_hot_tier(config: Config, store_id: str) -> None:

@@ -7,7 +7,6 @@ import itertools
 from collections.abc import Sequence
 
 from bleepstore.core.clock.store_clock import (
-    NOTE,
     UNWATCHED_MAX_MS,
     Reading,
     StoreClock,
@@ -33,6 +32,7 @@ from bleepstore.domain.types import (
     Upload,
     Version,
 )
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.base import ObjectStorage
@@ -68,7 +68,7 @@ class World:
 
     def later(self, seconds: float) -> None:
         """Advance time as if a server were running. The store clock's updates are written in a single step."""
-        text = self.metadata.note(NOTE)
+        text = self.metadata.note(properties.CLOCK.name)
         state = loaded(text)
         while seconds > 0:
             step_s = min(seconds, UNWATCHED_MAX_MS / 1_000)
@@ -76,7 +76,7 @@ class World:
             state = advanced(state, Reading(boot_id(), int(self.seconds * 1_000), self.clock_ms))
             seconds -= step_s
         assert state is not None
-        assert self.metadata.put_note(NOTE, dumped(state), text)
+        assert self.metadata.put_note(properties.CLOCK.name, dumped(state), text)
 
     def unwatched(self, seconds: float) -> None:
         """Advance time as if no process were running."""

@@ -8,8 +8,9 @@ from dataclasses import replace
 import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.healing import disk_changes, layout_changes, records, survey_state
+from bleepstore.healing import disk_changes, records
 from bleepstore.healing.layout_changes import change, synchronise
+from bleepstore.metadata import properties
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.erasure.disk import PoolRefused
 from bleepstore.storage.erasure.layout import SETS
@@ -54,9 +55,9 @@ def test_the_disks_overrule_metadata_that_is_older_or_of_another_pool(new_rig) -
     second = change(rig.metadata, rig.pool, resized(0, 10))
     for noted in (first, replace(other.pool.layout, version=9)):
         restored = MemoryStore()
-        restored.put_note(layout_changes.NOTE, noted.dump().decode(), None)
+        restored.put_note(properties.LAYOUT.name, noted.dump().decode(), None)
         assert synchronise(restored, rig.pool) == second
-        assert restored.note(layout_changes.NOTE) == second.dump().decode()
+        assert restored.note(properties.LAYOUT.name) == second.dump().decode()
 
 
 @pytest.mark.ci
@@ -64,7 +65,7 @@ def test_two_layouts_that_got_one_version_after_a_rollback_are_merged(new_rig) -
     rig = new_rig(1, 1, 3)
     rig.arrange(0, 1)
     Process(rig).finish(Process(rig).survey)
-    backup = {name: rig.metadata.note(name) for name in (layout_changes.NOTE, survey_state.NOTE)}
+    backup = {name: rig.metadata.note(name) for name in (properties.LAYOUT.name, properties.SURVEY.name)}
     added = rig.pool.prepare(rig.new_path())
     rig.unplug(0)
     rig.unplug(1)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import flask
 
 from bleepstore.admin.call import allowed, call
-from bleepstore.metadata.base import STORE_NOTE
+from bleepstore.metadata import properties
 
 if TYPE_CHECKING:
     from bleepstore.admin.state_file.workspace import Workspace
@@ -25,7 +25,7 @@ def get_state() -> flask.Response:
     if with_secrets:
         call().identities.log(call().by, "ExportSecrets", "")
     state = catalogue.dump(_workspace(), with_secrets=with_secrets)
-    return _unsorted({"store": call().store.metadata.note(STORE_NOTE) or "", "state": state})
+    return _unsorted({"store": properties.STORE_ID.read(call().store.metadata), "state": state})
 
 
 @bp.post("")

@@ -13,9 +13,6 @@ import os
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, Final
 
-from bleepstore.backup.lineage import NOTE as BACKUP_RUNS
-from bleepstore.core.encryption.key_checks import NOTE as KEY_CHECKS
-from bleepstore.core.identities.sealing_key import EPOCHS_NOTE, LOGOUTS_NOTE, NOTE as IDENTITY_KEY, TARGETS_NOTE
 from bleepstore.core.integrity.expected import is_intact
 from bleepstore.core.iterate import bucket_names
 from bleepstore.domain.annotations import Annotation
@@ -25,7 +22,9 @@ from bleepstore.domain.identities import Kind
 from bleepstore.domain.quotas import NO_LIMITS, Limits
 from bleepstore.domain.serialize import to_plain
 from bleepstore.domain.types import Bucket, Part, UploadQuery, Version
-from bleepstore.metadata.base import STORE_NOTE, MetadataStore
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.system_property import Transfer
 
 FORMAT: Final = 1
 PAGE: Final = 500
@@ -71,11 +70,11 @@ class Exporter:
 
     def _texts(self) -> Iterator[str]:
         yield _text({"kind": "metadata", "format": FORMAT, "has_secrets": self._has_secrets})
-        secret = (IDENTITY_KEY, EPOCHS_NOTE, LOGOUTS_NOTE, TARGETS_NOTE) if self._has_secrets else ()
-        for name in (*secret, BACKUP_RUNS, KEY_CHECKS, STORE_NOTE):
-            text = self._metadata.note(name)
-            if text is not None:
-                yield _text({"kind": "note", "name": name, "text": text})
+        for each in properties.kept_by(
+            Transfer.EXPORT | Transfer.SECRET_EXPORT if self._has_secrets else Transfer.EXPORT
+        ):
+            if (text := each.text(self._metadata)) is not None:
+                yield _text({"kind": "note", "name": each.name, "text": text})
         for name in self._metadata.backends():
             yield _text({"kind": "backend", "name": name})
         users = set(self._users)

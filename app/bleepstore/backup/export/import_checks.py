@@ -18,7 +18,8 @@ from bleepstore.backup.export.file_reader import (
 from bleepstore.core import iterate
 from bleepstore.core.clock import store_clock
 from bleepstore.domain.types import BlobRef
-from bleepstore.metadata.base import GARBAGE_SLICE_MAX, STORE_NOTE, MetadataStore
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import GARBAGE_SLICE_MAX, MetadataStore
 
 
 def is_own_export(metadata: MetadataStore, file: CheckedFile) -> bool:
@@ -28,12 +29,14 @@ def is_own_export(metadata: MetadataStore, file: CheckedFile) -> bool:
     """
     head = islice(file.numbered(), min(file.buckets.values(), default=0))  # system properties precede the buckets
     notes = (record for _, line in head if isinstance(record := parse(line), NoteLine))
-    return any(note.name == STORE_NOTE and note.text == metadata.note(STORE_NOTE) for note in notes)
+    return any(
+        note.name == properties.STORE_ID.name and note.text == properties.STORE_ID.text(metadata) for note in notes
+    )
 
 
 def require_unlocked(metadata: MetadataStore, buckets: Collection[str]) -> None:
     """Raise ImportRefused if object lock protects any version in these buckets."""
-    clock = store_clock.loaded(metadata.note(store_clock.NOTE))
+    clock = store_clock.loaded(properties.CLOCK.text(metadata))
     # Use the earlier of the two clocks, so that one wrong clock cannot end a lock early.
     date_ms = runtime.now_ms() if clock is None else min(runtime.now_ms(), clock.date_ms)
     for bucket in buckets:

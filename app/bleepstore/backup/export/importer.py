@@ -39,20 +39,16 @@ from bleepstore.backup.export.file_reader import (
     bucket_of,
     parse,
 )
-from bleepstore.backup.lineage import NOTE as BACKUP_RUNS
 from bleepstore.core import tasks
 from bleepstore.core.encryption import key_checks
 from bleepstore.core.feed import subscriptions
-from bleepstore.core.identities.sealing_key import EPOCHS_NOTE, LOGOUTS_NOTE, NOTE as IDENTITY_KEY, TARGETS_NOTE
-from bleepstore.core.import_state import NOTE, ImportProgress
-from bleepstore.core.replication_progress import RESTORED_NOTE
+from bleepstore.core.import_state import PROGRESS, ImportProgress
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.config import replication, reports
 from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, NoSuchBucket, NoSuchUpload, S3Error
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.names import has_version_time, new_op_id
 from bleepstore.domain.quotas import NO_LIMITS, Limits
-from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.domain.types import (
     REPLICA,
     BlobRef,
@@ -66,8 +62,10 @@ from bleepstore.domain.types import (
     Versioning,
     VersionQuery,
 )
-from bleepstore.metadata.base import STORE_NOTE, BlobCondemned, MetadataStore
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import BlobCondemned, MetadataStore
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
+from bleepstore.metadata.system_property import Transfer
 
 SAVE_EVERY_S: Final = 1.0
 GROUP_MAX: Final = 200  # the number of versions written together
@@ -159,7 +157,7 @@ class Importer:
     def _resume_replication(self) -> None:
         """Register the consumers that send the waiting versions. Any earlier, the import itself would fill the feed."""
         if self._file.buckets.keys() - self._state.kept:
-            self._metadata.put_note(RESTORED_NOTE, str(runtime.now_ms()), self._metadata.note(RESTORED_NOTE))
+            properties.RESTORED_MS.offer(self._metadata, str(runtime.now_ms()))
         for name in self._file.buckets if self._metadata.replicates else ():
             for destination_id in replication.rules_of(self._metadata.bucket(name)).enabled:
                 subscriptions.register(self._metadata, replication.consumer_name(name, destination_id))
@@ -179,8 +177,8 @@ class Importer:
 
         Raises: ImportRefused if the import cannot proceed. Nothing has been changed at that point.
         """
-        self._saved = self._metadata.note(NOTE)
-        state = _parse_state(self._saved)
+        self._saved = PROGRESS.text(self._metadata)
+        state = PROGRESS.load(self._saved)
         if state.digest:
             self._resume(state)
         else:
@@ -201,7 +199,7 @@ class Importer:
     def _initial_state(self) -> ImportProgress:
         metadata = self._metadata
         # Declared targets count too, because the file's users would bring another identity key.
-        has_secrets = bool(metadata.note(TARGETS_NOTE)) or any(metadata.identities(kind, "", 1) for kind in Kind)
+        has_secrets = bool(properties.TARGETS.text(metadata)) or any(metadata.identities(kind, "", 1) for kind in Kind)
         has_identities = not self._replaces and has_secrets
         has_buckets = metadata.usage(0).buckets > 0
         # Lift quotas during the import. A quota may have been lowered after the objects were written, and would reject
@@ -269,20 +267,15 @@ class Importer:
         self._flush_identities()
 
     def _note(self, name: str, text: str) -> None:
-        """Import an internal name-value property from the file.
-
-        Two properties are imported only conditionally:
-
-        * The id of the exported store, with the list of its backups, is imported only into a new, empty store.
-        * The key that encrypts the users' secrets is imported only if the file's users are imported too. The
-          console's logouts and the declared notification targets go with it.
-        """
-        if name == key_checks.NOTE:
+        if name == properties.KEY_CHECKS.name:
             key_checks.import_check_values(self._metadata, text)
-        elif (name in (STORE_NOTE, BACKUP_RUNS) and self._state.is_new) or (
-            name in (IDENTITY_KEY, EPOCHS_NOTE, LOGOUTS_NOTE, TARGETS_NOTE) and not self._state.keeps_identities
-        ):
-            self._metadata.put_note(name, text, self._metadata.note(name))
+            return
+        wanted = properties.kept_by(Transfer.EXPORT) if self._state.is_new else []
+        if not self._state.keeps_identities:
+            wanted += properties.kept_by(Transfer.SECRET_EXPORT)
+        for each in wanted:
+            if each.name == name:
+                each.offer(self._metadata, text)
 
     def _identity(self, kind: Kind, name: str, record: dict[str, Any]) -> None:
         if self._state.keeps_identities:
@@ -433,8 +426,8 @@ class Importer:
 
 def abandon(metadata: MetadataStore) -> bool:
     """Abandon an unfinished import, keeping the data that it has loaded. Return False if there is no such import."""
-    saved = metadata.note(NOTE)
-    state = _parse_state(saved)
+    saved = PROGRESS.text(metadata)
+    state = PROGRESS.load(saved)
     if state.digest:
         _end(metadata, state, saved)
     return bool(state.digest)
@@ -442,7 +435,7 @@ def abandon(metadata: MetadataStore) -> bool:
 
 def bucket_being_filled(metadata: MetadataStore) -> str:
     """Return the name of the bucket that an unfinished import was loading last, or "" if there is none."""
-    return _parse_state(metadata.note(NOTE)).bucket
+    return PROGRESS.read(metadata).bucket
 
 
 def _end(metadata: MetadataStore, state: ImportProgress, saved: str | None) -> None:
@@ -451,14 +444,9 @@ def _end(metadata: MetadataStore, state: ImportProgress, saved: str | None) -> N
     _save_state(metadata, ImportProgress(""), saved)
 
 
-def _parse_state(text: str | None) -> ImportProgress:
-    state: ImportProgress = ImportProgress("") if text is None else from_plain(ImportProgress, json.loads(text))
-    return state
-
-
 def _save_state(metadata: MetadataStore, state: ImportProgress, saved: str | None) -> str:
-    text = json.dumps(to_plain(state))
-    if text != saved and not metadata.put_note(NOTE, text, saved):
+    text = PROGRESS.dump(state)
+    if text != saved and not PROGRESS.swap(metadata, state, saved):
         raise ImportRefused("Another import is writing to this metadata store.")
     return text
 

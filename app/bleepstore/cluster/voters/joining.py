@@ -21,8 +21,8 @@ from bleepstore.cluster import state
 from bleepstore.cluster.state import Waiting
 from bleepstore.cluster.voters import join_request, rqlite_files, rqlited, voter_space
 from bleepstore.cluster.voters.rqlite_api import RqliteApi
-from bleepstore.domain.restore_notes import ALONE, JOINING, LOADING
 from bleepstore.managed_rqlite import certificates, raft_address, with_port_offset
+from bleepstore.metadata import properties
 from bleepstore.storage.local import files
 from bleepstore.storage.peers import credentials
 
@@ -39,6 +39,9 @@ PROMOTING: Final = "promoting"
 # The files to which rqlited writes a snapshot that it receives, and its copy of that snapshot.
 _TRANSFERS: Final = {"receiving": f"{rqlite_files.SNAPSHOTS}/*.tmp/*", "opening": rqlite_files.RESTORING}
 _DATABASES: Final = (rqlite_files.DATABASE, rqlite_files.SNAPSHOT, *rqlite_files.SCRATCH)
+# The values of `properties.LOADING`.
+ALONE: Final = "alone"  # the leader gets the database, and no node may join it
+JOINING: Final = "joining"  # the leader has the database, and the other nodes join again
 _NOTE: Final = "SELECT body FROM notes WHERE name = ?"
 
 
@@ -159,7 +162,7 @@ class _Api(RqliteApi):
 
 def _restore_step(leader: _Api) -> str:
     """Return the step of an unfinished restore, or "". Raises: Waiting if no node may join."""
-    (rows,) = leader.query([[_NOTE, LOADING]])
+    (rows,) = leader.query([[_NOTE, properties.LOADING.name]])
     if rows == [[ALONE]]:
         raise Waiting("a restore is loading the metadata. If it was interrupted, run `bleepstore restore PLACE` again")
     return rows[0][0] if rows else ""

@@ -24,9 +24,10 @@ from typing import TYPE_CHECKING, Final
 from bleepstore import managed_rqlite
 from bleepstore.cluster import hello
 from bleepstore.cluster.voters import voter_space
+from bleepstore.cluster.voters.joining import ALONE, JOINING
 from bleepstore.config.cluster_checks import VOTERS_MAX
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.domain.restore_notes import ALONE, JOINING, LOADING, RESTORING
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import EditNotes, MetadataStore, MetadataUnavailable
 from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
 from bleepstore.metadata.sql.operations import Statement
@@ -68,7 +69,7 @@ class Loading:
 
     def check(self) -> bool:
         """Check that every voter can take the snapshot. Return whether the leader must be booted from it."""
-        is_resumed = self._metadata.note(LOADING) is not None
+        is_resumed = properties.LOADING.text(self._metadata) is not None
         if self._size_bytes <= SMALL_MAX_BYTES and not is_resumed:
             return False
         least_bytes = needed_bytes(self._size_bytes)
@@ -91,15 +92,19 @@ class Loading:
         must_boot = self.check()  # the restored blobs may have taken the room
 
         def edit(notes: Mapping[str, str]) -> Mapping[str, str]:
-            snapshot = metadata.note(RESTORING)
-            return {**edit_notes(notes), LOADING: ALONE, **({RESTORING: snapshot} if snapshot else {})}
+            snapshot = properties.RESTORING.text(metadata)
+            return {
+                **edit_notes(notes),
+                properties.LOADING.name: ALONE,
+                **({properties.RESTORING.name: snapshot} if snapshot else {}),
+            }
 
         path = rqlite_format.from_snapshot(pieces, edit if must_boot else edit_notes, scratch)
         rqlite_format.require_unused(metadata, self._config)
         if not must_boot:
             RqliteAdmin.of_leader(self._settings).load(path)
             return
-        if metadata.note(LOADING) != ALONE:
+        if properties.LOADING.text(metadata) != ALONE:
             self._wait_for_members("waiting for all voters")  # rqlite cannot boot while it sends a snapshot
         self._show("loading the metadata into one voter", 0.0)
         self._set_step(ALONE)
@@ -128,7 +133,7 @@ class Loading:
             yield from ((each.directory, total_bytes // len(voters)) for each in voters)
 
     def _set_step(self, step: str) -> None:
-        self._metadata.transact([Statement(_SET, {"name": LOADING, "body": step})])
+        self._metadata.transact([Statement(_SET, {"name": properties.LOADING.name, "body": step})])
 
     def _isolate_leader(self) -> RqliteAdmin:
         until_s, reason = time.monotonic() + REMOVAL_MAX_S, ""
@@ -166,4 +171,6 @@ class Loading:
 
     def _finish(self) -> None:
         # With only one of the properties left, a repeated restore would refuse the store as used.
-        self._metadata.transact([Statement(_CLEAR, {"loading": LOADING, "restoring": RESTORING})])
+        self._metadata.transact(
+            [Statement(_CLEAR, {"loading": properties.LOADING.name, "restoring": properties.RESTORING.name})]
+        )

@@ -23,11 +23,11 @@ from werkzeug import Response
 from bleepstore.auth.credentials import Credential
 from bleepstore.console.context import Visitor, console_origin, store
 from bleepstore.core.identities import stamps
-from bleepstore.core.identities.sealing_key import LOGOUTS_NOTE
 from bleepstore.domain.errors import InvalidToken, S3Error
 from bleepstore.domain.identity_errors import ExpiredToken, SessionEnded
 from bleepstore.keys.sealing import WrongKey
-from bleepstore.metadata.base import STORE_NOTE, MetadataStore, attempts_at
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
 
 SESSION_S: Final = 12 * 3_600
 LOGOUTS_MAX: Final = 1_000
@@ -52,7 +52,7 @@ def resume() -> Visitor | None:
     if fields is None:
         return None
     session_id, csrf_token, until_s, access_key, stamp = fields
-    if now_s >= until_s or f'"{session_id}"' in (store().metadata.note(LOGOUTS_NOTE) or ""):
+    if now_s >= until_s or f'"{session_id}"' in properties.LOGOUTS.read(store().metadata):
         return None
     try:
         credential = store().identities().any_credential(access_key, now_s, token)
@@ -65,14 +65,10 @@ def resume() -> Visitor | None:
 
 def revoke(visitor: Visitor) -> None:
     """Make every copy of the visitor's cookie useless."""
-    metadata = store().metadata
-    for _ in attempts_at("the console's sessions"):
-        old = metadata.note(LOGOUTS_NOTE)
-        kept = [each for each in json.loads(old or "[]") if each[1] > time.time()]
-        if metadata.put_note(
-            LOGOUTS_NOTE, json.dumps([*kept, [visitor.session_id, visitor.until_s]][-LOGOUTS_MAX:]), old
-        ):
-            return
+    logout, now_s = [visitor.session_id, visitor.until_s], time.time()
+    properties.LOGOUTS.as_json("[]").update(
+        store().metadata, lambda old: [*(each for each in old if each[1] > now_s), logout][-LOGOUTS_MAX:]
+    )
 
 
 def cookie_name(purpose: str) -> str:
@@ -99,7 +95,7 @@ def unseal(purpose: str, sealed: str) -> list[Any] | None:
 
 @cache
 def _short_id(metadata: MetadataStore) -> str:
-    return sha256((metadata.note(STORE_NOTE) or "").encode()).hexdigest()[:8]
+    return sha256(properties.STORE_ID.read(metadata).encode()).hexdigest()[:8]
 
 
 def _stamp(credential: Credential, token: str | None) -> str:

@@ -26,10 +26,9 @@ from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.clock.moment import JUMP_MIN_MS, UNWATCHED_MAX_MS, Moment, Span
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error, SlowDown
+from bleepstore.metadata import properties
 from bleepstore.util import syscalls
 
-NOTE: Final = "time"
-FORMER_NOTE: Final = "clock"  # the property of earlier releases, which keep writing it during a rolling upgrade
 SAVE_EVERY_MS: Final = 60_000
 LAG_MAX_MS: Final = 90_000  # the most that two machines' steady times differ: one save interval, plus the next reading
 ABSENT_AFTER_MS: Final = 300_000  # a machine that has not saved the clock for this long is considered gone
@@ -184,10 +183,10 @@ class StoreClock:
         time.
         """
         metadata = self._metadata
-        text = metadata.note(NOTE) if metadata.keeps_notes else self._text
+        text = properties.CLOCK.text(metadata) if metadata.keeps_notes else self._text
         previous = loaded(text)
         if text is None and metadata.keeps_notes:
-            previous = _loaded_former(metadata.note(FORMER_NOTE))
+            previous = _loaded_former(properties.FORMER_CLOCK.text(metadata))
         # Read the wall clock first, so that a pause before the monotonic reading cannot make anything seem older.
         wall_ms = self._local.wall_ms()
         state = advanced(previous, Reading(self._boot, int(self._local.monotonic() * 1_000), wall_ms))
@@ -195,7 +194,7 @@ class StoreClock:
 
     def _save(self, state: State, expected: str | None) -> bool:
         self._text = dumped(state)
-        return not self._metadata.keeps_notes or self._metadata.put_note(NOTE, self._text, expected)
+        return not self._metadata.keeps_notes or properties.CLOCK.swap(self._metadata, self._text, expected)
 
     def _update_local_clock(self, state: State) -> None:
         floor_ms = max(state.date_ms, state.wall_ms) - JUMP_MIN_MS
@@ -354,3 +353,5 @@ def boot_id() -> str:
 
 
 __all__ = ["Moment", "Reading", "Span", "State", "StoreClock", "advanced", "boot_id", "dumped", "loaded"]
+
+NOTE = properties.CLOCK.name  # former name

@@ -15,13 +15,14 @@ The counts of the last SESSIONS_MAX sessions are stored in ascending order under
 
 from __future__ import annotations
 
-import json
 from typing import Final
 
 from bleepstore.core.ownership.marker import OwnershipMarker
-from bleepstore.metadata.base import MetadataStore, attempts_at
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.system_property import Property
 
-NOTE: Final = "ticks"
+_COUNTS: Final[Property[dict[str, int]]] = properties.TICKS.as_json()
 TICK_S: Final = 5.0  # how often running servers increment the counter, if their metadata is in a database server
 SESSIONS_MAX: Final = 16
 
@@ -45,23 +46,26 @@ class Ticks:
 
     def read(self) -> dict[str, int]:
         """Return the tick counter of each recent server run, keyed by the run's session id."""
-        return self._read()[1]
+        seen = self._seen
+        return self._compared(seen, _COUNTS.read(self._metadata) if self.is_needed else {})
 
     def count(self, session: str) -> int:
         """Increment the rollback-detection counter for one server run (`session`), and return the new count.
 
         Return 0 if the metadata engine needs no such counter. Raises: SlowDown.
         """
-        for _ in attempts_at("the store's counter") if self.is_needed else ():
-            text, counts = self._read()
-            count = max(counts.values(), default=0) + 1
+        if not self.is_needed:
+            return 0
+        seen = self._seen
+
+        def incremented(counts: dict[str, int]) -> dict[str, int]:
+            nonlocal seen
+            seen = self._compared(seen, counts)
             others = [item for item in counts.items() if item[0] != session]
-            counts = dict([*others, (session, count)][-SESSIONS_MAX:])
-            # Fails if another process has just incremented it.
-            if self._metadata.put_note(NOTE, json.dumps(counts), text):
-                self._seen = counts
-                return count
-        return 0
+            return dict([*others, (session, max(counts.values(), default=0) + 1)][-SESSIONS_MAX:])
+
+        self._seen = counts = _COUNTS.update(self._metadata, incremented)
+        return counts[session]
 
     def advance(self, session: str) -> None:
         """Increment the rollback-detection counter, unless another worker has done so since this worker's last call.
@@ -84,15 +88,12 @@ class Ticks:
         """
         return _lacks(self.read(), marker.session, marker.ticks) or marker.progress > self._metadata.progress()
 
-    def _read(self) -> tuple[str | None, dict[str, int]]:
-        # Copy the last seen count before reading, because another thread may see a later count meanwhile.
-        last = list(self._seen.items())[-1:]
-        text = self._metadata.note(NOTE) if self.is_needed else None
-        counts: dict[str, int] = json.loads(text or "{}")
-        if any(_lacks(counts, session, count) for session, count in last):
+    def _compared(self, seen: dict[str, int], counts: dict[str, int]) -> dict[str, int]:
+        """Check for a rollback. Take `seen` before reading `counts`, because another thread may see later counts."""
+        if any(_lacks(counts, session, count) for session, count in list(seen.items())[-1:]):
             self.went_back = True
         self._seen = counts
-        return text, counts
+        return counts
 
 
 def _lacks(counts: dict[str, int], session: str, count: int) -> bool:

@@ -15,18 +15,18 @@ from __future__ import annotations
 import json
 import secrets
 import sys
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.domain.encryption import KEY_BYTES, SSE_C, Encryption
 from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.keys.base import Wrapped
-from bleepstore.metadata.base import MetadataStore, attempts_at
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
 
 if TYPE_CHECKING:
     from bleepstore.keys.ring import KeyRing
 
-NOTE: Final = "master_keys"
 NAMES_MAX: Final = 1_000  # the most recently recorded names are kept
 SAMPLE_ROWS: Final = 20_000  # rows that are checked before a new name is recorded
 PAGE: Final = 1_000
@@ -59,21 +59,21 @@ def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, 
     If the flag `records` is set, a check value is stored for each accepted key that has no matching one yet. Errors
     from the metadata engine propagate.
     """
-    for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
-        text = metadata.note(NOTE)
-        checks = _load(text)
+
+    def completed(checks: dict[str, str]) -> dict[str, str]:
         unproven = [
             name
             for name in ring.names
             if name not in checks or not ring.is_wrapped_by_named_key(Wrapped(checks[name], name), "")
         ]
         if not unproven:
-            return
+            return checks
         # An unproven key that has a check value has failed to decrypt it, so that key already appears to be wrong.
         _check_against_objects(metadata, ring, set(unproven), set(unproven) & checks.keys(), may_read_all=may_read_all)
         new = {name: ring.wrap(secrets.token_bytes(KEY_BYTES), name, "").text for name in unproven}
-        if not records or metadata.put_note(NOTE, _dump(checks, new), text):
-            return
+        return checks | new if records else checks
+
+    _update(metadata, completed)
 
 
 def import_check_values(metadata: MetadataStore, exported: str) -> None:
@@ -81,10 +81,12 @@ def import_check_values(metadata: MetadataStore, exported: str) -> None:
 
     Call this when importing the exported objects. An imported value replaces an existing value for the same key name.
     """
-    for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
-        text = metadata.note(NOTE)
-        if metadata.put_note(NOTE, _dump(_load(text), _load(exported)), text):
-            return
+    _update(metadata, lambda checks: checks | _load(exported))
+
+
+def _update(metadata: MetadataStore, edit: Callable[[dict[str, str]], dict[str, str]]) -> None:
+    if metadata.keeps_notes:
+        properties.KEY_CHECKS.encoded(_load).update(metadata, lambda old: dict(list(edit(old).items())[-NAMES_MAX:]))
 
 
 def _check_against_objects(
@@ -152,8 +154,4 @@ def _load(text: str | None) -> dict[str, str]:
     try:
         return dict(json.loads(text or "{}"))
     except (ValueError, TypeError):
-        raise InternalError(f"The system property {NOTE} in the metadata is damaged.") from None
-
-
-def _dump(old: Mapping[str, str], new: Mapping[str, str]) -> str:
-    return json.dumps(dict(list({**old, **new}.items())[-NAMES_MAX:]), separators=(",", ":"))
+        raise InternalError(f"The system property {properties.KEY_CHECKS.name} in the metadata is damaged.") from None

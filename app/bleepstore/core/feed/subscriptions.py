@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Final
 from bleepstore import runtime
 from bleepstore.core import tasks
 from bleepstore.domain.errors import S3NotImplemented
-from bleepstore.metadata.base import MetadataStore, attempts_at
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
 
 if TYPE_CHECKING:
     from bleepstore.core.store import Store
 
 HISTORY: Final = "history"  # the consumer that keeps recent changes for replays and listeners
 RENEW_EVERY_S: Final = 20.0  # how often a caller who only reads the feed must subscribe to HISTORY
-LISTENED_NOTE: Final = "feed.listened"
 LISTENED_FOR_MS: Final = 300_000  # after a renewal; this allows for clocks that disagree
 
 
@@ -40,8 +40,7 @@ def register(metadata: MetadataStore, *names: str) -> None:
     """Do the part of `subscribe` that needs no running server."""
     tasks.record(metadata, tasks.FEED)
     for each in dict.fromkeys((HISTORY, *names)):
-        # If the property is not set, another process has just changed it, which has the same effect.
-        metadata.put_note(_note(each), secrets.token_hex(8), metadata.note(_note(each)))
+        properties.SUBSCRIBED.of(each).offer(metadata, secrets.token_hex(8))
         metadata.register_consumer(each)
 
 
@@ -55,32 +54,26 @@ def listen(store: Store) -> None:
     """Subscribe to HISTORY, and have all workers record what MinIO's records need. Repeat this every RENEW_EVERY_S."""
     subscribe(store, HISTORY)
     until_ms = store.feed.listened_until_ms = runtime.now_ms() + LISTENED_FOR_MS
-    store.metadata.put_note(LISTENED_NOTE, str(until_ms), store.metadata.note(LISTENED_NOTE))
+    properties.LISTENED_UNTIL_MS.offer(store.metadata, str(until_ms))
 
 
 def notice_listeners(store: Store) -> None:
     """Learn whether another worker has called `listen`."""
-    until_ms = int(store.metadata.note(LISTENED_NOTE) or 0)
+    until_ms = int(properties.LISTENED_UNTIL_MS.text(store.metadata) or 0)
     store.feed.listened_until_ms = max(store.feed.listened_until_ms, until_ms)
 
 
 def last_subscription(store: Store, name: str) -> str | None:
     """Return a value that changes whenever someone subscribes under this name."""
-    return store.metadata.note(_note(name))
+    return properties.SUBSCRIBED.of(name).text(store.metadata)
 
 
 def drop_backlog(store: Store, name: str) -> int:
     """Ask a consumer's runner to skip everything that has been committed, and return the last position to be skipped."""
-    head, note = store.metadata.feed_positions().head, f"feed.dropped.{name}"
-    for _ in attempts_at("the consumer's position"):
-        if store.metadata.put_note(note, str(head), store.metadata.note(note)):
-            break
+    head = store.metadata.feed_positions().head
+    properties.DROPPED.of(name).update(store.metadata, lambda _: str(head))
     return head
 
 
 def dropped_up_to(store: Store, name: str) -> int:
-    return int(store.metadata.note(f"feed.dropped.{name}") or 0)
-
-
-def _note(name: str) -> str:
-    return f"feed.subscribed.{name}"
+    return int(properties.DROPPED.of(name).read(store.metadata) or 0)

@@ -23,12 +23,12 @@ from typing import Final
 
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.system_property import compact_json
 
-NOTE: Final = "backup"
 PIN_TTL_MS: Final = 120_000
 RENEW_EVERY_S: Final = 30.0
-TRIES_MAX: Final = 100
 
 
 def is_pinned(metadata: MetadataStore, now_ms: int) -> bool:
@@ -36,7 +36,7 @@ def is_pinned(metadata: MetadataStore, now_ms: int) -> bool:
 
     A pin that expires more than PIN_TTL_MS from now was written with a wrong clock, and is ignored.
     """
-    return any(now_ms < until_ms <= now_ms + PIN_TTL_MS for until_ms in _pins(metadata.note(NOTE)).values())
+    return bool(_valid(properties.GC_PINS.read(metadata), now_ms))
 
 
 def set_pin(metadata: MetadataStore, backup: str, now_ms: int) -> bool:
@@ -52,23 +52,21 @@ def release(metadata: MetadataStore, backup: str, now_ms: int) -> None:
 
 
 def _change(metadata: MetadataStore, backup: str, now_ms: int, until_ms: int) -> bool:
-    for _ in range(TRIES_MAX):
-        text = metadata.note(NOTE)
-        pins = _pins(text)
-        lasted = now_ms < pins.get(backup, 0) <= now_ms + PIN_TTL_MS
-        others = {
-            name: until for name, until in pins.items() if name != backup and now_ms < until <= now_ms + PIN_TTL_MS
-        }
-        new = json.dumps(others | ({backup: until_ms} if until_ms else {}))
-        if new == text or metadata.put_note(NOTE, new, text):
-            return lasted
-    return False
+    lasted = False
+
+    def edited(text: str) -> str:
+        nonlocal lasted
+        pins = _valid(text, now_ms)
+        lasted = pins.pop(backup, None) is not None
+        return compact_json(pins | ({backup: until_ms} if until_ms else {}))
+
+    properties.GC_PINS.update(metadata, edited)
+    return lasted
 
 
-def _pins(text: str | None) -> dict[str, int]:
+def _valid(text: str, now_ms: int) -> dict[str, int]:
     try:
-        found = json.loads(text or "{}")
-        return {str(name): int(until_ms) for name, until_ms in found.items()}
+        return {name: until for name, until in json.loads(text).items() if now_ms < int(until) <= now_ms + PIN_TTL_MS}
     except (ValueError, TypeError, AttributeError):
         return {}
 

@@ -33,13 +33,13 @@ from bleepstore.core.clock.store_clock import Moment
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.system_property import compact_json
 from bleepstore.storage.base import BlobInfo
 
-NOTE: Final = "orphans."  # the prefix of the system property's name; the backend's name follows
 DIGEST_CHARS: Final = 16
 LISTED_MAX: Final = 10_000  # 160 KB, which fits into a single value in every engine
-TRIES_MAX: Final = 100
 
 # A write leaves an orphan only if it is killed between its last byte and its commit. See `suspension_threshold`.
 KILLED_OF_ONE_CLIENT: Final = 10  # the AWS CLI and boto3 send this many parts concurrently
@@ -207,23 +207,12 @@ def expect(metadata: MetadataStore, name: str, count: int, now: Moment) -> None:
 
 
 def read(metadata: MetadataStore, name: str) -> Quarantine:
-    return _loaded(metadata.note(NOTE + name))
+    return _loaded(properties.QUARANTINE.of(name).text(metadata))
 
 
 def change(metadata: MetadataStore, name: str, changed: Callable[[Quarantine], Quarantine]) -> Quarantine:
-    """Atomically update the stored list of unreferenced blobs (the quarantine) of the backend `name`.
-
-    The function `changed` receives the old state and returns the new state, which is saved and returned.
-
-    Raises: SlowDown.
-    """
-    for _ in range(TRIES_MAX):
-        text = metadata.note(NOTE + name)
-        old = _loaded(text)
-        new = changed(old)
-        if new == old or metadata.put_note(NOTE + name, _dumped(new), text):
-            return new
-    raise SlowDown
+    """Atomically replace a backend's quarantine by the result of `changed`, and return it. Raises: SlowDown."""
+    return properties.QUARANTINE.of(name).encoded(_loaded, _dumped).update(metadata, changed, SlowDown())
 
 
 def _digest(blob: BlobRef) -> str:
@@ -235,7 +224,7 @@ def _dumped(state: Quarantine) -> str:
     for digest, found_ms in state.found.items():
         by_time[found_ms].append(digest)
     found = {found_ms: "".join(digests) for found_ms, digests in by_time.items()}
-    return json.dumps(state._asdict() | {"found": found}, separators=(",", ":"))
+    return compact_json(state._asdict() | {"found": found})
 
 
 def _loaded(text: str | None) -> Quarantine:

@@ -17,7 +17,7 @@ from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities import sessions
 from bleepstore.core.identities.records import BUILT_IN, Records
-from bleepstore.core.identities.sealing_key import EPOCHS_NOTE, IdentityKey
+from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.core.identities.sessions import Session, Ties
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
@@ -41,6 +41,7 @@ from bleepstore.domain.policy.model import Policy
 from bleepstore.domain.principals import Origin, PolicyLimits, Principal
 from bleepstore.domain.types import Tags
 from bleepstore.keys.sealing import WrongKey
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.observe.identity_log import IdentityLog, log_identity
 from bleepstore.runtime import paced
@@ -107,7 +108,7 @@ class Identities(Records):
         try:
             self.key.open()
             event = "configured_keys.not_recorded"
-            if self.metadata.note(EPOCHS_NOTE):
+            if properties.KEY_EPOCHS.text(self.metadata):
                 stamps.record_configured(self)
         except S3Error as error:
             _log.error(event, extra={"reason": str(error)})

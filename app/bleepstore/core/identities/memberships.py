@@ -1,7 +1,7 @@
 """Stores the groups and policies of an identity provider's user, if they are too long for a session token.
 
-The token then has only their digest, so all sessions with the same membership share one entry. System properties can be
-neither listed nor deleted. The entries therefore form a hash table of a fixed size, whose expired slots are used again:
+The token then has only their digest, so all sessions with the same membership share one entry. Not every engine can delete
+system properties. The entries therefore form a hash table of a fixed size, whose expired slots are used again:
 
     session_membership/SLOT    DIGEST EXPIRY_S sealed(compressed([groups, policies]))
 """
@@ -18,7 +18,9 @@ from typing import Final, NamedTuple
 from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.errors import InvalidToken, ServiceUnavailable
 from bleepstore.domain.identity_errors import PackedPolicyTooLarge
-from bleepstore.metadata.base import MetadataStore, attempts_at
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.system_property import Property
 
 GROUPS_MAX: Final = 1_000
 MEMBERSHIP_MAX_BYTES: Final = 64 << 10
@@ -26,7 +28,7 @@ SLOTS: Final = 4_096  # a power of two; changing it would end the sessions
 PROBES_MAX: Final = 32
 SPARE_S: Final = 3_600  # an entry outlives its sessions by at least this, in case the servers' clocks differ
 SHARED_MAX: Final = 64  # memberships that a process keeps, so that its cached sessions do not each have a copy
-_NOTE: Final = "session_membership"
+_PURPOSE: Final = "session_membership"
 
 
 class Membership(NamedTuple):
@@ -48,52 +50,52 @@ def encode(membership: Membership) -> bytes:
 
 
 def digest_of(key: IdentityKey, encoded: bytes) -> str:
-    return hmac.digest(key.open(), _NOTE.encode() + encoded, "sha256").hex()[:32]
+    return hmac.digest(key.open(), _PURPOSE.encode() + encoded, "sha256").hex()[:32]
 
 
 def keep(metadata: MetadataStore, key: IdentityKey, encoded: bytes, now_s: int, until_s: int) -> None:
     """Store a membership until `until_s` at least. Raises: ServiceUnavailable if the table is full."""
     digest = digest_of(key, encoded)
     # With twice the spare time, further logins within that time need no write.
-    entry = f"{digest} {until_s + 2 * SPARE_S} {key.seal_bytes(zlib.compress(encoded), f'{_NOTE} {digest}')}"
-    for _ in attempts_at("the groups of sessions"):
-        slot = next((each for each in _slots(metadata, digest) if each.digest == digest or each.until_s < now_s), None)
-        if slot is None:
-            raise ServiceUnavailable(
-                "Too many users with long lists of groups have sessions. Try again when some have expired, or have the "
-                "identity provider send fewer groups."
-            )
-        if slot.until_s >= until_s + SPARE_S or metadata.put_note(slot.name, entry, slot.text):
-            return
+    entry = _Entry(digest, until_s + 2 * SPARE_S, key.seal_bytes(zlib.compress(encoded), f"{_PURPOSE} {digest}"))
+
+    def claimed(old: _Entry) -> _Entry:
+        return entry if old.until_s < (until_s + SPARE_S if old.digest == digest else now_s) else old
+
+    if not any(slot.update(metadata, claimed).digest == digest for slot in _slots(digest)):
+        raise ServiceUnavailable(
+            "Too many users with long lists of groups have sessions. Try again when some have expired, or have the "
+            "identity provider send fewer groups."
+        )
 
 
 def find(metadata: MetadataStore, key: IdentityKey, digest: str) -> Membership:
     """Return a stored membership. Raises: InvalidToken if it is gone."""
-    for slot in _slots(metadata, digest):
-        if slot.digest == digest:
-            return _decoded(key.unseal_bytes(slot.sealed, f"{_NOTE} {digest}"))
+    for slot in _slots(digest):
+        entry = slot.read(metadata)
+        if entry.digest == digest:
+            return _decoded(key.unseal_bytes(entry.sealed, f"{_PURPOSE} {digest}"))
+        if not entry.digest:  # this slot was never used, so `keep` has not passed it
+            break
     raise InvalidToken("The groups of this session are no longer stored. Request new credentials.")
 
 
-class _Slot(NamedTuple):
-    name: str
-    text: str | None = None
-    digest: str = ""
-    until_s: int = 0
-    sealed: str = ""
+class _Entry(NamedTuple):
+    digest: str
+    until_s: int
+    sealed: str
 
 
-def _slots(metadata: MetadataStore, digest: str) -> Iterator[_Slot]:
-    """Yield the slots that may hold a digest, up to the first that was never used."""
+def _slots(digest: str) -> Iterator[Property[_Entry]]:
+    """Return the slots that may hold a digest, in the order in which they are tried."""
     first, step = int(digest[:8], 16), int(digest[8:16], 16) | 1
-    for probe in range(PROBES_MAX):
-        name = f"{_NOTE}/{(first + probe * step) % SLOTS}"
-        text = metadata.note(name)
-        if text is None:
-            yield _Slot(name)
-            return
-        found, until_s, sealed = text.split()
-        yield _Slot(name, text, found, int(until_s), sealed)
+    table = properties.MEMBERSHIPS.encoded(_parsed, lambda entry: " ".join(map(str, entry)))
+    return (table.of(str((first + probe * step) % SLOTS)) for probe in range(PROBES_MAX))
+
+
+def _parsed(text: str | None) -> _Entry:
+    digest, until_s, sealed = text.split() if text else ("", "0", "")
+    return _Entry(digest, int(until_s), sealed)
 
 
 @lru_cache(maxsize=SHARED_MAX)

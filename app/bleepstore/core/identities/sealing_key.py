@@ -32,12 +32,10 @@ from bleepstore.domain.config.names import REMOTE_TARGETS
 from bleepstore.domain.errors import InternalError, S3Error, ServiceUnavailable
 from bleepstore.domain.identities import Kind
 from bleepstore.keys.sealing import WrongKey, seal, unseal
-from bleepstore.metadata.base import MetadataStore, attempts_at
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
 
-NOTE: Final = "identity_key"
-LOGOUTS_NOTE: Final = "console_logouts"  # cookies that this key has sealed and that are revoked; copy it with the key
-EPOCHS_NOTE: Final = "configured_key_epochs"  # see stamps.py; copy it with the key
-TARGETS_NOTE: Final = "notification_targets"  # sealed with this key too
+_PURPOSE: Final = b"identity_key"
 KEY_BYTES: Final = 32
 ROUNDS: Final = 200_000  # PBKDF2 iterations; they take about 0.1 s per process and key
 RETIRED_MAX: Final = 3  # applies only while no secrets are stored
@@ -156,26 +154,28 @@ class IdentityKey:
         * If no secrets are stored, replace the key, which ends all sessions.
         * Otherwise, decrypt it with the spare and encrypt it with the configured passphrase, or raise IdentityKeyUnknown.
         """
-        for _ in attempts_at("the identity key"):
-            if (note := self._metadata.note(NOTE)) is None:
-                return
-            stored = _load(note)
-            has_secrets = self._has_secrets(stored)
+
+        opened: list[tuple[_Entry, bytes | None]] = []
+
+        def usable(stored: list[_Entry]) -> list[_Entry]:
+            nonlocal opened
+            has_secrets = bool(stored) and self._has_secrets(stored)
             opened = [self._recovered(each) if has_secrets else self._opened(each) for each in stored]
             entries = [entry for entry, _ in opened]
-            if opened[0][1] is None:
-                if has_secrets:
-                    raise self._refusal()
-                entries = [self._new_entry(), *(each._replace(spares=()) for each in entries[:RETIRED_MAX])]
-            if entries == stored or self._metadata.put_note(NOTE, _dump(entries), note):
-                self._learn(opened)
-                break
+            if not stored or opened[0][1] is not None:
+                return entries
+            if has_secrets:
+                raise self._refusal()
+            return [self._new_entry(), *(each._replace(spares=()) for each in entries[:RETIRED_MAX])]
+
+        entries = _ENTRIES.update(self._metadata, usable)
+        self._learn(opened)
         if any(each.targets for each in entries):
             self._edit(self._without_targets)
 
     def is_lost(self) -> bool:
         """Return whether secrets are stored, but no passphrase unlocks the key that encrypts them. Nothing is written."""
-        return self._is_lost(self._metadata.note(NOTE))
+        return self._is_lost(_ENTRIES.read(self._metadata))
 
     def require_decryptable(self) -> None:
         """Raise IdentityKeyUnknown if `check()` would, but never write to the metadata."""
@@ -184,8 +184,7 @@ class IdentityKey:
 
     def open_retired(self) -> list[bool]:
         """Decrypt the retired keys, and return for each whether that worked. Nothing is written."""
-        note = self._metadata.note(NOTE)
-        opened = [self._recovered(each) for each in _load(note)[1:]] if note else []
+        opened = [self._recovered(each) for each in _ENTRIES.read(self._metadata)[1:]]
         self._learn(opened)
         return [key is not None for _, key in opened]
 
@@ -199,13 +198,14 @@ class IdentityKey:
 
     def reset(self) -> None:
         """If the key is lost, retire it and create a new one, in one commit. All earlier keys and secrets are kept."""
-        for _ in attempts_at("the identity key"):
-            if (note := self._metadata.note(NOTE)) is None or not self._is_lost(note):
-                return
-            lost, *retired = _load(note)
-            lost = lost._replace(targets=self._metadata.note(TARGETS_NOTE) or "")
-            if self._metadata.put_note(NOTE, _dump([self._new_entry(), lost, *retired]), note):
-                return
+
+        def renewed(stored: list[_Entry]) -> list[_Entry]:
+            if not self._is_lost(stored):
+                return stored
+            lost, *retired = stored
+            return [self._new_entry(), lost._replace(targets=properties.TARGETS.read(self._metadata)), *retired]
+
+        _ENTRIES.update(self._metadata, renewed)
 
     def add_spare(self, spare: bytes) -> None:
         """Let a spare passphrase open every key that this process can. Create the key if the store has none."""
@@ -221,7 +221,7 @@ class IdentityKey:
         """
         if not self._metadata.keeps_notes:
             raise ServiceUnavailable("This server's metadata engine cannot store the identity key.")
-        if self._note is None or self._metadata.note(NOTE) != self._note:
+        if self._note is None or properties.IDENTITY_KEY.text(self._metadata) != self._note:
             runtime.offload(self._open)
         key = self._key
         if key is None:
@@ -237,33 +237,31 @@ class IdentityKey:
             sentences.append(f"The spare key in {self._spare_file} {problem}.")
         return IdentityKeyUnknown(" ".join(sentences))
 
-    def _is_lost(self, note: str | None) -> bool:
-        return note is not None and self._has_secrets(stored := _load(note)) and self._recovered(stored[0])[1] is None
+    def _is_lost(self, stored: list[_Entry]) -> bool:
+        return bool(stored) and self._has_secrets(stored) and self._recovered(stored[0])[1] is None
 
     def _has_secrets(self, stored: list[_Entry]) -> bool:
         metadata = self._metadata
-        has_targets = metadata.configured(REMOTE_TARGETS, "", 1) or metadata.note(TARGETS_NOTE)
+        has_targets = metadata.configured(REMOTE_TARGETS, "", 1) or properties.TARGETS.text(metadata)
         return bool(metadata.identities(Kind.KEY, "", 1) or has_targets or any(each.targets for each in stored))
 
     def _edit(self, edit: Callable[[_Entry], _Entry]) -> None:
-        for _ in attempts_at("the identity key"):
-            stored = _load(note := self._metadata.note(NOTE) or "")
-            entries = [edit(each) for each in stored]
-            if entries == stored or self._metadata.put_note(NOTE, _dump(entries), note):
-                return
+        _ENTRIES.update(self._metadata, lambda stored: [edit(each) for each in stored])
 
     def _without_targets(self, entry: _Entry) -> _Entry:
         """Put back the notification targets of a lost key that has been found. Newer ones of the same name win."""
         try:
-            targets = json.loads(self.unseal(entry.targets, TARGETS_NOTE))
+            targets = json.loads(self.unseal(entry.targets, properties.TARGETS.name))
         except WrongKey:
             return entry
-        for _ in attempts_at("the notification targets"):
-            note, newer = self._metadata.note(TARGETS_NOTE), {}
+
+        def merged(sealed: str) -> str:
+            newer = {}
             with suppress(WrongKey):  # there are none, or another lost key has a copy of them
-                newer = json.loads(self.unseal(note or "", TARGETS_NOTE))
-            if self._metadata.put_note(TARGETS_NOTE, self.seal(json.dumps(targets | newer), TARGETS_NOTE), note):
-                break
+                newer = json.loads(self.unseal(sealed, properties.TARGETS.name))
+            return self.seal(json.dumps(targets | newer), properties.TARGETS.name)
+
+        properties.TARGETS.update(self._metadata, merged)
         return entry._replace(targets="")
 
     def _unseal(self, sealed: str, purpose: str) -> bytes:
@@ -275,27 +273,27 @@ class IdentityKey:
         raise WrongKey
 
     def _open(self) -> None:
+        opened: list[tuple[_Entry, bytes | None]] = []
+
+        def current(text: str | None) -> str | None:
+            nonlocal opened
+            if text is not None and text == self._note:
+                opened = []
+                return text
+            if stored := _load(text):
+                # A worker's passphrase may be outdated, so it must not re-encrypt what only its spare opens.
+                opened = [(each, found or _by_spare(each, self._spare)) for each, found in map(self._opened, stored)]
+            else:
+                key = self._key or secrets.token_bytes(KEY_BYTES)
+                opened = [(self._new_entry(key), key)]
+            entries = [entry for entry, _ in opened]
+            return text if entries == stored else _dump(entries)
+
         with self._opening:  # so that concurrent first requests derive the key only once
-            for _ in attempts_at("the identity key"):
-                text = self._metadata.note(NOTE)
-                if text is not None and text == self._note:
-                    return
-                if text is None:
-                    key = self._key or secrets.token_bytes(KEY_BYTES)
-                    opened: list[tuple[_Entry, bytes | None]] = [(self._new_entry(key), key)]
-                    is_changed = True
-                else:
-                    stored = _load(text)
-                    # A worker's passphrase may be outdated, so it must not re-encrypt what only its spare opens.
-                    opened = [
-                        (each, found or _by_spare(each, self._spare)) for each, found in map(self._opened, stored)
-                    ]
-                    is_changed = stored != [entry for entry, _ in opened]
-                new = _dump([entry for entry, _ in opened])
-                if not is_changed or self._metadata.put_note(NOTE, new, text):
-                    self._learn(opened)
-                    self._key = opened[0][1]
-                    self._note = new if is_changed else text
+            text = properties.IDENTITY_KEY.encoded(lambda text: text, str).update(self._metadata, current)
+            if opened:
+                self._learn(opened)
+                self._key, self._note = opened[0][1], text
 
     def _learn(self, opened: list[tuple[_Entry, bytes | None]]) -> None:
         # Build a new dictionary, because `_unseal` may be iterating over the old one in another thread.
@@ -336,8 +334,10 @@ class IdentityKey:
         )
 
 
-def _load(note: str) -> list[_Entry]:
+def _load(note: str | None) -> list[_Entry]:
     """Parse the stored JSON that holds the encrypted keys. Return the current key, then earlier keys, newest first."""
+    if note is None:
+        return []
     try:
         found = json.loads(note)
         return [
@@ -352,21 +352,24 @@ def _load(note: str) -> list[_Entry]:
             for each in (found, *found.get("retired", ()))
         ]
     except (ValueError, KeyError, TypeError, AttributeError):
-        raise InternalError(f"The system property {NOTE} in the metadata is damaged.") from None
+        raise InternalError(f"The system property {properties.IDENTITY_KEY.name} in the metadata is damaged.") from None
 
 
 def _dump(entries: list[_Entry]) -> str:
     return json.dumps({**entries[0]._asdict(), "retired": [each._asdict() for each in entries[1:]]})
 
 
+_ENTRIES: Final = properties.IDENTITY_KEY.encoded(_load, _dump)
+
+
 def _wrapped(key: bytes, text: str) -> _Entry:
     salt = secrets.token_hex(16)
-    return _Entry(salt, ROUNDS, seal(_derived(text, salt, ROUNDS), key, NOTE.encode()), _id(key))
+    return _Entry(salt, ROUNDS, seal(_derived(text, salt, ROUNDS), key, _PURPOSE), _id(key))
 
 
 def _unwrapped(entry: _Entry, text: str) -> bytes | None:
     try:
-        return unseal(_derived(text, entry.salt, entry.rounds), entry.sealed, NOTE.encode())
+        return unseal(_derived(text, entry.salt, entry.rounds), entry.sealed, _PURPOSE)
     except WrongKey:
         return None
 
@@ -374,19 +377,24 @@ def _unwrapped(entry: _Entry, text: str) -> bytes | None:
 def _with_spare(entry: _Entry, key: bytes | None, spare: bytes) -> _Entry:
     if key is None or not spare or _by_spare(entry, spare):
         return entry
-    return entry._replace(spares=(seal(sha256(spare).digest(), key, NOTE.encode()), *entry.spares)[:SPARES_MAX])
+    return entry._replace(spares=(seal(sha256(spare).digest(), key, _PURPOSE), *entry.spares)[:SPARES_MAX])
 
 
 def _by_spare(entry: _Entry, spare: bytes) -> bytes | None:
     for sealed in entry.spares if spare else ():
         with suppress(WrongKey):
-            return unseal(sha256(spare).digest(), sealed, NOTE.encode())
+            return unseal(sha256(spare).digest(), sealed, _PURPOSE)
     return None
 
 
 def _id(key: bytes) -> str:
-    return sha256(NOTE.encode() + key).hexdigest()[:32]
+    return sha256(_PURPOSE + key).hexdigest()[:32]
 
 
 def _derived(text: str, salt: str, rounds: int) -> bytes:
     return pbkdf2_hmac("sha256", text.encode(), bytes.fromhex(salt), rounds, KEY_BYTES)
+
+
+NOTE = properties.IDENTITY_KEY.name  # former name
+TARGETS_NOTE = properties.TARGETS.name  # former name
+EPOCHS_NOTE = properties.KEY_EPOCHS.name  # former name

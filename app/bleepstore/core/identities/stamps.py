@@ -13,17 +13,16 @@ first login on:
 from __future__ import annotations
 
 import hmac
-import json
 import secrets
+from collections.abc import Sequence
 
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities import sessions
 from bleepstore.core.identities.records import Records
-from bleepstore.core.identities.sealing_key import EPOCHS_NOTE
 from bleepstore.domain.identities import AccessKey
 from bleepstore.domain.identity_errors import SessionEnded
 from bleepstore.domain.principals import Origin
-from bleepstore.metadata.base import attempts_at
+from bleepstore.metadata import properties
 
 
 def new_epoch() -> str:
@@ -65,25 +64,26 @@ def record_configured(identities: Records, access_key: str | None = None) -> Non
     Without `access_key`, do so for all keys recorded so far, including those that have left the configuration.
     """
     identity_key = identities.key.open()
-    for _ in attempts_at("the epochs of the configured keys"):
-        text = identities.metadata.note(EPOCHS_NOTE)
-        recorded, changed = json.loads(text or "{}"), {}
+
+    def renewed(recorded: dict[str, Sequence[str]]) -> dict[str, Sequence[str]]:
+        changed: dict[str, Sequence[str]] = {}
         for name in recorded if access_key is None else [access_key]:
             found = identities.configured.get(name)
-            state = f"{EPOCHS_NOTE} {name} {'' if found is None else found.secret_key}"
+            state = f"{properties.KEY_EPOCHS.name} {name} {'' if found is None else found.secret_key}"
             digest = hmac.digest(identity_key, state.encode(), "sha256").hex()[:32]
             if name not in recorded:
                 changed[name] = digest, ""
             elif recorded[name][0] != digest:
                 changed[name] = digest, new_epoch()
-        if not changed or identities.metadata.put_note(EPOCHS_NOTE, json.dumps(recorded | changed), text):
-            return
+        return recorded | changed
+
+    properties.KEY_EPOCHS.as_json().update(identities.metadata, renewed)
 
 
 def _origin(identities: Records, credential: Credential) -> Origin:
     if credential.access_key not in identities.configured:
         return credential.principal.origin
-    _, epoch = json.loads(identities.metadata.note(EPOCHS_NOTE) or "{}").get(credential.access_key, ("", ""))
+    _, epoch = properties.KEY_EPOCHS.as_json().read(identities.metadata).get(credential.access_key, ("", ""))
     origin = identities.origin_of(credential.principal.name)
     assert origin is not None, "a configured user cannot be disabled"
     return origin._replace(key_epoch=epoch)

@@ -15,9 +15,9 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.domain.errors import S3Error
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 
-NOTE: Final = "converted"
 CHECK_EVERY_S: Final = 60.0  # in a rolling upgrade, the first node may be the last to get this code
 
 
@@ -31,11 +31,11 @@ class ConvertedPool:
 
     def check(self) -> bool:
         """Find out whether the cluster was converted. Raises: S3Error."""
-        is_converted = self._metadata.note(NOTE) is not None
+        is_converted = properties.CONVERTED.text(self._metadata) is not None
         if not is_converted and self._directories:
             is_converted = runtime.offload(any, map(os.path.isdir, self._directories))
             if is_converted:
-                self._metadata.put_note(NOTE, "local", None)
+                properties.CONVERTED.swap(self._metadata, "local", None)
             self._directories = ()  # they never appear later, and a disk may hang
         self.is_possible = is_converted
         return is_converted

@@ -14,9 +14,10 @@ from typing import Final, NamedTuple
 
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import BlobRef, Part, Version
-from bleepstore.metadata.base import MetadataStore, attempts_at
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.system_property import compact_json
 
-NOTE: Final = "damage"
 LISTED_MAX: Final = 100
 MISSING: Final = "The stored data is missing."
 
@@ -76,24 +77,18 @@ class Record(NamedTuple):
 
 
 def read(metadata: MetadataStore) -> Record:
-    return _loaded(metadata.note(NOTE))
+    return _loaded(properties.DAMAGE.text(metadata))
 
 
 def update(metadata: MetadataStore, change: Callable[[Record], Record]) -> Record:
     """Change the record atomically, and return the result. `change` may be called several times. Raises: S3Error."""
-    for _ in attempts_at("the record of damage"):
-        text = metadata.note(NOTE)
-        old = _loaded(text)
-        new = change(old)
-        if new == old or not metadata.keeps_notes:
-            break
-        if metadata.put_note(NOTE, json.dumps(new._asdict() | {"findings": list(new.findings.items())}), text):
-            break
-    return new
+    if not metadata.keeps_notes:
+        return change(read(metadata))
+    return properties.DAMAGE.encoded(_loaded, _dumped).update(metadata, change)
 
 
 def is_listed(metadata: MetadataStore, ref: BlobRef) -> bool:
-    return f'"{ref}"' in (metadata.note(NOTE) or "")
+    return f'"{ref}"' in properties.DAMAGE.read(metadata)
 
 
 def is_still_needed(metadata: MetadataStore, version: Version, ref: BlobRef, row: Version | Part) -> bool:
@@ -118,6 +113,10 @@ def announce(metadata: MetadataStore, finding: Finding) -> None:
     _log.error("object.damaged", extra=finding.to_json())
     if finding.blob is None:
         metadata.suspect_damage()
+
+
+def _dumped(record: Record) -> str:
+    return compact_json(record._asdict() | {"findings": list(record.findings.items())})
 
 
 def _loaded(text: str | None) -> Record:

@@ -16,9 +16,10 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from bleepstore.domain.config.lifecycle import Configuration, due_after
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.system_property import compact_json
 
-NOTE: Final = "lifecycle"
 # Versions are timestamped before their commit, so adjacent versions can be out of order by the duration of a request.
 DISORDER_MAX_MS: Final = 600_000
 
@@ -71,7 +72,7 @@ class ScanCursors:
 
     def __init__(self, metadata: MetadataStore) -> None:
         self._metadata = metadata
-        self._text = metadata.note(NOTE)
+        self._text = properties.LIFECYCLE_CURSORS.text(metadata)
         self._cursors: dict[str, dict[str, int | str]] = json.loads(self._text or "{}")
         self._used: set[str] = set()
 
@@ -104,10 +105,10 @@ class ScanCursors:
 
         Raises: the errors of `MetadataStore.put_note`.
         """
-        text = json.dumps(self._cursors, separators=(",", ":"))
+        text = compact_json(self._cursors)
         if text == (self._text or "{}"):
             return True
-        if not self._metadata.put_note(NOTE, text, self._text):
+        if not properties.LIFECYCLE_CURSORS.swap(self._metadata, text, self._text):
             return False
         self._text = text
         return True

@@ -23,7 +23,6 @@ import json
 from typing import Any, Final, NamedTuple, TypeVar
 
 FORMAT: Final = 1
-RUN: Final = "run"
 
 T = TypeVar("T", "OwnershipMarker", "ServerRun", "OwnershipRecord")
 
@@ -133,7 +132,3 @@ def parse_marker(text: bytes | None) -> OwnershipMarker | None:
     if marker.format > FORMAT:
         raise UnreadableMark("its identity.json was written by a newer version of BleepStore: run that version")
     return marker
-
-
-def record_key(backend: str) -> str:
-    return f"place:{backend}"

@@ -13,18 +13,10 @@ from collections.abc import Callable
 from typing import Final
 
 from bleepstore.core.ownership.check import StorageLocation
-from bleepstore.core.ownership.marker import (
-    RUN,
-    OwnershipMarker,
-    OwnershipRecord,
-    ServerRun,
-    dump,
-    load,
-    parse_marker,
-    record_key,
-)
+from bleepstore.core.ownership.marker import OwnershipMarker, OwnershipRecord, ServerRun, dump, load, parse_marker
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataStore, attempts_at
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import STORE_ID_BYTES, MetadataStore
 from bleepstore.storage.base import MAIN
 from bleepstore.util import syscalls
 
@@ -54,13 +46,10 @@ class MarkerStore:
         self._now_ms = now_ms
 
     def store_id(self) -> str:
-        found = self._metadata.note(STORE_NOTE)
-        if found is None:
-            self._metadata.put_note(STORE_NOTE, secrets.token_hex(STORE_ID_BYTES), None)
-            found = self._metadata.note(STORE_NOTE)
-        if found is None:
-            raise ServiceUnavailable("The metadata engine does not support system properties.")
-        return found
+        unsupported = ServiceUnavailable("The metadata engine does not support system properties.")
+        return properties.STORE_ID.update(
+            self._metadata, lambda old: old or secrets.token_hex(STORE_ID_BYTES), unsupported
+        )
 
     def begin(self) -> None:
         """Record in the metadata that a new run of the server has begun, with a new random id.
@@ -68,20 +57,18 @@ class MarkerStore:
         Call this when a server starts, or after its metadata was rolled back.
         """
         run = dump(ServerRun(secrets.token_hex(8), self._home(), self._now_ms()))
-        for _ in attempts_at("the store's session"):
-            if self._metadata.put_note(RUN, run, self._metadata.note(RUN)):
-                return
+        properties.SESSION.update(self._metadata, lambda _: run)
 
     def run(self) -> ServerRun:
         """Return the record of the most recent run of a server, creating one if the metadata has none."""
-        text = self._metadata.note(RUN)
+        text = properties.SESSION.text(self._metadata)
         if text is None:
             self.begin()
-            text = self._metadata.note(RUN) or ""
+            text = properties.SESSION.read(self._metadata)
         return load(ServerRun, text)
 
     def record(self, backend: str) -> OwnershipRecord | None:
-        text = self._metadata.note(record_key(backend))
+        text = properties.OWNERSHIP.of(backend).text(self._metadata)
         return None if text is None else load(OwnershipRecord, text)
 
     def change(self, backend: str, old: OwnershipRecord | None, new: OwnershipRecord) -> OwnershipRecord:
@@ -90,10 +77,10 @@ class MarkerStore:
         `new` is stored only if the current record equals `old`. In either case, return the record that is stored
         afterwards.
         """
-        name = record_key(backend)
-        text = self._metadata.note(name)
+        stored = properties.OWNERSHIP.of(backend)
+        text = stored.text(self._metadata)
         if (None if text is None else load(OwnershipRecord, text)) == old:
-            self._metadata.put_note(name, dump(new), text)
+            stored.swap(self._metadata, dump(new), text)
         return self.record(backend) or new
 
     def known_as(self, location_id: str) -> str | None:

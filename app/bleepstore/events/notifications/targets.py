@@ -11,11 +11,10 @@ import logging
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from bleepstore.core.identities.sealing_key import TARGETS_NOTE as NOTE
 from bleepstore.core.store import Store
 from bleepstore.domain.identity_errors import LimitExceeded
 from bleepstore.keys.sealing import WrongKey
-from bleepstore.metadata.base import attempts_at
+from bleepstore.metadata import properties
 
 if TYPE_CHECKING:
     from bleepstore.config.targets import TargetSettings
@@ -41,7 +40,7 @@ def available(store: Store) -> list[TargetSettings]:
 
 def revision(store: Store) -> str | None:
     """Return a value that changes whenever a declared target does."""
-    return store.metadata.note(NOTE)
+    return properties.TARGETS.text(store.metadata)
 
 
 def declared(store: Store) -> dict[str, dict[str, Any]]:
@@ -55,19 +54,20 @@ def declare(store: Store, name: str, entry: Mapping[str, Any] | None) -> None:
 
 def edit(store: Store, name: str, change: Callable[[dict[str, Any] | None], Mapping[str, Any] | None]) -> None:
     """Replace a target with the result of `change`, atomically. None stands for no target. Raises: LimitExceeded."""
-    for _ in attempts_at("the notification targets"):
-        old = revision(store)
+
+    def edited(old: str) -> str:
         before = _opened(store, old)
         entries = {key: each for key, each in {**before, name: change(before.get(name))}.items() if each}
         if len(text := json.dumps(entries)) > TEXT_MAX_CHARS:
             raise LimitExceeded(f"The declared targets have at most {TEXT_MAX_CHARS} characters together.")
-        if store.metadata.put_note(NOTE, store.identities().key.seal(text, NOTE) if entries else "", old):
-            return
+        return store.identities().key.seal(text, properties.TARGETS.name) if entries else ""
+
+    properties.TARGETS.update(store.metadata, edited)
 
 
 def _opened(store: Store, note: str | None) -> dict[str, dict[str, Any]]:
     try:
-        return json.loads(store.identities().key.unseal(note, NOTE)) if note else {}
+        return json.loads(store.identities().key.unseal(note, properties.TARGETS.name)) if note else {}
     except WrongKey:  # an import has replaced the identity key
         reason = "the declared targets cannot be decrypted; declare them again"
         _log.warning("notification.target_invalid", extra={"target": "", "reason": reason})

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.domain.dates import iso_date
-from bleepstore.metadata.base import STORE_NOTE
+from bleepstore.metadata import properties
 
 if TYPE_CHECKING:
     from bleepstore.core.store import Store
@@ -111,7 +111,7 @@ def type_of(change: Event) -> str:
 
 
 def source_of(store: Store) -> str:
-    return f"bleepstore/{store.metadata.note(STORE_NOTE)}"
+    return f"bleepstore/{properties.STORE_ID.text(store.metadata)}"
 
 
 def encode(document: Mapping[str, Any]) -> bytes:

@@ -10,19 +10,18 @@ that events were dropped from the backlog.
 
 from __future__ import annotations
 
-import json
 from typing import Final, NamedTuple
 
-from bleepstore.metadata.base import MetadataStore, attempts_at
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import MetadataStore
 
-NOTE: Final = "queue_losses"
 ANY_REQUEST: Final = "*"
 LATEST_MAX: Final = 100
 
 
 class Losses(NamedTuple):
     total: int
-    latest: list[str]
+    latest: tuple[str, ...]
 
     def may_include(self, request_id: str, since: Losses) -> bool:
         """Return whether an event of this request may have been lost after `since` was read."""
@@ -32,18 +31,12 @@ class Losses(NamedTuple):
         return not {request_id, ANY_REQUEST}.isdisjoint(self.latest[len(self.latest) - added :])
 
 
+_STORED: Final = properties.QUEUE_LOSSES.as_record(Losses(0, ()))
+
+
 def read(metadata: MetadataStore) -> Losses:
-    return _parse(metadata.note(NOTE))
+    return _STORED.read(metadata)
 
 
 def record(metadata: MetadataStore, request_id: str) -> None:
-    for _ in attempts_at("the queue's losses"):
-        text = metadata.note(NOTE)
-        old = _parse(text)
-        new = Losses(old.total + 1, [*old.latest, request_id][-LATEST_MAX:])
-        if metadata.put_note(NOTE, json.dumps(new._asdict()), text):
-            return
-
-
-def _parse(text: str | None) -> Losses:
-    return Losses(0, []) if text is None else Losses(**json.loads(text))
+    _STORED.update(metadata, lambda old: Losses(old.total + 1, (*old.latest, request_id)[-LATEST_MAX:]))

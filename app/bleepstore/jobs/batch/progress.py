@@ -13,9 +13,11 @@ from typing import Final, NamedTuple
 from bleepstore.domain.batch import Counts, Task
 from bleepstore.domain.errors import OperationAborted
 from bleepstore.domain.serialize import from_plain, to_plain
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.system_property import compact_json
 
-NOTE: Final = "batch_progress"
+_STORED: Final = properties.JOB_PROGRESS.as_json()
 
 
 class Cursor(NamedTuple):
@@ -57,7 +59,7 @@ class Progress:
 
 
 def read_all(metadata: MetadataStore) -> dict[str, Progress]:
-    return _load(metadata.note(NOTE))
+    return {job_id: from_plain(Progress, each) for job_id, each in _STORED.read(metadata).items()}
 
 
 def save(metadata: MetadataStore, job_id: str, old: Progress, new: Progress) -> Progress:
@@ -65,32 +67,25 @@ def save(metadata: MetadataStore, job_id: str, old: Progress, new: Progress) -> 
 
     Raises: OperationAborted if the checkpoint is no longer `old`, because another worker has taken over.
     """
-    text = metadata.note(NOTE)
-    known = _load(text)
-    if known.get(job_id, Progress()) != old or not metadata.put_note(NOTE, _dump(known | {job_id: new}), text):
+    known = _STORED.load(text := _STORED.text(metadata))
+    is_current = from_plain(Progress, known.get(job_id, {})) == old
+    if not (is_current and _STORED.swap(metadata, known | {job_id: to_plain(new)}, text)):
         raise OperationAborted("Another worker has advanced the job.")
     return new
 
 
 def forget(metadata: MetadataStore, job_ids: Collection[str]) -> None:
-    """Remove the checkpoints of ended jobs. After a conflict they remain, for a later call to remove."""
-    text = metadata.note(NOTE)
-    kept = {job_id: each for job_id, each in _load(text).items() if job_id not in job_ids}
-    metadata.put_note(NOTE, _dump(kept), text)
+    """Remove the checkpoints of ended jobs."""
+    _STORED.update(metadata, lambda known: {job_id: each for job_id, each in known.items() if job_id not in job_ids})
 
 
 def pack(tasks: Collection[Task]) -> str:
     """Encode tasks as one string, which is much faster to store and compare than a thousand records."""
-    return json.dumps(list(tasks), separators=(",", ":")) if tasks else ""
+    return compact_json(list(tasks)) if tasks else ""
 
 
 def unpack(claimed: str) -> list[Task]:
     return [Task(*each) for each in json.loads(claimed or "[]")]
 
 
-def _dump(known: dict[str, Progress]) -> str:
-    return json.dumps(to_plain(known), separators=(",", ":"))
-
-
-def _load(text: str | None) -> dict[str, Progress]:
-    return {job_id: from_plain(Progress, each) for job_id, each in json.loads(text or "{}").items()}
+NOTE = properties.JOB_PROGRESS.name  # former name

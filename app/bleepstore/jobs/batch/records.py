@@ -19,12 +19,12 @@ from typing import Final
 from bleepstore.domain.batch import ENDING, Job, JobStatus, NoSuchJob, TokenReused, TooManyJobs, WrongJobStatus
 from bleepstore.domain.errors import OperationAborted
 from bleepstore.domain.serialize import from_plain, to_plain
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.runtime import paced
 
 TASK: Final = "batch"  # the name of the runner's background task and of its lease
-EPOCH_NOTE: Final = "batch_epoch"
 UNFINISHED_MAX: Final = 100
 ENDED_MAX: Final = 1_000
 ENDED_KEEP_MS: Final = 90 * 86_400_000
@@ -111,9 +111,7 @@ def prune(metadata: MetadataStore, date_ms: int) -> None:
 
 def epoch(metadata: MetadataStore) -> str:
     """Return the store's epoch, and create it if there is none."""
-    if metadata.note(EPOCH_NOTE) is None:
-        metadata.put_note(EPOCH_NOTE, secrets.token_hex(8), None)
-    return metadata.note(EPOCH_NOTE) or ""
+    return properties.JOB_EPOCH.update(metadata, lambda old: old or secrets.token_hex(8))
 
 
 def _text(metadata: MetadataStore, job_id: str) -> str | None:
@@ -142,3 +140,6 @@ def _dump(job: Job) -> str:
 def _load(text: str) -> Job:
     job: Job = from_plain(Job, json.loads(text))
     return job
+
+
+EPOCH_NOTE = properties.JOB_EPOCH.name  # former name

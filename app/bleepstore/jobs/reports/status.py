@@ -9,11 +9,10 @@ The state changes with every run, so it is kept in system properties and not in 
 
 from __future__ import annotations
 
-import json
 import secrets
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from bleepstore.core.store import Store
 from bleepstore.domain.config import reports
@@ -21,12 +20,12 @@ from bleepstore.domain.config.reports import Configuration, Kind
 from bleepstore.domain.errors import OperationAborted
 from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.domain.types import Bucket
+from bleepstore.metadata import properties
 
-CHANGED: Final = "reports/changed"
-ATTEMPTS_MAX: Final = 20
 ERROR_MAX: Final = 300  # characters
 
-_SUMMARY: Final = "reports/summary"
+_STATUSES: Final = properties.REPORTS.as_json()
+_SUMMARY: Final = properties.REPORTS_SUMMARY.as_json()
 _DAY_MS: Final = 86_400_000
 
 
@@ -83,46 +82,49 @@ class Statuses:
     """The states of one bucket's reports, as they were when the instance was created."""
 
     def __init__(self, store: Store, bucket: Bucket) -> None:
-        self.note = f"reports/bucket/{bucket.name}"
-        self.text = store.metadata.note(self.note)
-        self.records = json.loads(self.text or "{}")
+        self._records = _STATUSES.of(bucket.name).read(store.metadata)
 
     def of(self, kind: Kind, configuration: Configuration) -> Status:
-        record = self.records.get(f"{kind}/{configuration.id}")
-        if record is None or record["created_ms"] != configuration.created_ms:
-            return Status(configuration.created_ms)
-        found: Status = from_plain(Status, record)
-        return found
+        return _status(self._records, kind, configuration)
 
 
 def change(
     store: Store, bucket: Bucket, kind: Kind, configuration: Configuration, edit: Callable[[Status], Status]
 ) -> Status:
     """Change the state of one report, and drop those of deleted configurations. Raises: OperationAborted."""
-    for _ in range(ATTEMPTS_MAX):
-        old = Statuses(store, bucket)
+    new = Status(configuration.created_ms)
+
+    def edited(old: dict[str, Any]) -> dict[str, Any]:
+        nonlocal new
         documents = store.metadata.bucket(bucket.name).documents  # read second, so that it covers every record
         names = {f"{of}/{each.id}" for of in reports.SCHEDULED for each in reports.load(documents.get(of, "[]"))}
-        new = edit(old.of(kind, configuration))
-        records = old.records | {f"{kind}/{configuration.id}": to_plain(new)}
-        if store.metadata.put_note(
-            old.note, json.dumps({name: records[name] for name in records if name in names}), old.text
-        ):
-            return new
-    raise OperationAborted
+        new = edit(_status(old, kind, configuration))
+        records = old | {f"{kind}/{configuration.id}": to_plain(new)}
+        return {name: records[name] for name in records if name in names}
+
+    _STATUSES.of(bucket.name).update(store.metadata, edited, OperationAborted())
+    return new
 
 
 def wake_runner(store: Store) -> None:
-    # If the compare-and-set fails, another process has just changed the word, which has the same effect.
-    store.metadata.put_note(CHANGED, secrets.token_hex(8), store.metadata.note(CHANGED))
+    properties.REPORTS_CHANGED.offer(store.metadata, secrets.token_hex(8))
 
 
 def summaries(store: Store) -> dict[Kind, Summary]:
-    records = json.loads(store.metadata.note(_SUMMARY) or "{}")
+    records = _SUMMARY.read(store.metadata)
     return {kind: from_plain(Summary, records.get(kind, {})) for kind in reports.SCHEDULED}
 
 
 def save_summaries(store: Store, new: Mapping[Kind, Summary]) -> None:
-    old, text = store.metadata.note(_SUMMARY), json.dumps(to_plain(new))
-    if text != old:
-        store.metadata.put_note(_SUMMARY, text, old)
+    _SUMMARY.update(store.metadata, lambda _: to_plain(new))
+
+
+def _status(records: Mapping[str, Any], kind: Kind, configuration: Configuration) -> Status:
+    record = records.get(f"{kind}/{configuration.id}")
+    if record is None or record["created_ms"] != configuration.created_ms:
+        return Status(configuration.created_ms)
+    found: Status = from_plain(Status, record)
+    return found
+
+
+CHANGED = properties.REPORTS_CHANGED.name  # former name

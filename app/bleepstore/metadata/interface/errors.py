@@ -33,13 +33,13 @@ def after_commit() -> Iterator[None]:
         raise OutcomeUnknown from error
 
 
-def attempts_at(what: str) -> Iterator[int]:
+def attempts_at(what: str, exhausted: Exception | None = None) -> Iterator[int]:
     """Yield attempt numbers for a loop that retries an operation after a conflict with a concurrent change.
 
     Raises: SlowDown after RACES_MAX attempts. Its message includes `what`, a description of the data being changed.
     """
     yield from range(RACES_MAX)
-    raise SlowDown(f"Other requests or servers keep changing {what}. Please try again.")
+    raise exhausted or SlowDown(f"Other requests or servers keep changing {what}. Please try again.")
 
 
 class MetadataUnavailable(ServiceUnavailable):

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Final
 import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.domain.restore_notes import LOADING
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import EditNotes, MetadataStore
 from bleepstore.metadata.rqlite_admin import LOAD_MAX_BYTES, SMALL_MAX_BYTES, RqliteAdmin
 from bleepstore.metadata.sql.operations import OLDEST_NOTE
@@ -40,7 +40,7 @@ SINGLE_NODE_ADVICE: Final = (
 )
 
 _VERSION: Final = "schema_version"
-_RQLITE_PROPERTIES: Final = (_VERSION, OLDEST_NOTE, "identities", LOADING)
+_RQLITE_PROPERTIES: Final = (_VERSION, OLDEST_NOTE, "identities", properties.LOADING.name)
 _ANY_ROW: Final = "SELECT 1 FROM versions UNION ALL SELECT 1 FROM uploads UNION ALL SELECT 1 FROM identities LIMIT 1"
 _OBJECTS: Final = "SELECT type, name, sql FROM {}.sqlite_master WHERE name NOT LIKE 'sqlite%' ORDER BY rowid"
 
@@ -76,7 +76,7 @@ def require_unused(metadata: MetadataStore, config: Config) -> None:
     """Raise ServiceUnavailable if a store in rqlite has anything that its servers do not create by themselves."""
     assert isinstance(metadata, RemoteSqlStore)
     metadata.migrate()
-    if metadata.note(LOADING) is not None:
+    if properties.LOADING.text(metadata) is not None:
         return  # the rows are those of an interrupted restore, and no server has used them
     buckets = {name for (name,) in metadata.query("SELECT name FROM buckets", {})}
     has_rows = metadata.query(_ANY_ROW, {})

@@ -14,7 +14,7 @@ import pytest
 
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.clock.local_clock import LocalClock
-from bleepstore.core.clock.store_clock import ABSENT_AFTER_MS, FORMER_NOTE, LAG_MAX_MS, SLEW, StoreClock
+from bleepstore.core.clock.store_clock import ABSENT_AFTER_MS, LAG_MAX_MS, SLEW, StoreClock
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.lifecycle.worker import LifecycleRunner
@@ -25,6 +25,7 @@ from bleepstore.domain.config.lifecycle import Configuration, Rule
 from bleepstore.domain.errors import ObjectLocked
 from bleepstore.domain.object_lock import COMPLIANCE, Configuration as LockConfiguration, Lock, Retention
 from bleepstore.domain.types import Content, NewBucket, Version, Versioning
+from bleepstore.metadata import properties
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.memory.backend import MemoryStorage
 from tests.contract.storage_contract import put
@@ -334,10 +335,10 @@ def test_the_clock_continues_from_the_state_of_an_earlier_release(site: Site) ->
     Its system property is kept for servers that still use it.
     """
     former = json.dumps([5_000, ["boot", 7, START_MS], [[5_000, START_MS, True]]])
-    assert site.metadata.put_note(FORMER_NOTE, former, None)
+    assert site.metadata.put_note(properties.FORMER_CLOCK.name, former, None)
     moment = site.boot(20 * DAY_S).clock.read()
     assert (moment.steady_ms, moment.date_ms) == (5_000, START_MS)
-    assert site.metadata.note(FORMER_NOTE) == former
+    assert site.metadata.note(properties.FORMER_CLOCK.name) == former
 
 
 # -- any sequence -----------------------------------------------------------------------------------------------------

@@ -8,9 +8,10 @@ import pytest
 
 from bleepstore.core.encryption import key_checks
 from bleepstore.core.encryption.data_keys import Keys
-from bleepstore.core.encryption.key_checks import NOTE, WrongMasterKey, check
+from bleepstore.core.encryption.key_checks import WrongMasterKey, check
 from bleepstore.domain.encryption import SSE_KMS, SSE_S3, Encryption, EncryptionSpec
 from bleepstore.keys.ring import KeyRing
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from tests.contract.metadata.scene import Scene
 
@@ -46,7 +47,7 @@ def test_a_wrong_key_is_not_recorded_for_objects_without_check_values(scene: Sce
     put(scene, written_with(ONE))
     with pytest.raises(WrongMasterKey):
         check(scene.store, KeyRing({"main": TWO}))
-    assert scene.store.note(NOTE) is None
+    assert scene.store.note(properties.KEY_CHECKS.name) is None
     check(scene.store, KeyRing({"main": ONE}))
 
 

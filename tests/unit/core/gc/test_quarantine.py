@@ -16,6 +16,7 @@ from bleepstore.core.maintenance.lost_and_found import BUCKET as LOST_AND_FOUND,
 from bleepstore.core.store import Limits, Store
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Content
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import MAIN
 from tests.contract.storage_contract import put, read_all
@@ -79,7 +80,7 @@ def test_a_clock_that_jumps_does_not_end_a_quarantine(town: Town, loses_clock: b
     census = quarantine.Census(town.store, MAIN, store_clock.StoreClock(town.store).read())
     census.add(1, blobs)
     if loses_clock:
-        town.metadata.put_note(store_clock.NOTE, "", town.metadata.note(store_clock.NOTE))
+        town.metadata.put_note(properties.CLOCK.name, "", town.metadata.note(properties.CLOCK.name))
     town.jump(30 * DAY_S)
     assert census.conclude(store_clock.StoreClock(town.store).read())[2] == []
 

@@ -7,8 +7,9 @@ import json
 import pytest
 
 from bleepstore.core.identities import sealing_key
-from bleepstore.core.identities.sealing_key import NOTE, RETIRED_MAX, TARGETS_NOTE, IdentityKey, IdentityKeyUnknown
+from bleepstore.core.identities.sealing_key import RETIRED_MAX, IdentityKey, IdentityKeyUnknown
 from bleepstore.keys.sealing import WrongKey
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 
@@ -62,16 +63,20 @@ def test_the_former_secret_recovers_data_encrypted_with_a_replaced_key(shared: M
 def test_retired_keys_are_bounded(shared: MetadataStore) -> None:
     for number in range(RETIRED_MAX + 3):
         started(shared, str(number)).open()
-    assert len(json.loads(shared.note(NOTE) or "")["retired"]) == RETIRED_MAX
+    assert len(json.loads(shared.note(properties.IDENTITY_KEY.name) or "")["retired"]) == RETIRED_MAX
 
 
 def declare(metadata: MetadataStore, key: IdentityKey, **targets: str) -> None:
     """Store notification targets, which are the simplest kind of stored secret."""
-    metadata.put_note(TARGETS_NOTE, key.seal(json.dumps(targets), TARGETS_NOTE), metadata.note(TARGETS_NOTE))
+    metadata.put_note(
+        properties.TARGETS.name,
+        key.seal(json.dumps(targets), properties.TARGETS.name),
+        metadata.note(properties.TARGETS.name),
+    )
 
 
 def declared(metadata: MetadataStore, key: IdentityKey) -> dict[str, str]:
-    return dict(json.loads(key.unseal(metadata.note(TARGETS_NOTE) or "", TARGETS_NOTE)))
+    return dict(json.loads(key.unseal(metadata.note(properties.TARGETS.name) or "", properties.TARGETS.name)))
 
 
 def test_the_spare_of_any_node_stands_in_for_the_former_secret(shared: MetadataStore) -> None:
@@ -96,9 +101,9 @@ def test_resets_destroy_nothing_that_the_lost_secret_opens(shared: MetadataStore
     declare(shared, started(shared, "lost"), kept="old", replaced="old")
     for secret in (*map(str, range(RETIRED_MAX + 1)), "new"):
         IdentityKey(shared, secret).reset()
-    note = shared.note(NOTE)
+    note = shared.note(properties.IDENTITY_KEY.name)
     IdentityKey(shared, "new").reset()
-    assert shared.note(NOTE) == note
+    assert shared.note(properties.IDENTITY_KEY.name) == note
     declare(shared, started(shared, "new"), replaced="new")
     assert declared(shared, started(shared, "new", former="lost")) == {"kept": "old", "replaced": "new"}
     declare(shared, started(shared, "new"), last="new")

@@ -1,0 +1,97 @@
+"""Declares every system property, and the transfers that keep it. All other transfers drop it.
+
+A value is text, and "" while it is unset. The module that owns a property may give it another encoding.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from bleepstore.metadata.base import STORE_NOTE
+from bleepstore.metadata.system_property import Property, Transfer
+
+_NEVER: Final = Transfer(0)
+_SAME_STORAGE: Final = Transfer.METADATA_RESTORE | Transfer.REBUILD
+_DATABASE: Final = _SAME_STORAGE | Transfer.FULL_RESTORE | Transfer.CONVERSION  # all that copy the whole database
+_EXPORTED: Final = _DATABASE | Transfer.EXPORT
+_WITH_USERS: Final = _DATABASE | Transfer.SECRET_EXPORT
+
+DECLARED: Final[list[Property[str]]] = []  # exports have this order
+
+
+def _declare(name: str, kept_by: Transfer, subject: str) -> Property[str]:
+    DECLARED.append(Property(name, kept_by, subject, lambda text: text or "", str))
+    return DECLARED[-1]
+
+
+IDENTITY_KEY = _declare("identity_key", _WITH_USERS | Transfer.REHEARSAL, "the identity key")
+KEY_EPOCHS = _declare("configured_key_epochs", _WITH_USERS, "the epochs of the configured keys")
+LOGOUTS = _declare("console_logouts", _WITH_USERS, "the console's sessions")
+TARGETS = _declare("notification_targets", _WITH_USERS | Transfer.REHEARSAL, "the notification targets")
+MEMBERSHIPS = _declare("session_membership/*", _DATABASE, "the groups of sessions")
+
+BACKUP_RUNS = _declare("backup_runs", _EXPORTED, "the list of backups")
+KEY_CHECKS = _declare("master_keys", _EXPORTED, "the check values of the master keys")  # every import merges them
+STORE_ID = _declare(STORE_NOTE, _EXPORTED, "the store's id")
+
+# A store recognises new storage by its blobs, and a rebuild has a new hot tier. Kept records lose their sessions.
+_declare("place:main", Transfer.METADATA_RESTORE, "the main backend's ownership record")
+OWNERSHIP = _declare("place:*", _SAME_STORAGE, "a backend's ownership record")
+SESSION = _declare("run", _SAME_STORAGE, "the store's session")
+TICKS = _declare("ticks", _DATABASE, "the store's counter")
+CLOCK = _declare("time", _DATABASE, "the store's clock")
+FORMER_CLOCK = _declare("clock", _DATABASE, "the clock that earlier releases write during a rolling upgrade")
+
+# Restores, rebuilds and imports set this, so that replication does not send outdated changes over newer ones.
+RESTORED_MS = _declare("restored", Transfer.CONVERSION, "the time of the last restore")
+# No S3 server starts while one of these three shows unfinished work.
+RESTORING = _declare("restoring", _NEVER, "the id of the snapshot whose blobs are being restored")
+LOADING = _declare("loading_metadata", _DATABASE, "the step that a cluster's restore has reached")
+IMPORT = _declare("import", _DATABASE, "the progress of the import")
+
+# Rows that a restore loses may have referred to the listed blobs, so their quarantine must start again.
+QUARANTINE = _declare("orphans.*", Transfer.CONVERSION, "a backend's quarantine")
+GC_PINS = _declare("backup", _NEVER, "the GC pins")
+DAMAGE = _declare("damage", _DATABASE, "the record of damage")
+CONVERTED = _declare("converted", _DATABASE, "the backend from which the cluster was converted")
+LAYOUT = _declare("layout", _DATABASE, "the layout of the disks")
+SURVEY = _declare("survey", _DATABASE, "the progress of healing")
+LOST_BLOBS = _declare("lost", _DATABASE, "the list of lost blobs")
+
+TASKS = _declare("tasks", _DATABASE, "the list of background tasks")
+LEASES = _declare("feed.lease.*", _NEVER, "a lease")
+SUBSCRIBED = _declare("feed.subscribed.*", _DATABASE, "a consumer's last subscription")
+DROPPED = _declare("feed.dropped.*", _DATABASE, "the consumer's position")
+LISTENED_UNTIL_MS = _declare("feed.listened", _DATABASE, "the time until which the feed has a listener")
+QUEUE_LOSSES = _declare("queue_losses", _DATABASE, "the queue's losses")
+REPLICATION = _declare("replication:*", _DATABASE, "the progress of replication")
+LIFECYCLE_CURSORS = _declare("lifecycle", _DATABASE, "the progress of lifecycle rules")  # but see kv/backup
+STATE_FILE = _declare("state_file", _DATABASE, "the digest of the last state file that was applied")
+
+JOB_EPOCH = _declare("batch_epoch", _NEVER, "the epoch of batch jobs")  # without it, running jobs are suspended
+JOB_PROGRESS = _declare("batch_progress", _DATABASE, "the checkpoints of batch jobs")
+REPORTS = _declare("reports/bucket/*", _DATABASE, "the state of a bucket's reports")
+REPORTS_SUMMARY = _declare("reports/summary", _DATABASE, "the summary of all reports")
+REPORTS_CHANGED = _declare("reports/changed", _DATABASE, "the generation of reports")
+
+# Engines write these themselves, and convert or remove them when they copy their database.
+_declare("schema_version", _DATABASE, "the version of rqlite's schema")
+_declare("schema_oldest", _DATABASE, "the oldest schema version that may write to rqlite")
+_declare("identities", _DATABASE, "the generation of identities in rqlite")
+_declare("usage", _DATABASE, "the sign that a key-value engine has counted its usage")
+_declare("rename *", _DATABASE, "the client token of a rename")
+
+
+def is_kept(name: str, transfer: Transfer) -> bool:
+    """The first matching declaration decides. An unknown name, such as a plug-in's, stays with the database."""
+    return transfer in next((each.kept_by for each in DECLARED if each.covers(name)), _DATABASE)
+
+
+def kept(texts: Mapping[str, str], transfer: Transfer) -> dict[str, str]:
+    return {name: text for name, text in texts.items() if is_kept(name, transfer)}
+
+
+def kept_by(transfers: Transfer) -> list[Property[str]]:
+    """Return the declared properties that any of these transfers keeps."""
+    return [each for each in DECLARED if each.kept_by & transfers]
