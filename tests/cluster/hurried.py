@@ -19,13 +19,12 @@ ORPHANS_EVERY_S = 20.0
 
 
 def hurry() -> None:
-    from bleepstore.core import background
+    from bleepstore.core import leases
     from bleepstore.core.ownership import monitor
 
-    for module in (background, monitor):  # before other modules import these names
+    for module in (leases, monitor):
         patch(module, LEASE_EVERY_S=LEASE_EVERY_S, LEASE_TTL_MS=LEASE_TTL_MS)
     patch(monitor, HEARTBEAT_S=LEASE_EVERY_S)
-    patch(background.Background, lease_every_s=LEASE_EVERY_S)
 
     from bleepstore.core.gc.sweep import Sweeper
     from bleepstore.storage.erasure.backend import ErasureStorage

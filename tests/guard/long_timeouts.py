@@ -28,7 +28,7 @@ TIMEOUTS = {
     "cluster.voters.rqlited": ("VERSION_MAX_S", "SILENCE_MAX_S"),
     "cluster.voters.voter": ("DISK_MAX_S", "SINGLE_START_MAX_S"),
     "console.objects.sorting": ("SCAN_MAX_S",),
-    "core.feed.lease": ("TTL_S",),
+    "core.leases": ("HEARTBEAT_TTL_S",),
     "core.feed.supervisor": ("STOP_MAX_S",),
     "core.ownership.monitor": ("FIRST_CONTACT_MAX_S",),
     "core.identities.issuers": ("SILENCE_MAX_S", "FETCH_MAX_S"),

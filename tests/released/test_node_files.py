@@ -9,7 +9,7 @@ from bleepstore import managed_rqlite
 from bleepstore.cluster import state
 from bleepstore.cluster.state import NodeState
 from bleepstore.cluster.voters.roster import Roster, Seat, VoterDisk
-from bleepstore.storage.erasure.background import run_all
+from bleepstore.runtime.may_hang import run_all
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.layout import Member, Node
 from tests.released.stores import HERE

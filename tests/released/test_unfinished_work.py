@@ -53,7 +53,7 @@ def test_events_replication_and_jobs_of_a_released_store_continue(tmp_path: Path
     server = unpack(NAME, tmp_path)
     with Receiver() as receiver:
         # The leases were held on another machine, so they have to expire.
-        server.environ = {**server.environ, **notified.webhooks(primary=receiver), **real_timeouts("core.feed.lease")}
+        server.environ = {**server.environ, **notified.webhooks(primary=receiver), **real_timeouts("core.leases")}
         try:
             s3 = server.start().client()
             s3.put_object(Bucket="source", Key="ü/new", Body=b"new")

@@ -29,7 +29,7 @@ class Logged:
     def __init__(self, data_dir: Path) -> None:
         self.world = World()
         self.spool = Spool(str(data_dir), NEVER_S, wall_clock_s=lambda: self.world.clock_ms / 1_000)
-        self.deliverer = Deliverer(self.world.store, self.spool, "test", keep_s=KEEP_S, monotonic=lambda: 0.0)
+        self.deliverer = Deliverer(self.world.store, self.spool, keep_s=KEEP_S, monotonic=lambda: 0.0)
         document = dump(Configuration(TARGET, "logs/"))
         self.world.metadata.put_document(BUCKET, DOCUMENT, document, self.world.op())
         self.source = access_logs.source_of(self.world.metadata.bucket(BUCKET), document)

@@ -10,8 +10,9 @@ from pathlib import Path
 import apsw
 import pytest
 
-from bleepstore.core.background import Background
-from bleepstore.core.gc.sweep_steps import Step, SweepReport
+from bleepstore.core.background import Background, Step
+from bleepstore.core.gc.sweep_report import SweepReport
+from bleepstore.core.leases import ExpiringLease
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.metadata.sqlite.commit_log import Fenced
 from bleepstore.tiering.compactor import DAY_MS, MERGE_MIN
@@ -314,7 +315,7 @@ def test_background_work_pauses_for_as_long_as_the_store_is_fenced(scene, machin
         pauses.append(len(runs))
         machine.log.update(fence="")
 
-    task = Background("test", store, "holder", SweepReport(), sleep=lift_fence)
+    task = Background("test", store, ExpiringLease(store, "test", "holder"), SweepReport(), sleep=lift_fence)
     task.steps = [Step("work", runs.append, NEVER_S)]
     machine.log.update(fence="fenced")
     task.run_forever(lambda: bool(runs))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, TypeVar
 
@@ -13,6 +12,7 @@ from bleepstore.core.objects import read
 from bleepstore.domain.digests import Digests
 from bleepstore.domain.encryption import CRC
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
+from bleepstore.runtime.back_off import retry
 from bleepstore.storage.base import ObjectStorage
 
 PAUSES_S: Final = (0.5, 5.0, 30.0)  # delays between retries; a backup can take days, and networks have brief outages
@@ -136,13 +136,7 @@ def verified(chunks: Iterable[bytes], size_bytes: int, digest: str) -> Iterator[
 
 def _with_retries(attempt: Callable[[], T]) -> T:
     """Call `attempt`, and retry it after transient errors."""
-    for pause_s in PAUSES_S:
-        try:
-            return attempt()
-        except RepositoryError as error:
-            if not error.may_pass:
-                raise
-        except (SlowDown, ServiceUnavailable):
-            pass
-        time.sleep(pause_s)
-    return attempt()
+    errors = (RepositoryError, SlowDown, ServiceUnavailable)
+    return retry(
+        attempt, errors, PAUSES_S, only_if=lambda error: not isinstance(error, RepositoryError) or error.may_pass
+    )

@@ -157,9 +157,7 @@ def _tasks(
     return {
         "feed": lambda _: LazyModule("bleepstore.bootstrap.consumers").run(config, store, metrics),
         "reports": lambda holder: LazyModule("bleepstore.bootstrap.reports").run(store, holder, metrics),
-        "batch": lambda holder: LazyModule("bleepstore.bootstrap.batch_jobs").run(
-            config, store, metrics, record, holder
-        ),
+        "batch": lambda _: LazyModule("bleepstore.bootstrap.batch_jobs").run(config, store, metrics, record),
     }
 
 

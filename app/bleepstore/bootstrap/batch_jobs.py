@@ -17,11 +17,11 @@ from bleepstore.s3.routing.router import Router
 from bleepstore.s3.views import BLUEPRINTS
 
 
-def run(config: Config, store: Store, metrics: Metrics | None, record: Recorder, holder: str) -> None:
+def run(config: Config, store: Store, metrics: Metrics | None, record: Recorder) -> None:
     """Run jobs whenever this worker holds the lease. Never returns."""
     if metrics is not None:
         metrics.register(JobCollector(store))
     # Not the pipeline's router, whose views may wait for the event queue and then report a committed write as failed.
     router = Router(rule for blueprint in BLUEPRINTS for rule in blueprint.rules)
     open_session = partial(RoleSession, Server(store, router, record, None if config.auth.enabled else root(config)))
-    JobRunner(store, holder, open_session, None if metrics is None else metrics.background(TASK)).run_forever()
+    JobRunner(store, open_session, None if metrics is None else metrics.background(TASK)).run_forever()

@@ -30,6 +30,7 @@ from bleepstore.core.buckets import defaults
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identities import Actor
+from bleepstore.runtime.back_off import pause_after
 from bleepstore.s3.outcome import Recorder
 from bleepstore.util.syscalls import anonymous_file
 
@@ -187,9 +188,11 @@ class Provisioner:
 
     def _attempts(self, file: StateFile) -> Iterator[int]:
         """Try until some worker has applied the file. Yield once for each second of the pauses."""
-        pause_s, others = 1, stages(file, self._store, self._record)
+        attempts, others = 0, stages(file, self._store, self._record)
         first = [others.pop(0)]
         while self._progress < _APPLIED:
+            attempts += 1
+            pause_s = pause_after(attempts, 1, RETRY_MAX_S)
             if self._take_lock() and self._progress < _APPLIED:
                 first = _unless_done(first, pause_s)
                 others = others if first else _unless_done(others, pause_s)
@@ -197,7 +200,6 @@ class Provisioner:
                 if self._progress == _APPLIED:
                     _log.info("state.applied", extra={"file": file.path})
             yield from range(pause_s)
-            pause_s = min(2 * pause_s, RETRY_MAX_S)
 
     def _take_lock(self) -> bool:
         with suppress(BlockingIOError, PermissionError):

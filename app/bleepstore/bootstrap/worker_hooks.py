@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from bleepstore.bootstrap.state_file import Provisioner
     from bleepstore.core.access_logs.spool import Spool
-    from bleepstore.core.gc.sweep_steps import StepObserver
+    from bleepstore.core.background import StepObserver
     from bleepstore.core.integrity.schedule import Schedule
     from bleepstore.core.store import Store
     from bleepstore.observe.metrics.registry import Metrics
@@ -111,7 +111,7 @@ class Lifecycle:
         tasks.start_when_announced(self.store, {name: partial(task, holder) for name, task in self._tasks.items()})
         if self.store.access_logs is not None:
             watch = None if counters is None else counters.background("access_logs")
-            runtime.spawn(_deliver_access_logs, self.store, self.store.access_logs, holder, watch)
+            runtime.spawn(_deliver_access_logs, self.store, self.store.access_logs, watch)
         if self.provisioner is not None:
             _provision(self.store, self.provisioner, waits=not self.is_reload)
 
@@ -233,10 +233,10 @@ def _scrub(store: Store, schedule: Schedule, holder: str, counters: Metrics | No
     from bleepstore.core.integrity.schedule import TASK
     from bleepstore.core.maintenance.scrubber import Scrubber
 
-    Scrubber(store, holder, schedule, None if counters is None else counters.background(TASK)).run_forever()
+    Scrubber(store, holder, schedule, watch=None if counters is None else counters.background(TASK)).run_forever()
 
 
-def _deliver_access_logs(store: Store, spool: Spool, holder: str, watch: StepObserver | None) -> None:
+def _deliver_access_logs(store: Store, spool: Spool, watch: StepObserver | None) -> None:
     """Wait until access logging is first used, then deliver the logs for as long as the worker runs.
 
     The delivery code is imported only after the wait, so most servers never load it.
@@ -246,4 +246,4 @@ def _deliver_access_logs(store: Store, spool: Spool, holder: str, watch: StepObs
     spool.wait_until_used(runtime.sleep)
     from bleepstore.core.access_logs.delivery import Deliverer
 
-    Deliverer(store, spool, holder, watch=watch).run_forever()
+    Deliverer(store, spool, watch=watch).run_forever()

@@ -22,7 +22,7 @@ from bleepstore.metadata import properties
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
-    from bleepstore.core.gc.sweep_steps import SweepReport
+    from bleepstore.core.gc.sweep_report import SweepReport
     from bleepstore.core.maintenance.fsck import Finding, FsckReport
     from bleepstore.core.maintenance.lost_and_found import AdoptionReport
     from bleepstore.core.maintenance.move_bucket import MoveReport

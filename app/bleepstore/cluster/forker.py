@@ -19,14 +19,12 @@ import gc
 import os
 import signal
 import socket
-import sys
-import traceback
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, NoReturn
+from typing import Final
 
-from bleepstore.runtime.lifetime import end_with_parent
+from bleepstore.runtime.fork import fork, wait_for_exit
 
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT)
 OTHER_SIGNALS: Final = (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGTTIN, signal.SIGTTOU, signal.SIGWINCH)
@@ -50,52 +48,36 @@ class Supervision:
         self.channel.close()  # the workers must not inherit it
 
 
-def fork(run_master: Callable[[Supervision], object]) -> socket.socket:
+def start(run_master: Callable[[Supervision], object]) -> socket.socket:
     """Create the forker, and return the supervisor's socket. Call this while the process has only one thread."""
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    supervisor_pid = os.getpid()
+
+    def serve() -> None:
+        ours.close()
+        _serve(theirs, run_master)
+
     gc.collect()
     gc.freeze()  # a collection would copy the pages that the processes share
-    if os.fork() == 0:
-        ours.close()
-        _exit_after(lambda: _serve(theirs, supervisor_pid, run_master))
+    fork(serve, ends_with_parent=True)
     theirs.close()
     return ours
 
 
-def _serve(channel: socket.socket, supervisor_pid: int, run_master: Callable[[Supervision], object]) -> None:
-    end_with_parent(supervisor_pid)
+def _serve(channel: socket.socket, run_master: Callable[[Supervision], object]) -> None:
     for number in (*STOP_SIGNALS, *OTHER_SIGNALS):
         signal.signal(number, signal.SIG_IGN)  # a terminal or a service manager may signal the whole process group
-    forker_pid = os.getpid()
 
-    def master(supervision: Supervision) -> None:
-        end_with_parent(forker_pid)
+    def master() -> int:
         for number in STOP_SIGNALS:
             signal.signal(number, signal.SIG_DFL)
         channel.send(b"pid %d" % os.getpid())
-        run_master(supervision)
+        try:
+            run_master(Supervision(channel, must_reload=message == b"reload"))
+        except SystemExit as stop:  # Gunicorn ends its master and its workers in this way
+            return stop.code if isinstance(stop.code, int) else int(stop.code is not None)
+        return 0
 
     with suppress(ConnectionError):  # the supervisor has ended
         while message := channel.recv(MESSAGE_MAX_BYTES):
             if message in (b"start", b"reload"):  # anything else was meant for a master that has died
-                if (pid := os.fork()) == 0:
-                    _exit_after(lambda: master(Supervision(channel, must_reload=message == b"reload")))
-                channel.send(b"exit %d" % os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
-
-
-def _exit_after(work: Callable[[], object]) -> NoReturn:
-    """Do a forked process's work, and exit without returning into the parent's code."""
-    status = 1
-    try:
-        work()
-        status = 0
-    except SystemExit as stop:
-        status = stop.code if isinstance(stop.code, int) else int(stop.code is not None)
-    except BaseException:
-        traceback.print_exc()
-    finally:
-        with suppress(OSError, ValueError):
-            sys.stdout.flush()
-            sys.stderr.flush()
-        os._exit(status)
+                channel.send(b"exit %d" % wait_for_exit(fork(master, ends_with_parent=True)))

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, Final
 from bleepstore.cluster import hello
 from bleepstore.config.kinds import host_and_port
 from bleepstore.domain.errors import S3Error
-from bleepstore.healing.parallel import in_parallel
 from bleepstore.managed_rqlite import http_address, raft_address
+from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.peers.client import Identity, Peer
 from bleepstore.storage.peers.errors import RemoteError, UnknownRoute

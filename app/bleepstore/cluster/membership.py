@@ -23,6 +23,7 @@ from bleepstore.healing import layout_changes, survey_state
 from bleepstore.healing.status import PoolStatus, pool_status
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.metadata.rqlite_admin import RqliteAdmin
+from bleepstore.runtime.back_off import every, retry
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.layout import Layout, Member, Node
 from bleepstore.storage.erasure.pool import Pool
@@ -162,22 +163,20 @@ class Membership:
         """Remove the Raft members that the layout does not list. Return whether there were any."""
         if not self._config.manages_rqlite:
             return False
-        until_s, has_found = time.monotonic() + LEADER_WAIT_S, False
-        while True:
-            try:
-                addresses = [node.address for node in self._pool.layout.nodes]
-                leader = RqliteAdmin.of_leader(managed_rqlite.raft_settings(self._config, addresses))
-                stats = leader.stats()
-                # The layout is read second, so that it lists every node that has joined Raft legitimately.
-                listed = set(map(raft_id, self._layout().nodes))
-                for former in {*stats.voters, *stats.non_voters} - listed:
-                    has_found = True
-                    leader.remove(former)
-                return has_found
-            except MetadataUnavailable:  # the former member may have been the leader
-                if time.monotonic() > until_s:
-                    raise
-                time.sleep(POLL_S)
+        found = []
+
+        def remove() -> None:
+            addresses = [node.address for node in self._pool.layout.nodes]
+            leader = RqliteAdmin.of_leader(managed_rqlite.raft_settings(self._config, addresses))
+            stats = leader.stats()
+            # The layout is read second, so that it lists every node that has joined Raft legitimately.
+            listed = set(map(raft_id, self._layout().nodes))
+            for former in {*stats.voters, *stats.non_voters} - listed:
+                found.append(former)
+                leader.remove(former)
+
+        retry(remove, MetadataUnavailable, every(POLL_S, for_s=LEADER_WAIT_S))  # the leader may have been removed
+        return bool(found)
 
 
 # -- Changes of the layout. Each may be applied to a layout that another command has changed meanwhile. ------------

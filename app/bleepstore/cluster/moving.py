@@ -21,7 +21,7 @@ from bleepstore.cluster.state import Refusal, raft_id
 from bleepstore.cluster.voters import log_end
 from bleepstore.cluster.voters.log_end import LogEnd
 from bleepstore.healing import layout_changes
-from bleepstore.healing.parallel import in_parallel
+from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers.client import Identity, Peer, PeerUnavailable

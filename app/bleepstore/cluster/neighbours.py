@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import socket
-import threading
 import time
 from collections.abc import Callable, Collection, Mapping
 from logging import getLogger
@@ -13,6 +12,7 @@ from bleepstore.cluster.hello import HELLO_MAX_S, Hello
 from bleepstore.config.kinds import host_and_port
 from bleepstore.domain.errors import S3Error
 from bleepstore.managed_rqlite import joined
+from bleepstore.runtime.may_hang import Job, run_all
 from bleepstore.storage.peers.client import Identity, Peer
 from bleepstore.storage.peers.errors import PeerRejected, RemoteError
 
@@ -77,10 +77,7 @@ class Neighbours:
         for address in addresses:
             if address not in self._known:
                 self._known[address] = _Neighbour(Peer(self._config, address, self._identity), self._own)
-        threads = [thread for each in self._known.values() if (thread := each.greet())]
-        until_s = time.monotonic() + ROUND_MAX_S
-        for thread in threads:
-            thread.join(max(until_s - time.monotonic(), 0))
+        run_all([each.greeting for each in self._known.values() if not each.greeting.is_running], ROUND_MAX_S)
         return {address: each.answer for address, each in self._known.items()}
 
 
@@ -88,17 +85,9 @@ class _Neighbour:
     def __init__(self, peer: Peer, own: Callable[[], Hello]) -> None:
         self.peer = peer
         self.answer: Hello | str | None = None
+        self.greeting = Job(self._call)
         self._own = own
-        self._thread: threading.Thread | None = None
         self._reported: set[str] = set()
-
-    def greet(self) -> threading.Thread | None:
-        """Start a call and return its thread, unless the previous call is still running."""
-        if self._thread is not None and self._thread.is_alive():
-            return None
-        self._thread = threading.Thread(target=self._call, name="hello", daemon=True)
-        self._thread.start()
-        return self._thread
 
     def _call(self) -> None:
         sent_s = time.time()

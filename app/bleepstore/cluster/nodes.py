@@ -15,9 +15,9 @@ from bleepstore.cluster import hello
 from bleepstore.cluster.hello import Hello
 from bleepstore.cluster.state import raft_id
 from bleepstore.domain.errors import S3Error
-from bleepstore.healing.parallel import in_parallel
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.rqlite_admin import STATUS_MAX_S, RaftStats, RqliteAdmin
+from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.peers.errors import RemoteError
 

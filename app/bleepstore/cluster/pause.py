@@ -13,7 +13,7 @@ from bleepstore.cluster import hello
 from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.status import current_nodes
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.healing.parallel import in_parallel
+from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.pool import Pool
 
 if TYPE_CHECKING:

@@ -63,7 +63,7 @@ class Placeholder(Protocol):
 
 class Supervisor:
     def __init__(self, services: Services, channel: socket.socket, placeholder: Placeholder, drain_s: float) -> None:
-        """`channel` comes from `forker.fork`. `drain_s` is the time that Gunicorn gives its requests when it stops."""
+        """`channel` comes from `forker.start`. `drain_s` is the time that Gunicorn gives its requests when it stops."""
         self._services = services
         self._channel = channel
         self._placeholder = placeholder

@@ -1,73 +1,100 @@
-"""The base class for background tasks, which work in batches.
-
-A task runs in only one process at a time: the process that holds its lease, an expiring lock in the metadata.
-"""
+"""The base class for background tasks, which work in batches while their process holds a lease (leases.py)."""
 
 from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
-from dataclasses import asdict
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING, Protocol, TypedDict, Unpack
 
 from bleepstore import runtime
 from bleepstore.core.clock.store_clock import Moment, StoreClock
-from bleepstore.core.gc.sweep_steps import Step, StepObserver
+from bleepstore.core.leases import LEASE_EVERY_S, TaskLease, renewing
 from bleepstore.core.store import Store
-from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.runtime.back_off import pause_after
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
 
 BATCH_PAUSE_S = 0.020  # between the batches of a step, so that requests take priority
-LEASE_TTL_MS = 60_000
-LEASE_EVERY_S = 20.0
+BACKOFF_MIN_S = 5.0
+BACKOFF_MAX_S = 300.0
 READ_ONLY_POLL_S = 1.0
 
 
-class Background:
-    """A background task that runs its steps only while this process holds the task's lease.
+class StepObserver(Protocol):
+    """Receives a task's metrics. A run of a step consists of all its batches, until it has no work left."""
 
-    A subclass defines the steps. The constructor's parameter `name` is the name of the lease, and `holder` identifies
-    this process as the lease holder. The steps count their work in `report`, which is a dataclass of counters. Use an
-    instance from one thread or greenlet at a time.
+    def ran(self, seconds: float) -> None: ...
+    def failed(self) -> None: ...
+    def did(self, action: str, count: int) -> None: ...
+
+
+class Options(TypedDict, total=False):
+    """The optional arguments of every background task."""
+
+    monotonic: Callable[[], float]
+    sleep: Callable[[float], object]
+    watch: StepObserver | None
+
+
+@dataclass(slots=True)
+class Step:
+    """A periodic step of background work. `run(now)` processes one batch, and returns whether more may remain."""
+
+    name: str
+    run: Callable[[Moment], bool]
+    every_s: float
+    duration_s: Callable[[], float] = lambda: 0.0  # returns the least time from the last batch's start to the next
+    due_s: float = 0.0
+    failures: int = 0
+    before: dict[str, int] | None = None  # the report's counters at the start of the current run
+    began_s: float = 0.0  # when the current run started
+
+    def postpone(self, now_s: float) -> float:
+        """Schedule a retry after a failure. Return the delay in seconds, which doubles up to BACKOFF_MAX_S."""
+        self.failures += 1
+        wait_s = pause_after(self.failures, BACKOFF_MIN_S, BACKOFF_MAX_S)
+        self.due_s = now_s + wait_s
+        return wait_s
+
+
+class Background:
+    """Runs a task's steps while this process holds `lease`. If that is None, every process runs them.
+
+    A subclass defines the steps. They count their work in `report`, a dataclass of counters, which become metrics after
+    each batch. Use an instance from one thread or greenlet at a time.
     """
 
     steps: Sequence[Step]
-    lease_every_s = LEASE_EVERY_S
+    logs_counters = True  # at the end of each run of a step
 
     def __init__(
-        self,
-        name: str,
-        store: Store,
-        holder: str,
-        report: DataclassInstance,
-        *,
-        monotonic: Callable[[], float] = time.monotonic,
-        sleep: Callable[[float], object] = runtime.sleep,
-        watch: StepObserver | None = None,
+        self, name: str, store: Store, lease: TaskLease | None, report: DataclassInstance, **options: Unpack[Options]
     ) -> None:
         self._name = name
         self._log = logging.getLogger(f"bleepstore.{name}")
         self._store = store
-        self._holder = holder
-        self._counts: Any = report
-        self._monotonic = monotonic
-        self._sleep = sleep
-        self._watch = watch
-        self._clock = StoreClock(store)
+        self._lease = lease
+        self._lease_step = Step("lease", self._take_lease, LEASE_EVERY_S if lease is None else lease.every_s)
         self._holds_lease = False
+        self._counts = report
+        self._published = asdict(report)
+        self._monotonic = options.get("monotonic", time.monotonic)
+        self._sleep = options.get("sleep", runtime.sleep)
+        self._watch = options.get("watch")
+        self._clock = StoreClock(store)
 
     def run_forever(self, stop: Callable[[], bool] = lambda: False) -> None:
         """Run the task's periodic steps until `stop()` returns True. A failed step is retried later.
 
-        The steps run only while this process holds the task's lease, which the loop regularly tries to acquire or
-        renew. Nothing runs while the store is read-only (I13).
+        The loop regularly tries to acquire or renew the lease. Nothing runs while the store is read-only (I13).
         """
-        lease = Step("lease", self._take_lease, self.lease_every_s)
+        lease = self._lease_step
+        lease.due_s = 0.0
         while not stop():
             if self._store.why_read_only():
                 self._sleep(READ_ONLY_POLL_S)
@@ -81,11 +108,19 @@ class Background:
                 self._sleep(wait_s)
                 continue
             result = self._attempt(step, now_s)
+            step.due_s = max(step.due_s, now_s + step.duration_s())
+            self._publish_counters()
             self._attempted(now_s)
             if step is lease:
                 self._holds_lease = result
             elif result:
                 self._sleep(BATCH_PAUSE_S)
+
+    def renewing(self) -> AbstractContextManager[None]:
+        """Keep renewing the lease during a long batch, so that no other process starts the same work."""
+        if not self._holds_lease:
+            return nullcontext()
+        return renewing(lambda: self._take_lease(self._current_moment()), self._lease_step.every_s)
 
     def _attempt(self, step: Step, now_s: float) -> bool:
         """Run one batch of a periodic step, and schedule the step's next run.
@@ -109,65 +144,40 @@ class Background:
             return False
         step.failures = 0
         # A step with more work to do is due again immediately, but it queues behind the steps that are already due.
-        step.due_s = now_s if result and step.name != "lease" else now_s + step.every_s
-        if not result and step.name != "lease":
+        step.due_s = now_s if result and step is not self._lease_step else now_s + step.every_s
+        if not result and step is not self._lease_step:
             self._finish(step, step.before)
         return result
 
     def _finish(self, step: Step, before: dict[str, int]) -> None:
-        """Update the metrics when a step of the background task has finished its last batch.
-
-        Also log the task's counters that changed during the step. The parameter `before` holds their values at the
-        start of the step.
-        """
+        """Record the end of a step's run, and log the counters that differ from their values `before` the run."""
         done = {name: count - before[name] for name, count in asdict(self._counts).items() if count != before[name]}
-        if done:
+        if done and self.logs_counters:
             self._log.info(f"{self._name}.finished", extra={"step": step.name, **done})
         if self._watch is not None:
             self._watch.ran(self._monotonic() - step.began_s)
-            for name, count in done.items():
-                self._watch.did(name, count)
         step.before = None
 
+    def _publish_counters(self, *, with_zeros: bool = False) -> None:
+        """Add the new work to the metrics. Prometheus sees a series' first increase only if it starts with a zero."""
+        if self._watch is not None:
+            before, self._published = self._published, asdict(self._counts)
+            for name, count in self._published.items():
+                if with_zeros or count != before[name]:
+                    self._watch.did(name, count - before[name])
+
     def _current_moment(self) -> Moment:
-        """Return the current time, which is passed to `Step.run` each time a step runs."""
+        """Return the time to pass to `Step.run`."""
         return self._clock.read()
 
     def _take_lease(self, now: Moment) -> bool:
-        holds_lease = self._store.metadata.lease(self._name, self._holder, now.steady_ms, LEASE_TTL_MS)
+        holds_lease = self._lease is None or self._lease.take(now)
         if not holds_lease:
             self._lost()
         return holds_lease
 
-    @contextmanager
-    def renewing(self) -> Iterator[None]:
-        """Keep renewing the lease while the `with` block runs.
-
-        Use this for work that may take longer than the lease lasts. Without renewal, the lease would expire and another
-        process would start the same work.
-        """
-        is_done = False
-
-        def renew() -> None:
-            while True:
-                runtime.sleep(LEASE_EVERY_S)
-                if is_done:
-                    return
-                with suppress(S3Error):  # the next renewal may succeed
-                    self._take_lease(self._clock.read())
-
-        if self._holds_lease:
-            runtime.spawn(renew)
-        try:
-            yield
-        finally:
-            is_done = True
-
     def _attempted(self, now_s: float) -> None:
-        """Hook for subclasses that is called after every run of a `Step`, whether or not the run succeeded."""
+        """Hook that is called after every batch, whether or not it succeeded."""
 
     def _lost(self) -> None:
-        """Hook that is called when this process tries to acquire or renew the lease, but another process holds it.
-
-        Subclasses may override this to discard any unfinished work from when this process held the lease.
-        """
+        """Hook that is called whenever this process is refused the lease. A subclass discards unfinished work here."""

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Callable
-from dataclasses import asdict
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Unpack
 
 from bleepstore import runtime
-from bleepstore.core.background import LEASE_TTL_MS, Background
+from bleepstore.core.background import Background, Options, Step
 from bleepstore.core.clock.moment import Moment
-from bleepstore.core.gc.sweep_steps import Step, StepObserver
+from bleepstore.core.leases import ExpiringLease
 from bleepstore.core.store import Store
 from bleepstore.healing.disk_watch import DiskWatch
 from bleepstore.healing.fenced_disks import StaleLayout
@@ -49,7 +47,7 @@ def tasks(config: Config, store: Store, pool: Pool, holder: str, counters: Metri
 
     def task(name: str, lease: str) -> tuple[Task, Repairs]:
         repairs, watch = Repairs(store, pool, calls), None if counters is None else counters.background(name)
-        return Task(name, lease, store, holder, repairs.report, watch), repairs
+        return Task(name, lease, store, holder, repairs.report, watch=watch), repairs
 
     healer, repairs = task("heal", f"heal:{pool.node}")
     healer.add("pending", PendingBlobs(repairs).run, LOOK_EVERY_S)
@@ -68,34 +66,17 @@ class Task(Background):
     """A background task whose batches block, and therefore run in a thread of its own."""
 
     def __init__(
-        self,
-        name: str,
-        lease: str,
-        store: Store,
-        holder: str,
-        report: HealReport,
-        watch: StepObserver | None,
-        *,
-        monotonic: Callable[[], float] = time.monotonic,
-        sleep: Callable[[float], object] = runtime.sleep,
+        self, name: str, lease: str, store: Store, holder: str, report: HealReport, **options: Unpack[Options]
     ) -> None:
-        # The base class would count the actions only at the end of a run, which can take days.
-        runs = None if watch is None else _RunsOnly(watch)
-        super().__init__(name, store, holder, report, monotonic=monotonic, sleep=sleep, watch=runs)
+        super().__init__(name, store, ExpiringLease(store, lease, holder), report, **options)
         self.steps: list[Step] = []
-        self._lease = lease
-        self._actions = watch
-        self._counted = asdict(report)
         self._thread = runtime.Threads(1)
-        self._durations: dict[str, Callable[[], float]] = {}
+        self._publish_counters(with_zeros=True)
 
     def add(
-        self, name: str, run: Callable[[Moment], bool], every_s: float, duration_s: Callable[[], float] | None = None
+        self, name: str, run: Callable[[Moment], bool], every_s: float, duration_s: Callable[[], float] = lambda: 0.0
     ) -> None:
-        """Add a step. If `duration_s` is given, it returns the least time from the last batch's start to the next."""
-        self.steps.append(Step(name, partial(self._run, run), every_s))
-        if duration_s is not None:
-            self._durations[name] = duration_s
+        self.steps.append(Step(name, partial(self._run, run), every_s, duration_s))
 
     def _run(self, run: Callable[[Moment], bool], now: Moment) -> bool:
         with self.renewing():
@@ -105,27 +86,3 @@ class Task(Background):
                 return self._thread.offload(run, now)  # each batch begins by reading the newest layout
             except PoolMissing:
                 return False  # no disk is mounted, which the health check reports
-
-    def _take_lease(self, now: Moment) -> bool:
-        return self._store.metadata.lease(self._lease, self._holder, now.steady_ms, LEASE_TTL_MS)
-
-    def _attempt(self, step: Step, now_s: float) -> bool:
-        result = super()._attempt(step, now_s)
-        if step.name in self._durations:
-            step.due_s = max(step.due_s, now_s + self._durations[step.name]())
-        counts = asdict(self._counts)
-        for action, count in counts.items():
-            if self._actions is not None:
-                self._actions.did(action, count - self._counted[action])
-        self._counted = counts
-        return result
-
-
-class _RunsOnly:
-    """Passes on a task's runs, but not its actions."""
-
-    def __init__(self, watch: StepObserver) -> None:
-        self.ran, self.failed = watch.ran, watch.failed
-
-    def did(self, action: str, count: int) -> None:
-        pass

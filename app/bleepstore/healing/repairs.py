@@ -12,8 +12,8 @@ from bleepstore.domain.types import BlobRef
 from bleepstore.healing.blob import Files, Outcome, heal
 from bleepstore.healing.fenced_disks import FencedDisks, StaleLayout
 from bleepstore.healing.layout_changes import reconcile, synchronise
-from bleepstore.healing.parallel import in_parallel
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
+from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.base import MAIN
 from bleepstore.storage.erasure.calls import DiskCalls
 from bleepstore.storage.erasure.pool import Pool

@@ -11,10 +11,10 @@ from bleepstore.core.clock.moment import Moment
 from bleepstore.domain.types import BlobRef
 from bleepstore.healing import scrub_state, survey_state
 from bleepstore.healing.fenced_disks import FencedDisks
-from bleepstore.healing.parallel import in_parallel
 from bleepstore.healing.repairs import Repairs
 from bleepstore.healing.scrub_state import ScrubState
 from bleepstore.healing.survey_state import SurveyState
+from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY
 from bleepstore.storage.erasure.disk import (
     READ_BLOCKS_MAX,

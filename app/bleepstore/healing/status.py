@@ -11,11 +11,11 @@ from bleepstore.domain.dates import iso_date
 from bleepstore.domain.types import BlobRef
 from bleepstore.healing import lost, scrub_state, survey_state
 from bleepstore.healing.layout_changes import ANSWER_MAX_S
-from bleepstore.healing.parallel import in_parallel
 from bleepstore.healing.scrub_state import ScrubState
 from bleepstore.healing.survey_state import SurveyState
 from bleepstore.healing.tolerance import BY_DISK, Domain, tolerance
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.disk import DiskState, DiskUnavailable
 from bleepstore.storage.erasure.layout import SETS, Layout, Member
 from bleepstore.storage.erasure.pool import Pool

@@ -8,8 +8,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore import runtime
-from bleepstore.core import replication_progress as progress
-from bleepstore.core.feed import descriptions, lease, subscriptions
+from bleepstore.core import leases, replication_progress as progress
+from bleepstore.core.feed import descriptions, subscriptions
 from bleepstore.core.replication_progress import Depth, Progress, Scan
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import LIFECYCLE
@@ -54,7 +54,7 @@ def of_bucket(store: Store, bucket: Bucket) -> list[Status]:
         name = consumer_name(bucket.name, destination_id)
         after = positions.consumers.get(name, positions.head)
         lag = _lag(store, bucket.name, rules, destination_id, after, positions.head)
-        stored, outage = progress.read(store.metadata, bucket, destination_id), lease.last_error(store, name)
+        stored, outage = progress.read(store.metadata, bucket, destination_id), leases.last_error(store, name)
         if outage and (stuck := stored.unfinished_scan):  # the feed does not show what a scan has to send
             lag = lag._replace(seconds=max(lag.seconds, (store.now_ms() - stuck.started_ms) / 1_000))
         found.append(Status(bucket.name, destination_id, rule.destination.arn, lag, outage, stored))

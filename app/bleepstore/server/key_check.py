@@ -7,7 +7,6 @@ of stored users. `server.state_file` is rehearsed in the same process.
 from __future__ import annotations
 
 import os
-import traceback
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
@@ -16,6 +15,7 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.core.identities.sealing_key import IdentityKeyUnknown
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.runtime.fork import fork, wait_for_exit
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -33,19 +33,16 @@ def check_in_child(config: Config, *, has_new_keys: bool) -> None:
     unreachable, the check fails when `has_new_keys` is True and passes otherwise.
     """
     reading, writing = os.pipe()
-    child = os.fork()
-    if child == 0:
-        try:
-            os.write(writing, _check(config, has_new_keys).encode())
-        except Exception:
-            traceback.print_exc()
-        finally:
-            os._exit(0)  # skip the master's code, including its exit handlers
+
+    def report() -> None:
+        os.write(writing, _check(config, has_new_keys).encode())
+
+    child = fork(report)
     os.close(writing)
     with open(reading, encoding="utf-8") as pipe:
         result = pipe.read()
     with suppress(ChildProcessError):  # Gunicorn may already have reaped the child
-        os.waitpid(child, 0)
+        wait_for_exit(child)
     if result != _ACCEPTED:
         raise ConfigError(result or "the process that checks the keys has failed")
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 import os
 import sys
 import time
-import traceback
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
@@ -27,6 +26,7 @@ from bleepstore.core.ownership.check import PlaceForeign
 from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
+from bleepstore.runtime.fork import fork, wait_for_exit
 from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.server.permission_errors import with_path
 from bleepstore.storage.base import MAIN, PlaceUnavailable
@@ -180,22 +180,12 @@ def recover_in_child(config: Config, server_id: str, *, is_supervised: bool = Fa
     the metadata, so the child of a supervised master is killed with it.
     """
     master_pid = os.getpid()
-    child = os.fork()
-    if child == 0:
-        status = EXIT_REFUSED
-        try:
-            if is_supervised:
-                from bleepstore.runtime.lifetime import end_with_parent
 
-                end_with_parent(master_pid)
-            use_data_dir_for_temp_files(config)
-            status = recover(config, server_id, master_pid)
-        except Exception:
-            traceback.print_exc()
-        finally:
-            os._exit(status)  # skip the master's code, including its exit handlers
-    _, ended = os.waitpid(child, 0)
-    return os.waitstatus_to_exitcode(ended) == 0
+    def work() -> int:
+        use_data_dir_for_temp_files(config)
+        return recover(config, server_id, master_pid)
+
+    return wait_for_exit(fork(work, ends_with_parent=is_supervised)) == 0
 
 
 def use_data_dir_for_temp_files(config: Config) -> None:

@@ -43,7 +43,7 @@ RunMaster = Callable[["Config", Reread | None, Supervision], object]
 def supervise(config: Config, reread: Reread | None, run_master: RunMaster) -> NoReturn:
     """Run the supervisor until it is stopped, then exit the process. Call this before any thread has been started."""
     logging.configure(config.server.log_level, config.server.log_format)
-    channel = forker.fork(partial(_master, config, reread, run_master))
+    channel = forker.start(partial(_master, config, reread, run_master))
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES_WANTED)), hard))
     with ExitStack() as held:

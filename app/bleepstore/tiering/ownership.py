@@ -8,7 +8,6 @@ and deletes nothing.
 from __future__ import annotations
 
 import secrets
-import threading
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from typing import Final, NoReturn
@@ -20,6 +19,7 @@ from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.metadata.base import STORE_NOTE
 from bleepstore.metadata.sqlite.commit_log import Fenced
+from bleepstore.runtime.may_hang import Job, run_all
 from bleepstore.tiering.cold import READS_MAX, ColdTier
 from bleepstore.tiering.history import FORK, LogFile, parse_name
 from bleepstore.tiering.log import CommitLog, State
@@ -56,9 +56,7 @@ class Ownership:
             with suppress(S3Error):
                 seen.append(self._look(state))
 
-        thread = threading.Thread(target=look, daemon=True)
-        thread.start()
-        thread.join(FIRST_CONTACT_MAX_S)
+        run_all([Job(look)], FIRST_CONTACT_MAX_S)
         with suppress(S3Error):  # fenced, or the disk is full
             if seen:
                 self._judge(state, *seen[0])

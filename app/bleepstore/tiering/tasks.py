@@ -12,6 +12,7 @@ from typing import Final
 
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import S3Error
+from bleepstore.runtime.back_off import pause_after
 from bleepstore.tiering.acknowledgement import await_cold
 from bleepstore.tiering.cold import reason_of
 from bleepstore.tiering.compactor import Compactor
@@ -47,7 +48,7 @@ def run(tier: Tier, finishing: threading.Event, reserve_bytes: int | None) -> No
 
 def _ship(tier: Tier, finishing: threading.Event, has_shipped: threading.Event) -> None:
     shipper, is_eager = Shipper(tier), tier.settings.ack == "cold"
-    began_s, retry_s = 0.0, 0.0
+    began_s, failures = 0.0, 0
     while True:
         is_finishing, state, idle_s = finishing.is_set(), tier.log.state(), time.monotonic() - began_s
         waiting = state.lwm - state.hwm
@@ -55,23 +56,23 @@ def _ship(tier: Tier, finishing: threading.Event, has_shipped: threading.Event) 
             return
         is_full = waiting >= PAGE_ROWS or state.lag_bytes >= shipper.batch_bytes
         is_due = waiting and (is_eager or is_finishing or is_full or idle_s >= SEAL_AFTER_S)
-        if not (is_due or retry_s or not shipper.is_owner or idle_s >= CHECK_OWNER_EVERY_S):
+        if not (is_due or failures or not shipper.is_owner or idle_s >= CHECK_OWNER_EVERY_S):
             finishing.wait(ACK_POLL_S if is_eager else POLL_S)
             continue
         began_s = time.monotonic()
         if _attempt(tier, "shipping", shipper.step):
-            retry_s = 0.0
+            failures = 0
             has_shipped.set()
         elif is_finishing:
             _log.warning("tier.not_flushed", extra={"commits": waiting, "lag_bytes": state.lag_bytes})
             return
         else:
-            retry_s = min(max(2 * retry_s, RETRY_MIN_S), RETRY_MAX_S)
-            finishing.wait(retry_s)
+            failures += 1
+            finishing.wait(pause_after(failures, RETRY_MIN_S, RETRY_MAX_S))
 
 
 def _evict(tier: Tier, evictor: Evictor) -> None:
-    scanned_s, stuck_at, retry_s = -MAINTAIN_EVERY_S, None, RETRY_MIN_S
+    scanned_s, stuck_at, failures = -MAINTAIN_EVERY_S, None, 0
     while True:
         began_s = time.monotonic()
         try:
@@ -79,12 +80,12 @@ def _evict(tier: Tier, evictor: Evictor) -> None:
             # If the last scan found too little to evict, another is useless until more has been shipped.
             if idle_s >= MAINTAIN_EVERY_S or (evictor.is_due() and (hwm != stuck_at or idle_s >= RESCAN_AFTER_S)):
                 stuck_at = None if evictor.step() else hwm
-                scanned_s, retry_s = time.monotonic(), RETRY_MIN_S
+                scanned_s, failures = time.monotonic(), 0
         except Exception as error:
             if not isinstance(error, Overtaken):  # normal while the shipper begins its timeline
                 _log_failure("eviction", error)
-            time.sleep(retry_s)
-            retry_s = min(2 * retry_s, RETRY_MAX_S)
+            failures += 1
+            time.sleep(pause_after(failures, RETRY_MIN_S, RETRY_MAX_S))
         time.sleep(POLL_S)
 
 

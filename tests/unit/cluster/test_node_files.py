@@ -13,7 +13,7 @@ from bleepstore.cluster.hello import Hello, shared_settings
 from bleepstore.cluster.state import NodeState, Refusal, StateFile
 from bleepstore.cluster.voters.roster import Roster, Seat, VoterDisk
 from bleepstore.config import load_config
-from bleepstore.storage.erasure.background import run_all
+from bleepstore.runtime.may_hang import run_all
 from tests.support.waiting import PATIENCE_S
 
 RELEASED_NODE = {

@@ -24,7 +24,7 @@ def test_a_task_waits_quietly_while_all_disks_are_unmounted(new_rig, caplog, kno
     if knows_layout:
         process.pool.adopt(rig.pool.layout)
     clocks = {"monotonic": lambda: rig.world.seconds, "sleep": rig.world.unwatched}
-    task = Task("heal", "heal:", process.store, "me", process.report, None, **clocks)
+    task = Task("heal", "heal:", process.store, "me", process.report, **clocks)
     task.add("disks", process.watch.run, 5)
     task.add("pending", process.pending.run, 5)
 
@@ -48,7 +48,7 @@ def test_an_outage_of_the_metadata_is_logged_without_a_traceback(new_rig, caplog
 
     rig = new_rig(1, 1)
     clocks = {"monotonic": lambda: rig.world.seconds, "sleep": rig.world.unwatched}
-    task = Task("heal", "heal:", rig.world.store, "me", Process(rig).report, None, **clocks)
+    task = Task("heal", "heal:", rig.world.store, "me", Process(rig).report, **clocks)
     task.add("pending", step, 5)
     with caplog.at_level(logging.WARNING, "bleepstore.heal"):
         task.run_forever(stop=lambda: "heal.failed" in caplog.messages)

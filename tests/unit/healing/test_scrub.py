@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from bleepstore.core.background import LEASE_TTL_MS
 from bleepstore.core.clock.store_clock import StoreClock
+from bleepstore.core.leases import LEASE_TTL_MS
 from bleepstore.healing import scrub, scrub_state
 from bleepstore.healing.full_scrub import FullScrub
 from bleepstore.healing.healer import Task
@@ -116,7 +116,7 @@ def test_a_task_waits_out_the_duration_of_each_batch_and_counts_its_actions_at_o
     due(rig)
     began_s, watch, (process, step) = rig.world.seconds, Watch(), scrubber(rig, MIB // 8)
     clocks = {"monotonic": lambda: rig.world.seconds, "sleep": rig.world.unwatched}
-    task = Task("scrub", "scrub:a", process.store, "me", process.report, watch, **clocks)
+    task = Task("scrub", "scrub:a", process.store, "me", process.report, watch=watch, **clocks)
     task.add("fragments", step.run, 60, lambda: step.duration_s)
     task.run_forever(stop=lambda: len(watch.verified) == 3)
     assert watch.verified == [(pytest.approx(seconds), 2 * MIB) for seconds in (0, 8, 16)]

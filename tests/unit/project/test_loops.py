@@ -32,7 +32,6 @@ ENDS = {
         "tiering/tasks._evict",
         "tiering/tasks._ship",
     ],
-    "the work that holds the lease ends": ["core/background.renew"],
     "no pause is left": ["runtime/back_off.retry"],
     "each round consumes input or rows": [
         "core/objects/read.__next__",

@@ -15,7 +15,7 @@ EXEMPT = ("util/syscalls.py", "cluster/", "runtime/lifetime.py", "server/grpc_pr
 READERS_OF_PROC = {
     "config/paths.py",
     "core/clock/store_clock.py",
-    "core/feed/lease.py",
+    "core/leases.py",
     "observe/metrics/process_collector.py",
     "observe/metrics/worker_files.py",
     "util/child_python.py",

@@ -19,7 +19,7 @@ from typing import Any, Final
 from bleepstore.cluster import state
 from bleepstore.cluster.state import Refusal
 from bleepstore.cluster.voters import rqlite_files, rqlited
-from bleepstore.storage.erasure.background import Job
+from bleepstore.runtime.may_hang import Job
 from bleepstore.storage.erasure.disks.directory import IDENTITY
 from bleepstore.storage.local import files
 from bleepstore.util import durable_files, file_modes

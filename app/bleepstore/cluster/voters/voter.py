@@ -10,7 +10,6 @@ from __future__ import annotations
 import os
 import secrets
 import threading
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from logging import getLogger
@@ -25,6 +24,7 @@ from bleepstore.cluster.voters.repair import CheckedProcess
 from bleepstore.cluster.voters.voter_reports import Report
 from bleepstore.config.cluster_checks import VOTERS_MAX
 from bleepstore.managed_rqlite import raft_address
+from bleepstore.runtime.back_off import every, retry
 from bleepstore.storage.erasure.layout import Layout, Node
 from bleepstore.storage.local import files
 from bleepstore.util import durable_files, file_modes
@@ -262,16 +262,11 @@ def single_voter(config: Config) -> Iterator[None]:
     assert own is not None, "the caller creates the node's state"
     voter = Voter(config, StateFile(config.cluster.data_dir, own))
     voter.check_directory()
-    until_s = time.monotonic() + SINGLE_START_MAX_S
     try:
-        while True:
-            try:
-                voter.found_alone()
-                break
-            except Waiting as waiting:
-                if time.monotonic() > until_s:
-                    raise Refusal(f"rqlited did not start within {SINGLE_START_MAX_S:g} s: {waiting}") from None
-                time.sleep(POLL_S)
+        try:
+            retry(voter.found_alone, Waiting, every(POLL_S, for_s=SINGLE_START_MAX_S))
+        except Waiting as waiting:
+            raise Refusal(f"rqlited did not start within {SINGLE_START_MAX_S:g} s: {waiting}") from None
         yield
     finally:
         voter.stop()

@@ -11,24 +11,22 @@ no access log record of its own.
 
 from __future__ import annotations
 
-import fcntl
 import logging
 import os
 import secrets
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Unpack
 
 from bleepstore import runtime
 from bleepstore.core.access_logs import spool as spools
 from bleepstore.core.access_logs.config import UNIQUE_LENGTH, acl_for, encryption_for, target_for
 from bleepstore.core.access_logs.spool import Spool, SpooledRecord, SpoolFile
-from bleepstore.core.background import LEASE_EVERY_S, Background
+from bleepstore.core.background import Background, Options, Step
 from bleepstore.core.clock.store_clock import Moment
-from bleepstore.core.gc.sweep_steps import Step, StepObserver
+from bleepstore.core.leases import FileLease
 from bleepstore.core.objects import write as objects
 from bleepstore.core.objects.write import NewObject
 from bleepstore.core.store import Store
@@ -37,7 +35,7 @@ from bleepstore.domain.config.access_logs import Configuration, Source
 from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.domain.payload import BytesPayload
 from bleepstore.domain.types import Attributes
-from bleepstore.util import file_modes
+from bleepstore.runtime.back_off import pause_after
 
 NAME: Final = "access_logs"
 KEEP_S: Final = 86_400.0
@@ -70,60 +68,24 @@ class Group(NamedTuple):
 
 
 class Deliverer(Background):
-    """The background task that delivers access logs. Use it from one thread or greenlet at a time.
+    """The background task that delivers access logs. `keep_s` is how long undeliverable records are kept."""
 
-    `keep_s` is how long undeliverable records are kept.
-    """
-
-    def __init__(
-        self,
-        store: Store,
-        spool: Spool,
-        holder: str,
-        *,
-        keep_s: float = KEEP_S,
-        monotonic: Callable[[], float] = time.monotonic,
-        sleep: Callable[[float], object] = runtime.sleep,
-        watch: StepObserver | None = None,
-    ) -> None:
+    def __init__(self, store: Store, spool: Spool, *, keep_s: float = KEEP_S, **options: Unpack[Options]) -> None:
         self.report = DeliveryReport()
-        super().__init__(NAME, store, holder, self.report, monotonic=monotonic, sleep=sleep, watch=watch)
+        every_s = spool.interval_s / CHECKS_PER_INTERVAL
+        super().__init__(NAME, store, FileLease(spool.directory, every_s), self.report, **options)
         self._spool = spool
         self._keep_ms = int(keep_s * 1_000)
-        self._lock_fd = -1
         self._to_retry: list[SpoolFile] = []  # files that remain in the current round of retries
-        self._delivered_before = 0
-        if watch is not None:
-            spool.count_lost = partial(watch.did, "records_dropped")
-        every_s = spool.interval_s / CHECKS_PER_INTERVAL
-        self.lease_every_s = min(LEASE_EVERY_S, every_s)
+        self._delivered_before = self._failed_rounds = 0
+        if self._watch is not None:
+            spool.count_lost = partial(self._watch.did, "records_dropped")
         self._settle_ms = int(min(SETTLE_MAX_S, every_s) * 1_000)
         self._retry = Step("kept", self._deliver_kept, spool.interval_s)
         self.steps = (Step("new", self._deliver_new, every_s), self._retry)
 
     def _current_moment(self) -> Moment:
         return Moment(int(self._monotonic() * 1_000), self._store.now_ms(), ())
-
-    def _take_lease(self, now: Moment) -> bool:
-        """Try to become the one process that delivers access logs, and return whether this process has that role.
-
-        Other background tasks take a lease in the metadata, but log delivery locks a file instead: `.lock` in the
-        directory of undelivered records. The kernel releases the lock when its holder exits or dies.
-        """
-        if self._lock_fd >= 0:
-            return True
-        if not os.path.isdir(self._spool.directory):
-            return False  # no bucket has logged anything yet
-        fd = file_modes.open_file(os.path.join(self._spool.directory, ".lock"), os.O_RDWR)
-        try:
-            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError as error:
-            os.close(fd)
-            if isinstance(error, BlockingIOError):
-                return False
-            raise
-        self._lock_fd = fd
-        return True
 
     # Each step runs one batch and returns whether more work may remain.
 
@@ -150,7 +112,9 @@ class Deliverer(Background):
         if self._to_retry:
             return True
         delivered_nothing = bool(batch) and self.report.records_delivered == self._delivered_before
-        self._retry.every_s = min(self._retry.every_s * 2, RETRY_MAX_S) if delivered_nothing else self._spool.interval_s
+        self._failed_rounds = self._failed_rounds + 1 if delivered_nothing else 0
+        interval_s = self._spool.interval_s
+        self._retry.every_s = pause_after(self._failed_rounds, 2.0 * interval_s, RETRY_MAX_S) or interval_s
         return False
 
     def _waiting(self) -> list[SpoolFile]:

@@ -10,11 +10,12 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.core.feed import descriptions
 from bleepstore.core.feed.consumer import Consumer, DeliveryFailed, FeedObserver, NotConfigured
-from bleepstore.core.feed.lease import Lease
 from bleepstore.core.feed.subscriptions import HISTORY, dropped_up_to, last_subscription
 from bleepstore.core.feed.tail import Tail
+from bleepstore.core.leases import HeartbeatLease
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
+from bleepstore.runtime.back_off import pause_after
 
 POLL_MIN_S: Final = 0.005
 EMBEDDED_POLL_MAX_S: Final = 0.05  # reading an embedded engine costs next to nothing
@@ -33,7 +34,7 @@ class Runner:
     def __init__(
         self, store: Store, tail: Tail, name: str, build: Callable[[], Consumer], observer: FeedObserver
     ) -> None:
-        self.lease = Lease(store, name)
+        self.lease = HeartbeatLease(store, name)
         self.is_running = False
         self._store = store
         self._tail = tail
@@ -159,10 +160,10 @@ class Runner:
 
     def _failed(self, error: Exception) -> float:
         settings = self._consumer or Consumer
-        wait_s = min(settings.retry_min_s * 2.0 ** min(self._failures, 16), settings.retry_max_s)
+        self._failures += 1
+        wait_s = pause_after(self._failures, settings.retry_min_s, settings.retry_max_s)
         if isinstance(error, DeliveryFailed) and error.retry_s is not None:
             wait_s = error.retry_s
-        self._failures += 1
         is_expected = isinstance(error, DeliveryFailed | S3Error)
         self.lease.error = str(error) if is_expected else f"An internal error occurred ({type(error).__name__})."
         self._observer.failed(self._name)

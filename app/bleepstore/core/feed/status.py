@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from bleepstore.core.feed.lease import last_error
 from bleepstore.core.feed.subscriptions import HISTORY
+from bleepstore.core.leases import last_error
 from bleepstore.core.store import Store
 
 

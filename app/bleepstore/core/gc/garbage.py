@@ -18,7 +18,7 @@ from bleepstore.core.clock.store_clock import Moment
 from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.delete_guard import DeleteGuard, backends_of
 from bleepstore.core.gc.pins import is_pinned
-from bleepstore.core.gc.sweep_steps import SweepReport
+from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.store import Store
 from bleepstore.domain.multipart import PART_NUMBER_MAX
 from bleepstore.domain.types import BlobRef, Garbage, GarbageKind, Upload

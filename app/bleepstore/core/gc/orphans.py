@@ -15,7 +15,7 @@ from bleepstore.core.gc.delete_guard import DeleteGuard, backends_of
 from bleepstore.core.gc.garbage import DELETE_WITHIN_S, delete_all
 from bleepstore.core.gc.pins import is_pinned
 from bleepstore.core.gc.quarantine import Census, Quarantine
-from bleepstore.core.gc.sweep_steps import SweepReport
+from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef

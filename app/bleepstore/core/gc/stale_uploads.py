@@ -9,7 +9,7 @@ from bleepstore.core.clock.store_clock import LAG_MAX_MS, Moment
 from bleepstore.core.feed.describe import op_id
 from bleepstore.core.gc.delete_guard import DeleteGuard
 from bleepstore.core.gc.garbage import BATCH_MAX_S, BATCH_ROWS_MAX, has_parts_on, rows_older_than
-from bleepstore.core.gc.sweep_steps import SweepReport
+from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import NoSuchBucket, NoSuchUpload
 

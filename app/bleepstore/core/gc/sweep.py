@@ -11,19 +11,19 @@ batches (invariant I8). specs/crash-only.md shows the life cycle of a blob.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from functools import partial
+from typing import Unpack
 
-from bleepstore import runtime
-from bleepstore.core.background import LEASE_TTL_MS, Background
+from bleepstore.core.background import Background, Options, Step
 from bleepstore.core.clock.store_clock import Moment
 from bleepstore.core.gc.delete_guard import DeleteGuard, backends_of
 from bleepstore.core.gc.garbage import GarbageCollector
 from bleepstore.core.gc.orphans import OrphanScanner, record_backend_names
 from bleepstore.core.gc.quarantine import suspensions
 from bleepstore.core.gc.stale_uploads import Expiry
-from bleepstore.core.gc.sweep_steps import Step, StepObserver, SweepReport
+from bleepstore.core.gc.sweep_report import SweepReport
+from bleepstore.core.leases import ExpiringLease
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.storage.base import MAIN, ObjectStorage
@@ -33,30 +33,18 @@ GUARD_CHECK_EVERY_S = 20.0
 
 
 class Sweeper(Background):
-    """Runs the steps of the sweep (garbage collection). An instance is not thread-safe or greenlet-safe.
+    """Runs the steps of the sweep (garbage collection). `holder` identifies this process in the lease."""
 
-    Processes use a lease to decide which of them sweeps in the background. The parameter `holder` identifies this
-    process in that lease.
-    """
-
-    def __init__(
-        self,
-        store: Store,
-        holder: str,
-        *,
-        monotonic: Callable[[], float] = time.monotonic,
-        sleep: Callable[[float], object] = runtime.sleep,
-        watch: StepObserver | None = None,
-    ) -> None:
+    def __init__(self, store: Store, holder: str, **options: Unpack[Options]) -> None:
         self.report = SweepReport()
-        super().__init__(LEASE, store, holder, self.report, monotonic=monotonic, sleep=sleep, watch=watch)
+        super().__init__(LEASE, store, ExpiringLease(store, LEASE, holder), self.report, **options)
         self._guard = DeleteGuard(store)
         backends = backends_of(store.storage)
         self._scanners = {
             name: OrphanScanner(store, name, each, self._guard, self.report) for name, each in backends.items()
         }
-        garbage = GarbageCollector(store, self._guard, self.report, monotonic=monotonic)
-        expiry = Expiry(store, self._guard, self.report, monotonic=monotonic)
+        garbage = GarbageCollector(store, self._guard, self.report, monotonic=self._monotonic)
+        expiry = Expiry(store, self._guard, self.report, monotonic=self._monotonic)
         # "condemned" comes before "orphans", so that a run never expires the records of orphans that it condemned
         # itself.
         self.steps = (
@@ -161,6 +149,3 @@ def _step(name: str, backend: str) -> str:
     "archive".
     """
     return name if backend == MAIN else f"{name}.{backend}"
-
-
-__all__ = ["LEASE", "LEASE_TTL_MS", "Sweeper"]

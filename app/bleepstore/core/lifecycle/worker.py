@@ -10,16 +10,14 @@ To decide whether an action is due, the worker uses the date that all servers sh
 from __future__ import annotations
 
 import heapq
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Unpack
 
-from bleepstore import runtime
-from bleepstore.core.background import Background
+from bleepstore.core.background import Background, Options, Step
 from bleepstore.core.clock.moment import JUMP_MIN_MS, Moment
-from bleepstore.core.gc.sweep_steps import Step, StepObserver
+from bleepstore.core.leases import ExpiringLease
 from bleepstore.core.lifecycle.cursors import ScanCursors, scans_of
 from bleepstore.core.lifecycle.rules import LifecycleReport, configuration
 from bleepstore.core.store import Store
@@ -46,23 +44,12 @@ BUCKETS_PAGE: Final = 1_000
 
 
 class LifecycleRunner(Background):
-    """Applies the lifecycle rules in the background. Each round visits every bucket that has rules.
+    """Applies the lifecycle rules in the background. Each round visits every bucket that has rules."""
 
-    A lease ensures that only one process does this at a time. The parameter `holder` is the name under which this
-    process takes the lease. An instance is not thread-safe or greenlet-safe.
-    """
-
-    def __init__(
-        self,
-        store: Store,
-        holder: str,
-        *,
-        monotonic: Callable[[], float] = time.monotonic,
-        sleep: Callable[[float], object] = runtime.sleep,
-        watch: StepObserver | None = None,
-    ) -> None:
+    def __init__(self, store: Store, holder: str, **options: Unpack[Options]) -> None:
         self.report = LifecycleReport()
-        super().__init__(LEASE, store, holder, self.report, monotonic=monotonic, sleep=sleep, watch=watch)
+        lease = ExpiringLease(store, LEASE, holder, writes_dates=True)  # on delete markers and garbage rows
+        super().__init__(LEASE, store, lease, self.report, **options)
         self._day_ms = store.limits.lifecycle_day_s * 1_000
         self.steps = (Step("rules", self.run, min(EVERY_S, store.limits.lifecycle_day_s / 4)),)
         self._batches: Iterator[None] | None = None  # the remaining batches of the current round
@@ -87,17 +74,6 @@ class LifecycleRunner(Background):
             self._batches = None
             raise
         return True
-
-    def _take_lease(self, now: Moment) -> bool:
-        """Try to acquire the lease that allows this process to apply the lifecycle rules. Return True on success.
-
-        Return False without trying if this machine's clock is far ahead of another machine's. With such a clock, the
-        process would write future timestamps on delete markers and on the rows that queue blobs for deletion.
-        """
-        if now.is_ahead:
-            self._lost()
-            return False
-        return super()._take_lease(now)
 
     def _lost(self) -> None:
         self._batches = None

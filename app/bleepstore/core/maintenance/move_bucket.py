@@ -31,6 +31,7 @@ from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.base import BlobCondemned, OutcomeUnknown
+from bleepstore.runtime.back_off import retry
 from bleepstore.storage.base import ObjectStorage
 
 MOVES_AT_ONCE = 8
@@ -193,14 +194,13 @@ class Mover:
 
         Moving a bucket can take days, so a short outage should not abort it.
         """
-        for pause_s in PAUSES_S:
-            try:
-                return self._move(row, copy)
-            except OutcomeUnknown:
-                raise
-            except (SlowDown, ServiceUnavailable):
-                self._sleep(pause_s)
-        return self._move(row, copy)
+        return retry(
+            lambda: self._move(row, copy),
+            (SlowDown, ServiceUnavailable),
+            PAUSES_S,
+            only_if=lambda error: not isinstance(error, OutcomeUnknown),
+            sleep=self._sleep,
+        )
 
     def _move(self, row: Row, copy: BlobRef | None) -> Outcome:
         """Copy a row's blob to the target backend, and point the row at the copy.

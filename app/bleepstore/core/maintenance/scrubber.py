@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Generator
 from contextlib import suppress
-from typing import Final
+from typing import Final, Unpack
 
 from bleepstore import runtime
-from bleepstore.core.background import BATCH_PAUSE_S, Background
+from bleepstore.core.background import BATCH_PAUSE_S, Background, Options, Step
 from bleepstore.core.clock.moment import Moment
-from bleepstore.core.gc.sweep_steps import Step, StepObserver
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.damage import Record
 from bleepstore.core.integrity.readers import STEP_BYTES
 from bleepstore.core.integrity.schedule import CHECK_EVERY_S, TASK, Schedule
+from bleepstore.core.leases import ExpiringLease
 from bleepstore.core.maintenance.scrub import Scrub, ScrubReport, drop_resolved
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
@@ -24,16 +24,10 @@ ROW_COST_BYTES: Final = 16 << 10  # the rate also limits the number of rows, how
 
 
 class Scrubber(Background):
-    def __init__(
-        self,
-        store: Store,
-        holder: str,
-        schedule: Schedule,
-        watch: StepObserver | None = None,
-        sleep: Callable[[float], object] = runtime.sleep,
-    ) -> None:
+    def __init__(self, store: Store, holder: str, schedule: Schedule, **options: Unpack[Options]) -> None:
         self.report = ScrubReport()
-        super().__init__(TASK, store, holder, self.report, monotonic=store.monotonic, sleep=sleep, watch=watch)
+        options.setdefault("monotonic", store.monotonic)
+        super().__init__(TASK, store, ExpiringLease(store, TASK, holder), self.report, **options)
         self.steps = [Step("scrub", self._step, CHECK_EVERY_S)]
         self._schedule = schedule
         self._thread = runtime.Threads(1)

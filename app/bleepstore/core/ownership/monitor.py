@@ -23,9 +23,9 @@ Metadata in a database server can also be rolled back while BleepStore runs. Eve
 from __future__ import annotations
 
 import secrets
-import threading
 import time
 from collections.abc import Callable
+from functools import partial
 from logging import getLogger
 from typing import Final
 
@@ -36,6 +36,7 @@ from bleepstore.core.ownership.marker import OwnershipMarker, OwnershipRecord, S
 from bleepstore.core.ownership.marker_store import HEARTBEATS_MIN, MarkerStore
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.runtime.may_hang import Job, run_all
 from bleepstore.storage.base import MAIN, ObjectStorage, PlaceUnavailable
 
 HEARTBEAT_S: Final = 20.0
@@ -171,9 +172,7 @@ class OwnershipMonitor:
             elif self._markers.record(name) is None:
                 # Contact a remote backend now only if the metadata has no record of it yet. `heartbeat()` takes over
                 # the other remote backends once they respond.
-                thread = threading.Thread(target=attempt, args=(name,), daemon=True)
-                thread.start()
-                thread.join(FIRST_CONTACT_MAX_S)
+                run_all([Job(partial(attempt, name))], FIRST_CONTACT_MAX_S)
         return dict(errors)  # a copy, because a slow service's thread may still add to the original
 
     def dry_run_start(self) -> dict[str, PlaceUnavailable]:

@@ -1,21 +1,19 @@
 """The background task that chooses the next job and moves it through its states.
 
-Every worker watches for jobs, but only the holder of a lease works on them. This is the feed's kind of lease, which
+Every worker watches for jobs, but only the holder of a lease works on them. It is a heartbeat lease, which
 changes hands within seconds of a crash. Holding it costs writes, so it is released whenever no job is due.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from bleepstore import runtime
-from bleepstore.core.background import Background
+from bleepstore.core.background import BACKOFF_MIN_S, Background, Step, StepObserver
 from bleepstore.core.clock.store_clock import Moment
-from bleepstore.core.feed.lease import Lease
-from bleepstore.core.gc.sweep_steps import BACKOFF_MIN_S, Step, StepObserver
+from bleepstore.core.leases import HeartbeatLease, renewing
 from bleepstore.core.store import Store
 from bleepstore.domain.batch import ENDING, RUNNABLE, UNPREPARED, Counts, Failure, Job, JobFailed, JobStatus
 from bleepstore.domain.errors import S3Error
@@ -32,37 +30,36 @@ SUSPENDED_MAX_MS: Final = 30 * 86_400_000
 FAULTS_MAX: Final = 8  # consecutive server errors, outside tasks, that fail a job
 FAULTS_MIN_MS: Final = 600_000  # but only if the first of them is this old
 THRESHOLD_TASKS: Final = 1_000  # once this many tasks have run, the job fails if more than half of them have failed
-ACTIONS: Final = ("tasks_succeeded", "tasks_failed", "jobs_complete", "jobs_cancelled", "jobs_failed")
 
 AWAITING_CONFIRMATION: Final = "AwaitingConfirmation"
 RESTORED: Final = "RestoredFromBackup"
 
 
 @dataclass(slots=True)
-class _NoCounters:
-    """`Background` publishes counters when a step ends, but a job can take hours, so the runner counts for itself."""
+class JobReport:
+    tasks_succeeded: int = 0
+    tasks_failed: int = 0
+    jobs_complete: int = 0
+    jobs_cancelled: int = 0
+    jobs_failed: int = 0
 
 
 class JobRunner(Background):
-    def __init__(
-        self, store: Store, holder: str, open_session: Callable[[Job], Session], watch: StepObserver | None = None
-    ) -> None:
-        super().__init__(records.TASK, store, holder, _NoCounters(), sleep=self._wait, watch=watch)
+    logs_counters = False  # each job logs its own end
+
+    def __init__(self, store: Store, open_session: Callable[[Job], Session], watch: StepObserver | None = None) -> None:
+        self.report = JobReport()
+        # Every worker runs the steps. `_work_under_lease` takes its lease only if a job is due, and pruning needs none.
+        super().__init__(records.TASK, store, None, self.report, sleep=self._wait, watch=watch)
         self._open_session = open_session
-        self._lease = Lease(store, records.TASK)
-        self._is_working = False
+        self._work_lease = HeartbeatLease(store, records.TASK)
         self._work = Step("work", self._work_under_lease, LOOK_EVERY_S)
         self.steps = (self._work, Step("prune", self._prune, PRUNE_EVERY_S))
         self._generation = -1
         self._executions: dict[str, Execution] = {}  # of the jobs that take turns
         self._previous_id = ""
         self._faults = "", 0, 0  # a job's id, its number of consecutive server errors, and the time of the first
-        for action in ACTIONS:
-            self._count(action, 0)  # Prometheus misses the first increase of a series that does not start at zero
-
-    def run_forever(self, stop: Callable[[], bool] = lambda: False) -> None:
-        runtime.spawn(self._renew_while_working, stop)
-        super().run_forever(stop)
+        self._publish_counters(with_zeros=True)
 
     def work(self, now: Moment) -> bool:
         """Advance the most urgent job by one step. Return False if there was nothing to do."""
@@ -102,32 +99,18 @@ class JobRunner(Background):
     def _work_under_lease(self, now: Moment) -> bool:
         metadata = self._store.metadata
         self._generation = metadata.identities_generation()
-        if not self._lease.is_held and not any(_is_due(job, now) for job in records.unfinished(metadata)):
+        if not self._work_lease.is_held and not any(_is_due(job, now) for job in records.unfinished(metadata)):
             return False
-        self._lease.keep()
-        if not self._lease.is_held:
+        self._work_lease.keep()
+        if not self._work_lease.is_held:
             self._executions.clear()
             runtime.sleep(LEASE_POLL_S)
             return True
-        self._is_working = True
-        try:
+        with renewing(self._work_lease.keep, LEASE_POLL_S):
             has_worked = self.work(now)
-        finally:
-            self._is_working = False
         if not has_worked:
-            self._lease.release()
+            self._work_lease.release()
         return has_worked
-
-    def _renew_while_working(self, stop: Callable[[], bool]) -> None:
-        while not stop():
-            runtime.sleep(LEASE_POLL_S)
-            if self._is_working:
-                with suppress(S3Error):  # the next renewal may succeed
-                    self._lease.keep()
-
-    def _take_lease(self, now: Moment) -> bool:
-        """Let every worker run the steps. `_work_under_lease` has its own lease, and pruning needs none."""
-        return True
 
     def _advance(self, job: Job, jobs: Collection[Job], progress: Progress) -> None:
         if job.status in ENDING:
@@ -166,8 +149,8 @@ class JobRunner(Background):
                 )
             self._move(job, RUNNABLE, status=JobStatus.COMPLETING, total=done, status_reason=reason)
         else:
-            self._count("tasks_succeeded", after.counts.succeeded - before.counts.succeeded)
-            self._count("tasks_failed", after.counts.failed - before.counts.failed)
+            self.report.tasks_succeeded += after.counts.succeeded - before.counts.succeeded
+            self.report.tasks_failed += after.counts.failed - before.counts.failed
 
     def _fail(self, job: Job, failure: Failure) -> None:
         self._executions.pop(job.id, None)
@@ -181,7 +164,9 @@ class JobRunner(Background):
         counts = checkpoints.read_all(self._store.metadata).get(job.id, Progress()).counts
         self._executions.pop(job.id, None)
         if self._move(job, ENDING, status=status, counts=counts, failures=job.failures, ended_ms=self._store.now_ms()):
-            self._count(f"jobs_{status.lower()}", 1)
+            self.report.jobs_complete += status is JobStatus.COMPLETE
+            self.report.jobs_cancelled += status is JobStatus.CANCELLED
+            self.report.jobs_failed += status is JobStatus.FAILED
             fields = {"job": job.id, "status": status, "succeeded": counts.succeeded, "failed": counts.failed}
             if job.failures:
                 self._log.warning("batch.job_failed", extra=fields | {"reason": job.failures[0].reason})
@@ -216,10 +201,6 @@ class JobRunner(Background):
             if self._store.metadata.identities_generation() != self._generation:
                 self._work.due_s = min(self._work.due_s, self._monotonic())
                 return
-
-    def _count(self, action: str, count: int) -> None:
-        if self._watch is not None:
-            self._watch.did(action, count)
 
 
 def _urgency(job: Job, known: Mapping[str, Progress]) -> tuple[bool, bool, bool, int, int]:

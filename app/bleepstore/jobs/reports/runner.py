@@ -6,16 +6,15 @@ still due, and the next holder of the lease starts it again from the beginning.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, Unpack
 
 from bleepstore import runtime
 from bleepstore.core import tasks
-from bleepstore.core.background import Background
+from bleepstore.core.background import Background, Options, Step
 from bleepstore.core.clock.moment import Moment
-from bleepstore.core.gc.sweep_steps import Step, StepObserver
+from bleepstore.core.leases import ExpiringLease
 from bleepstore.core.store import Store
 from bleepstore.domain.config.reports import SCHEDULED, Configuration, Kind
 from bleepstore.domain.errors import InternalError, NoSuchBucket, S3Error
@@ -25,6 +24,7 @@ from bleepstore.jobs.reports.analytics import write_analysis
 from bleepstore.jobs.reports.inventory import write_inventory
 from bleepstore.jobs.reports.run import Run, Withdrawn
 from bleepstore.jobs.reports.status import ERROR_MAX, Status, Statuses, Summary
+from bleepstore.runtime.back_off import pause_after
 
 POLL_EVERY_S: Final = 0.5  # a poll reads one system property
 ROUND_EVERY_S: Final = 300.0  # the longest time between rounds, in case a wake-up was lost
@@ -47,17 +47,10 @@ class ReportRunner(Background):
     A round writes at most one report of each bucket, so that a bucket with many reports cannot hold up the others.
     """
 
-    def __init__(
-        self,
-        store: Store,
-        holder: str,
-        *,
-        monotonic: Callable[[], float] = time.monotonic,
-        sleep: Callable[[float], object] = runtime.sleep,
-        watch: StepObserver | None = None,
-    ) -> None:
+    def __init__(self, store: Store, holder: str, **options: Unpack[Options]) -> None:
         self.report = RunnerReport()
-        super().__init__(tasks.REPORTS, store, holder, self.report, monotonic=monotonic, sleep=sleep, watch=watch)
+        lease = ExpiringLease(store, tasks.REPORTS, holder, writes_dates=True)  # in the reports and their keys
+        super().__init__(tasks.REPORTS, store, lease, self.report, **options)
         self.steps = (Step("reports", self.run, POLL_EVERY_S),)
         self._day_ms = store.limits.lifecycle_day_s * 1_000
         self._round: Iterator[None] | None = None
@@ -80,12 +73,6 @@ class ReportRunner(Background):
                 self._round = remaining
                 return True
         return False
-
-    def _take_lease(self, now: Moment) -> bool:
-        if now.is_ahead:  # this machine would write future dates into the reports and their keys
-            self._lost()
-            return False
-        return super()._take_lease(now)
 
     def _lost(self) -> None:
         self._round, self._next_round_ms = None, 0
@@ -142,8 +129,7 @@ class ReportRunner(Background):
             reason = f"{error.code if isinstance(error, S3Error) else type(error).__name__}: {error}"[:ERROR_MAX]
             self._log.warning("reports.not_written", extra={**fields, "reason": reason}, exc_info=not is_expected)
             self.report.reports_failed += 1
-            wait_days = min(RETRY_DAYS[0] * 2 ** min(before.failures, 16), RETRY_DAYS[1])
-            retry_ms = self._date_ms + int(wait_days * self._day_ms)
+            retry_ms = self._date_ms + int(pause_after(before.failures + 1, *RETRY_DAYS) * self._day_ms)
             after = replace(
                 before, served=before.requests, error=reason, failures=before.failures + 1, retry_ms=retry_ms
             )

@@ -17,6 +17,7 @@ from typing import Final
 import apsw
 
 from bleepstore import runtime
+from bleepstore.runtime.back_off import retry
 
 PASSES: Final = 2  # the second pass copies the frames written during the first, much longer pass
 BUSY_NAPS: Final = 5
@@ -104,11 +105,5 @@ def _checkpoint(connection: apsw.Connection) -> None:
     SQLite also reports that it is busy while a commit updates the WAL header. That update takes only a moment, so this
     function retries before it raises the error.
     """
-    for retries_left in reversed(range(BUSY_NAPS + 1)):
-        try:
-            connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE)
-            return
-        except apsw.BusyError:
-            if not retries_left:
-                raise
-        runtime.sleep(BUSY_NAP_S)
+    pauses_s = [BUSY_NAP_S] * BUSY_NAPS
+    retry(lambda: connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE), apsw.BusyError, pauses_s)

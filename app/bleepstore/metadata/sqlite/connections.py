@@ -10,14 +10,15 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from itertools import repeat
 from typing import Any, Final
 
 import apsw
 
-from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sql.schema import SCHEMA_VERSION
 from bleepstore.metadata.sqlite import checksums
+from bleepstore.runtime.back_off import retry
 
 PAGE_SIZE_BYTES: Final = 4_096  # of new database files
 POINT_CACHE_KIB: Final = 8_192
@@ -120,14 +121,7 @@ def check_schema(path: str, version: int) -> None:
 
 def retry_while_busy(read: Callable[[], Any]) -> Any:
     """Call `read`, and retry for up to two seconds while another process recovers the WAL."""
-    for attempt in range(BUSY_TRIES_MAX):
-        try:
-            return read()
-        except apsw.BusyError:
-            if attempt == BUSY_TRIES_MAX - 1:
-                raise
-        runtime.sleep(BUSY_NAP_S)
-    return None
+    return retry(read, apsw.BusyError, repeat(BUSY_NAP_S, BUSY_TRIES_MAX - 1))
 
 
 class Readers:

@@ -7,7 +7,8 @@ from logging import getLogger
 from typing import Final, NamedTuple
 
 from bleepstore.domain.errors import SlowDown
-from bleepstore.storage.erasure.background import Job
+from bleepstore.runtime.back_off import pause_after
+from bleepstore.runtime.may_hang import Job
 from bleepstore.storage.erasure.disk import FragmentDamaged, FragmentMissing
 from bleepstore.storage.erasure.layout import Member
 
@@ -21,8 +22,8 @@ _log = getLogger("bleepstore.erasure")
 
 class _Outage(NamedTuple):
     probe: Job
-    began_s: float
-    back_off_s: float
+    next_probe_s: float
+    relapses: int
 
 
 class Breaker:
@@ -37,7 +38,7 @@ class Breaker:
         self._monotonic = monotonic
         # All keys are the ids of disks.
         self._outages: dict[str, _Outage] = {}
-        self._recoveries: dict[str, tuple[float, float]] = {}  # when the last outage ended, and its back-off
+        self._recoveries: dict[str, tuple[float, int]] = {}  # when the last outage ended, and its `relapses`
         self._full_until_s: dict[str, float] = {}
 
     def is_down(self, disk_id: str) -> bool:
@@ -48,7 +49,7 @@ class Breaker:
 
     def is_backing_off(self, disk_id: str) -> bool:
         outage = self._outages.get(disk_id)
-        return outage is not None and self._monotonic() < outage.began_s + outage.back_off_s
+        return outage is not None and self._monotonic() < outage.next_probe_s
 
     def due_probes(self) -> list[Job]:
         return [each.probe for disk_id, each in self._outages.copy().items() if not self.is_backing_off(disk_id)]
@@ -58,13 +59,13 @@ class Breaker:
         if isinstance(error, SlowDown):
             self._full_until_s[member.id] = now_s + FULL_S
         elif not isinstance(error, FragmentMissing | FragmentDamaged) and not self.is_down(member.id):
-            last, back_off_s = self._recoveries.get(member.id), 0.0
-            if last is not None and now_s - last[0] <= RELAPSE_S:
-                back_off_s = min(max(2 * last[1], BACK_OFF_MIN_S), BACK_OFF_MAX_S)
-            self._outages[member.id] = _Outage(Job(lambda: self._probe(member)), now_s, back_off_s)
+            last = self._recoveries.get(member.id)
+            relapses = last[1] + 1 if last is not None and now_s - last[0] <= RELAPSE_S else 0
+            next_probe_s = now_s + pause_after(relapses, BACK_OFF_MIN_S, BACK_OFF_MAX_S)
+            self._outages[member.id] = _Outage(Job(lambda: self._probe(member)), next_probe_s, relapses)
             _log.warning("disk.down", extra={"disk": member.id, "node": member.node, "reason": str(error)})
 
     def recovered(self, disk_id: str) -> None:
         if outage := self._outages.pop(disk_id, None):
-            self._recoveries[disk_id] = self._monotonic(), outage.back_off_s
+            self._recoveries[disk_id] = self._monotonic(), outage.relapses
             _log.info("disk.up", extra={"disk": disk_id})

@@ -8,8 +8,8 @@ from contextlib import suppress
 from dataclasses import replace
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+from bleepstore.runtime.may_hang import Job
 from bleepstore.storage.erasure.assembly import Finding
-from bleepstore.storage.erasure.background import Job
 from bleepstore.storage.erasure.disk import DiskUnavailable, PoolRefused
 from bleepstore.storage.erasure.disks import directory
 from bleepstore.storage.erasure.disks.local import LocalDisk

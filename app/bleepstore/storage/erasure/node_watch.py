@@ -10,7 +10,7 @@ import threading
 from functools import partial
 from typing import Final
 
-from bleepstore.storage.erasure.background import Job
+from bleepstore.runtime.may_hang import Job
 from bleepstore.storage.erasure.layout import Member
 from bleepstore.storage.erasure.pool import Pool
 

@@ -18,10 +18,10 @@ from typing import TYPE_CHECKING, Final, Self
 
 from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+from bleepstore.runtime.may_hang import Job, run_all
 from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.assembly import Assembly, Finding, assemble, contradictions, overlaps, unlisted_paths
-from bleepstore.storage.erasure.background import Job, run_all
 from bleepstore.storage.erasure.breaker import Breaker
 from bleepstore.storage.erasure.disk import LAYOUT, Disk, MissingDisk, PoolRefused
 from bleepstore.storage.erasure.disks import directory

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 
 from bleepstore.domain.types import Health
+from bleepstore.runtime.may_hang import Job
 
 FRESH_S = 5.0  # a result is reused for this long
 SLOW_S = 2.0  # if a probe takes longer than this, the service is considered hung
@@ -32,9 +33,8 @@ class Probe:
         self._monotonic = monotonic
         self._lock = threading.Lock()
         self._health: Health | None = None  # result of the last finished probe
-        self._ended_s = 0.0
-        self._began_s: float | None = None  # start time of the running probe, if any
-        self._done = threading.Event()
+        self._began_s = self._ended_s = 0.0
+        self._job = Job(self._run)
 
     def health(self) -> Health:
         """Return the result of the latest health check. This call takes less than a second.
@@ -44,22 +44,17 @@ class Probe:
         """
         with self._lock:
             now_s = self._monotonic()
-            if self._began_s is None:
+            if not self._job.is_running:
                 if self._health is not None and now_s - self._ended_s < FRESH_S:
                     return self._health
-                self._begin(now_s)
-            done = self._done
-        done.wait(WAIT_MAX_S)
+                self._began_s = now_s
+                self._job.request()
+        self._job.join(WAIT_MAX_S)
         with self._lock:
-            running_s = 0.0 if self._began_s is None else self._monotonic() - self._began_s
+            running_s = self._monotonic() - self._began_s if self._job.is_running else 0.0
             if self._health is None or running_s > SLOW_S:  # there is no result to fall back on, or the check hangs
                 return Health(ok=False, detail=f"no answer for {running_s:.0f} s")
             return self._health
-
-    def _begin(self, now_s: float) -> None:
-        self._began_s = now_s
-        self._done = threading.Event()
-        threading.Thread(target=self._run, name="probe", daemon=True).start()
 
     def _run(self) -> None:
         try:
@@ -68,5 +63,4 @@ class Probe:
         except Exception as error:
             health = Health(ok=False, detail=self._explain(error))
         with self._lock:
-            self._health, self._ended_s, self._began_s = health, self._monotonic(), None
-            self._done.set()
+            self._health, self._ended_s = health, self._monotonic()

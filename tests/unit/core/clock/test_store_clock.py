@@ -20,7 +20,8 @@ from bleepstore.core.clock.store_clock import (
     dumped,
     loaded,
 )
-from bleepstore.core.gc.sweep import LEASE, LEASE_TTL_MS, Sweeper
+from bleepstore.core.gc.sweep import LEASE, Sweeper
+from bleepstore.core.leases import LEASE_TTL_MS
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Content
 from bleepstore.metadata.base import BlobCondemned, MetadataStore

@@ -5,7 +5,8 @@ import random
 
 import pytest
 
-from bleepstore.core.feed import descriptions, lease, runner, tail
+from bleepstore.core import leases
+from bleepstore.core.feed import descriptions, runner, tail
 from bleepstore.core.feed.consumer import Consumer, DeliveryFailed, FeedObserver, NotConfigured
 from bleepstore.core.feed.history import History
 from bleepstore.core.feed.subscriptions import HISTORY, drop_backlog, subscribe
@@ -80,10 +81,10 @@ def test_a_failure_is_published_and_retried_with_growing_pauses(world):
     assert waits == sorted(waits)
     assert (waits[0], waits[-1]) == (Consumer.retry_min_s, Consumer.retry_max_s)
     run(world, running, 4)
-    assert lease.last_error(world.store, NAME) == "The target is down."
+    assert leases.last_error(world.store, NAME) == "The target is down."
     consumer.error = None
     run(world, running, 4)
-    assert (consumer.keys, lease.last_error(world.store, NAME)) == (["a"], "")
+    assert (consumer.keys, leases.last_error(world.store, NAME)) == (["a"], "")
 
 
 def test_a_second_worker_continues_only_after_the_first_has_fallen_silent(world):
@@ -94,7 +95,7 @@ def test_a_second_worker_continues_only_after_the_first_has_fallen_silent(world)
         run(world, old, 1)
         run(world, new, 1)
     put(world, "b")
-    run(world, new, int(lease.TTL_S) + 1)
+    run(world, new, int(leases.HEARTBEAT_TTL_S) + 1)
     put(world, "c")
     old.step()  # it wakes up, and must notice that its lease has run out
     run(world, new, 1)
@@ -102,13 +103,13 @@ def test_a_second_worker_continues_only_after_the_first_has_fallen_silent(world)
 
 
 def test_the_lease_of_a_dead_process_on_this_machine_is_taken_at_once(world):
-    lease.Lease(world.store, NAME).keep()
-    note = lease.NOTE_PREFIX + NAME
+    leases.HeartbeatLease(world.store, NAME).keep()
+    note = leases.NOTE_PREFIX + NAME
     text = world.metadata.note(note)
     state = json.loads(text)
     state["holder"][1] = 1 << 30  # above the kernel's highest process id
     world.metadata.put_note(note, json.dumps(state), text)
-    mine = lease.Lease(world.store, NAME)
+    mine = leases.HeartbeatLease(world.store, NAME)
     mine.keep()
     assert mine.is_held
 
@@ -118,7 +119,7 @@ def test_a_worker_without_the_target_gives_way_to_one_that_has_it(world):
     lacking.error = NotConfigured("No such target.")
     put(world, "a")
     run(world, runner_of(world, lacking), 2)
-    assert lease.last_error(world.store, NAME) == "No such target."
+    assert leases.last_error(world.store, NAME) == "No such target."
     run(world, runner_of(world, able), 1)
     assert able.keys == ["a"]
 

@@ -13,8 +13,9 @@ from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.gc.delete_guard import LOG_AGAIN_S, DeleteGuard
 from bleepstore.core.gc.garbage import GarbageCollector
 from bleepstore.core.gc.orphans import OrphanScanner
-from bleepstore.core.gc.sweep import LEASE, LEASE_TTL_MS, Sweeper
-from bleepstore.core.gc.sweep_steps import SweepReport
+from bleepstore.core.gc.sweep import LEASE, Sweeper
+from bleepstore.core.gc.sweep_report import SweepReport
+from bleepstore.core.leases import LEASE_TTL_MS
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Content
 from bleepstore.metadata.base import BlobCondemned, MetadataStore
@@ -283,7 +284,7 @@ def test_without_the_integrity_check_damaged_metadata_does_not_stop_the_sweep(mo
 
 def test_the_lease_is_renewed_during_the_metadata_integrity_check(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise every worker would start its own check, and all checks would run at once."""
-    monkeypatch.setattr("bleepstore.core.background.LEASE_EVERY_S", 0.005)
+    monkeypatch.setattr("bleepstore.core.leases.LEASE_EVERY_S", 0.005)
     world = World()
     loop = Loop(world, "one")
     is_lost: list[bool] = []

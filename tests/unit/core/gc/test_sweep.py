@@ -13,7 +13,7 @@ import pytest
 
 from bleepstore.core.gc.garbage import BATCH_ROWS_MAX
 from bleepstore.core.gc.sweep import Sweeper
-from bleepstore.core.gc.sweep_steps import SweepReport
+from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Content, NewBucket

@@ -11,7 +11,7 @@ import logging
 import pytest
 
 from bleepstore.core.gc.sweep import Sweeper
-from bleepstore.core.gc.sweep_steps import SweepReport
+from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.maintenance.fsck import Severity, fsck
 from bleepstore.core.placement import MAIN, Placement, Rule
 from bleepstore.core.store import Store

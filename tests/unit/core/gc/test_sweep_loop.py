@@ -9,8 +9,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from bleepstore.core.gc.sweep import LEASE_TTL_MS, Sweeper
-from bleepstore.core.gc.sweep_steps import BACKOFF_MAX_S, BACKOFF_MIN_S
+from bleepstore.core.background import BACKOFF_MAX_S, BACKOFF_MIN_S
+from bleepstore.core.gc.sweep import Sweeper
+from bleepstore.core.leases import LEASE_TTL_MS
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import BlobInfo, ObjectStorage

@@ -8,7 +8,7 @@ from contextlib import suppress
 import pytest
 
 from bleepstore import runtime
-from bleepstore.core.gc.sweep_steps import BACKOFF_MIN_S
+from bleepstore.core.background import BACKOFF_MIN_S
 from bleepstore.domain.batch import JobStatus
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.jobs.batch import runner

@@ -33,7 +33,7 @@ def test_a_running_job_stops_and_counts_its_tasks_when_the_trust_is_withdrawn() 
             roles.update_trust(identities, BY, role.name, trust("s3.amazonaws.com"))
 
     server = Server(replace(site.store, identities=lambda: identities), ROUTER, withdraw_after_the_second_task)
-    site.step(JobRunner(server.store, "holder", partial(RoleSession, server)))
+    site.step(JobRunner(server.store, partial(RoleSession, server)))
 
     job = site.found("j")
     assert (job.status, [each.code for each in job.failures]) == (JobStatus.FAILED, ["AccessDenied"])

@@ -74,7 +74,7 @@ class Site(World):
 
     def runner(self, metadata: MetadataStore | None = None) -> JobRunner:
         server = self._server(metadata or self.metadata)
-        return JobRunner(server.store, "holder", partial(RoleSession, server))
+        return JobRunner(server.store, partial(RoleSession, server))
 
     def step(self, worker: JobRunner, times: int = STEPS_MAX) -> None:
         """Let the runner work until it is idle, for at most `times` steps."""

@@ -1,12 +1,21 @@
-"""Runs a function that may hang, such as a call to a failing disk, so that its callers wait only for a bounded time."""
+"""Runs functions that may hang, such as calls to a failing disk, so that their callers wait only for a bounded time.
+
+The threads are daemon threads, unlike those of `concurrent.futures`, so a hung call cannot prevent the process from
+exiting. Every wait here blocks its thread, so never wait in the gevent hub's thread.
+"""
 
 from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
+from typing import TypeVar
 
 from bleepstore import runtime
+
+T = TypeVar("T")
+R = TypeVar("R")
 
 
 class Job:
@@ -38,6 +47,11 @@ class Job:
             until_s = min(since_s, self._began_s or since_s) + wait_max_s
             return self._changed.wait_for(lambda: self._served >= request, until_s - time.monotonic())
 
+    def join(self, wait_max_s: float) -> None:
+        """Wait until no run is in progress, but no longer than `wait_max_s` from now."""
+        with self._changed:
+            self._changed.wait_for(lambda: not self.is_running, wait_max_s)
+
     def _run(self) -> None:
         with self._changed:
             serving = self._requested
@@ -56,3 +70,36 @@ def run_all(jobs: Iterable[Job], wait_max_s: float) -> list[bool]:
     since_s = time.monotonic()
     requests = [(job, job.request()) for job in jobs]
     return [job.wait(request, since_s, wait_max_s) for job, request in requests]
+
+
+def in_parallel(
+    function: Callable[[T], R], items: Sequence[T], threads_max: int | None = None, timeout_s: float | None = None
+) -> dict[T, R]:
+    """Return the function's result for each item, except for the calls that have not finished within `timeout_s`.
+
+    Raises: the first exception of any call. No further call is started after an exception.
+    """
+    waiting = deque(items)
+    results: dict[T, R] = {}
+    errors: list[BaseException] = []
+
+    def work() -> None:
+        while not errors:
+            try:
+                item = waiting.popleft()
+            except IndexError:
+                return
+            try:
+                results[item] = function(item)
+            except BaseException as error:
+                errors.append(error)
+
+    threads = [threading.Thread(target=work, daemon=True) for _ in items[:threads_max]]
+    for thread in threads:
+        thread.start()
+    until_s = None if timeout_s is None else time.monotonic() + timeout_s
+    for thread in threads:
+        thread.join(None if until_s is None else max(until_s - time.monotonic(), 0))
+    if errors:
+        raise errors[0]
+    return {item: results[item] for item in items if item in results}
