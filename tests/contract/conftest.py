@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ import pytest
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.registry import METADATA_STORES
 from tests.contract.patience import lift_common_timeouts
+from tests.support.empty_database import write_empty_database
 from tests.support.nowhere import NO_WAY_OUT
 
 pytest.register_assert_rewrite("tests.contract.metadata")
@@ -23,9 +25,11 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker(mark)
 
 
-@pytest.fixture(autouse=True)
-def patient(monkeypatch: pytest.MonkeyPatch) -> None:
-    lift_common_timeouts(monkeypatch)
+@pytest.fixture(scope="module", autouse=True)
+def patient() -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        lift_common_timeouts(patch)
+        yield
 
 
 @pytest.fixture(autouse=True)
@@ -45,11 +49,13 @@ class Engine:
         self._made: Any = getattr(importlib.import_module(module), class_name)
         self._path = directory / "metadata"
         self._opened: list[MetadataStore] = []
+        if name == "sqlite":
+            write_empty_database(self._path)
 
     def open(self) -> MetadataStore:
         """Open a store on this directory's data, or an empty store if the engine does not persist data."""
         store = self._made.from_path(self._path, **self._options) if hasattr(self._made, "from_path") else self._made()
-        if not self._opened:
+        if not self._path.exists():
             store.migrate()
             store.migrate()  # migrating twice must be harmless
         store.open()

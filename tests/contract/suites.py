@@ -32,10 +32,8 @@ def is_first_order(case: pytest.Function) -> bool:
     return case.originalname == MANY_ORDERS and case.callspec.params["seed"] == 0
 
 
-class CheapCasesInMakeTest:
-    @staticmethod
-    def suite_of(case: pytest.Function) -> str | None:
-        return None if is_cheap(case) else "full"
+def is_in(case: pytest.Function, *parts: type) -> bool:
+    return any(case.originalname in vars(part) for part in parts)
 
 
 class CheapCasesInCi:

@@ -10,6 +10,7 @@ from bleepstore.domain.types import BlobRef
 from tests.support.servers import RunningServer
 
 
+@pytest.mark.ci
 def test_clean_up_aborts_only_the_abandoned_uploads_of_backups(
     server: RunningServer, bucket: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

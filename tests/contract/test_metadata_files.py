@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from tests.contract.keyed import KeyedContract, Make, copies
+from tests.contract.metadata.durable import DurableContract
 from tests.contract.patience import lift
-from tests.contract.suites import CheapCasesInMakeTest
+from tests.contract.suites import CheapCasesInCi, is_in
 from tests.support.components import require_python
 
 
@@ -23,7 +24,12 @@ class TestRocksdb(KeyedContract):
         return copies(tmp_path / "rocks", rocksdb.RocksStore.from_path)
 
 
-class TestLocal(CheapCasesInMakeTest, KeyedContract):
+class TestLocal(KeyedContract):
+    @staticmethod
+    def suite_of(case: pytest.Function) -> str | None:
+        """Select for `make test` what the memory engine, which shares the key-value store, cannot show."""
+        return None if is_in(case, DurableContract) else CheapCasesInCi.suite_of(case)
+
     @pytest.fixture
     def make(self, tmp_path: Path) -> Make:
         from bleepstore.metadata.engines.jsonl import LocalStore

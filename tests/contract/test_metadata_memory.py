@@ -18,13 +18,15 @@ from tests.contract.conftest import Engine
 from tests.contract.metadata.quotas import KEPT, quota_of, write
 from tests.contract.metadata.scene import Scene
 from tests.contract.metadata_contract import MetadataContract
-from tests.contract.suites import PROPERTIES
+from tests.contract.suites import PROPERTIES, is_cheap, is_first_order
 
 
 class TestMemory(MetadataContract):
     @staticmethod
     def suite_of(case: pytest.Function) -> str | None:
-        return "full" if case.originalname in PROPERTIES else None
+        if is_cheap(case) or is_first_order(case):
+            return None
+        return "full" if case.originalname in PROPERTIES else "ci"
 
     @pytest.fixture
     def engine(self, tmp_path: Path) -> Iterator[Engine]:

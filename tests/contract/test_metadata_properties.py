@@ -14,12 +14,15 @@ from tests.contract.metadata.scene import Scene
 from tests.contract.metadata_contract import MetadataContract
 from tests.contract.suites import PROPERTIES
 
-EXAMPLES = 15
+pytestmark = pytest.mark.hypothesis
 
 
 @pytest.mark.parametrize("test", PROPERTIES)
 @pytest.mark.parametrize("name", ["memory", "sqlite"])
 def test_a_property_holds(name: str, test: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(listing, "SHARED_STORE", settings(listing.SHARED_STORE, max_examples=EXAMPLES))
+    """The contract fixes its examples. Here they follow the Hypothesis profile, so the group `random` varies them."""
+    profile = settings()
+    few = settings(listing.SHARED_STORE, max_examples=profile.max_examples // 5, derandomize=profile.derandomize)
+    monkeypatch.setattr(listing, "SHARED_STORE", few)
     with closing(Engine(name, tmp_path)) as engine:
         getattr(MetadataContract(), test)(Scene(engine.open()))

@@ -15,7 +15,7 @@ from tests.contract.metadata.publishing import PublishContract
 from tests.contract.metadata.removing import RemoveContract
 from tests.contract.metadata.scene import Scene
 from tests.contract.metadata_contract import DurableMetadataContract
-from tests.contract.suites import MANY_ROWS, is_cheap, is_first_order
+from tests.contract.suites import MANY_ROWS, is_cheap, is_first_order, is_in
 from tests.unit.conftest import still_writer_clock  # noqa: F401 - a fixture
 
 pytest.importorskip("bleepstore.metadata.sqlite.store")
@@ -24,7 +24,9 @@ pytest.importorskip("bleepstore.metadata.sqlite.store")
 class TestSqlite(DurableMetadataContract):
     @staticmethod
     def suite_of(case: pytest.Function) -> str | None:
-        return None if is_cheap(case) or is_first_order(case) or case.originalname in MANY_ROWS else "full"
+        if is_cheap(case):
+            return None
+        return "ci" if is_first_order(case) or case.originalname in MANY_ROWS else "full"
 
     @pytest.fixture
     def engine(self, tmp_path: Path) -> Iterator[Engine]:
@@ -51,9 +53,9 @@ class TestSqliteWithCache(TestSqlite):
 
     @staticmethod
     def suite_of(case: pytest.Function) -> str | None:
-        """Select for `make test` the tests that mostly look up cached data: buckets and objects."""
-        looks_up = any(case.originalname in vars(part) for part in (BucketContract, PublishContract, RemoveContract))
-        return None if (looks_up and is_cheap(case)) or is_first_order(case) else "full"
+        """Select for CI the tests that mostly look up cached data: buckets and objects."""
+        looks_up = is_in(case, BucketContract, PublishContract, RemoveContract)
+        return "ci" if (looks_up and is_cheap(case)) or is_first_order(case) else "full"
 
     @pytest.fixture
     def engine(self, tmp_path: Path) -> Iterator[Engine]:

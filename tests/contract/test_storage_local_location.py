@@ -113,6 +113,7 @@ def test_removed_empty_directories_are_recreated(local: LocalStorage, root: Path
         local.delete(ref)
 
 
+@pytest.mark.ci
 def test_writers_tolerate_concurrent_removal_of_empty_directories(local: LocalStorage, root: Path) -> None:
     """A writer gives up after ten attempts, so each race runs too few clean-ups to exhaust them."""
     kept: list[str] = []

@@ -49,6 +49,7 @@ def test_a_blobs_modification_time_comes_from_the_injected_clock() -> None:
 # -- Snapshots ---------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.ci
 class TestMemoryStorageWithSnapshots(StorageContract):
     def make(self, place: Path) -> ObjectStorage:
         return MemoryStorage(snapshot_path=str(place / "deep" / "snapshot"), snapshot_interval_s=0.01)
@@ -246,6 +247,7 @@ storage.save()
 """
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("step", "fatal_call", "blobs"),
     [("_crc", 3, 1), ("rename", 1, 1), ("sync_directory", 1, 3)],

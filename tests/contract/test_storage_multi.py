@@ -36,6 +36,7 @@ def opened(storage: ObjectStorage) -> ObjectStorage:
     return storage
 
 
+@pytest.mark.ci
 class TestNamedStorage(LastingStorageContract):
     is_named = True
 
@@ -59,6 +60,7 @@ class TestNamedMemoryStorage(StorageContract):
         return opened(NamedBackend("cold", small()))
 
 
+@pytest.mark.ci
 class TestMeasuredStorage(LastingStorageContract):
     """Checks that the wrapper that counts requests does not change a backend's behaviour."""
 
@@ -72,6 +74,7 @@ class TestMeasuredStorage(LastingStorageContract):
         return opened(Measured(small(), NoWatch()))
 
 
+@pytest.mark.ci
 class TestPlaces(LastingStorageContract):
     """Calls that name no backend go to the main backend, whose references have no name prefix."""
 

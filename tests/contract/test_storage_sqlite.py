@@ -192,6 +192,7 @@ def test_a_writer_presumed_dead_cannot_commit(storage: SqliteStorage, path: str)
     assert list(storage.scan(FAR_FUTURE_MS)) == []
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("count", [20, pytest.param(40, marks=pytest.mark.full)])
 def test_concurrent_writer_processes_lose_no_blobs(path: str, count: int) -> None:
     program = """

@@ -44,6 +44,7 @@ def storage(path: Path) -> Iterator[SqliteStorage]:
     made.close()
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("ends", [("-wal",), ("-shm",), ("-wal", "-shm")])
 @pytest.mark.parametrize("is_killed", [True, False])
 def test_deleting_the_wal_or_shm_file_loses_no_acknowledged_blobs(
@@ -156,6 +157,7 @@ def blobs_in(path: Path) -> set[str]:
     return found
 
 
+@pytest.mark.ci
 def test_a_killed_servers_wal_is_not_replayed_onto_a_restored_backup(path: Path) -> None:
     """R-05: replaying the WAL would mix the two databases and corrupt the backup's data."""
     old = write_and_die(path, 300)
@@ -179,6 +181,7 @@ def test_a_killed_servers_wal_is_not_replayed_onto_a_restored_backup(path: Path)
     assert len(blobs_in(path)) == 600, "and the former files are whole"
 
 
+@pytest.mark.ci
 def test_the_main_file_is_complete_after_the_final_checkpoint(path: Path) -> None:
     """Operators copy the main file without its WAL."""
     refs = write_and_die(path, 40)
@@ -191,6 +194,7 @@ def test_the_main_file_is_complete_after_the_final_checkpoint(path: Path) -> Non
     assert not path.with_name("none.db").exists()
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("count", [1, 40, pytest.param(400, marks=pytest.mark.full)])
 def test_a_killed_servers_own_wal_is_replayed(path: Path, count: int) -> None:
     refs: set[str] = set()
@@ -199,6 +203,7 @@ def test_a_killed_servers_own_wal_is_replayed(path: Path, count: int) -> None:
     assert blobs_in(path) == refs
 
 
+@pytest.mark.ci
 def test_the_wal_is_not_replayed_onto_another_stores_file(path: Path) -> None:
     write_and_die(path, 300)
     other = path.parent.with_name("other") / "objects.db"
@@ -209,6 +214,7 @@ def test_the_wal_is_not_replayed_onto_another_stores_file(path: Path) -> None:
         blobs_in(path)
 
 
+@pytest.mark.ci
 def test_a_deleted_database_is_recreated_despite_a_leftover_wal(path: Path) -> None:
     write_and_die(path, 300)
     path.unlink()

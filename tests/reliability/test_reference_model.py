@@ -33,6 +33,7 @@ def compare(server: RunningServer, runs: int, steps: int) -> None:
         client.close()
 
 
+@pytest.mark.hypothesis
 @pytest.mark.parametrize(
     ("runs", "steps"),
     [

@@ -12,6 +12,7 @@ from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.sqlite import write_connection, writer
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.contract.patience import lift_common_timeouts
+from tests.support.empty_database import write_empty_database
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -31,14 +32,15 @@ def still_writer_clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     return clock
 
 
-@pytest.fixture(params=["memory", "sqlite"])
+@pytest.fixture(params=["memory", pytest.param("sqlite", marks=pytest.mark.ci)])
 def metadata(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[MetadataStore]:
     """Yield an empty, open engine, and close it when the test ends."""
     if request.param == "memory":
         yield MemoryStore()
         return
-    store = SqliteStore(str(tmp_path_factory.mktemp("metadata") / "metadata.db"), reserve_bytes=0)
-    store.migrate()
+    path = tmp_path_factory.mktemp("metadata") / "metadata.db"
+    write_empty_database(path)
+    store = SqliteStore(str(path), reserve_bytes=0)
     store.open()
     yield store
     store.close()

@@ -11,7 +11,7 @@ import pytest
 from bleepstore.domain.errors import PreconditionFailed
 from bleepstore.domain.types import Attributes, Restored, Version, VersionChange, Versioning
 from bleepstore.metadata.features.lifecycle import Reminder
-from tests.contract.metadata.base import Contract, is_part_of
+from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import Scene
 
 KIND = "lifecycle"
@@ -32,10 +32,7 @@ def reminded(scene: Scene, bucket: str) -> list[str]:
 
 
 class AgingContract(Contract):
-    @pytest.fixture(autouse=True)
-    def ages(self, scene: Scene, request: pytest.FixtureRequest) -> None:
-        if not scene.store.ages and is_part_of(AgingContract, request):
-            pytest.skip("this engine has no lifecycle rules: ages = False")
+    optional_feature = "ages"
 
     def test_versions_come_in_the_order_of_their_writing(self, scene: Scene) -> None:
         first, other = scene.bucket(Versioning.ENABLED), scene.bucket()

@@ -9,7 +9,7 @@ from bleepstore.domain.encryption import Seal
 from bleepstore.domain.errors import ConditionalRequestConflict, NoSuchVersion, ObjectLocked, PreconditionFailed
 from bleepstore.domain.object_lock import COMPLIANCE, GOVERNANCE, Lock
 from bleepstore.domain.types import Checksum, Condition, Version, Versioning
-from tests.contract.metadata.base import Contract, is_part_of
+from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import Scene, race, task
 
 HOUR_MS = 3_600_000
@@ -44,10 +44,7 @@ def sweep(scene: Scene) -> None:
 
 
 class AnnotationContract(Contract):
-    @pytest.fixture(autouse=True)
-    def annotates(self, scene: Scene, request: pytest.FixtureRequest) -> None:
-        if not scene.store.annotates and is_part_of(AnnotationContract, request):
-            pytest.skip("this engine has no annotations: annotates = False")
+    optional_feature = "annotates"
 
     def test_an_annotation_comes_back_as_it_was_given(self, scene: Scene) -> None:
         version = put(scene, scene.bucket(), "k")

@@ -30,7 +30,7 @@ from bleepstore.domain.types import (
     VersionChange,
     Versioning,
 )
-from tests.contract.metadata.base import Contract, is_part_of
+from tests.contract.metadata.base import Contract
 from tests.contract.metadata.renaming import rename
 from tests.contract.metadata.scene import Scene, race
 
@@ -66,10 +66,7 @@ def appending(scene: Scene, bucket: str, key: str, upload_id: str, number: int, 
 
 
 class AppendContract(Contract):
-    @pytest.fixture(autouse=True)
-    def appends(self, scene: Scene, request: pytest.FixtureRequest) -> None:
-        if not scene.store.appends and is_part_of(AppendContract, request):
-            pytest.skip("this engine cannot append: appends = False")
+    optional_feature = "appends"
 
     @pytest.mark.parametrize("versioning", STATES)
     def test_an_object_grows_and_keeps_the_rest(self, scene: Scene, versioning: Versioning) -> None:

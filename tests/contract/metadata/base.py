@@ -31,6 +31,14 @@ class Contract:
 
     remembers_ops = False
 
+    @pytest.fixture(autouse=True)
+    def has_feature(self, scene: Scene, request: pytest.FixtureRequest) -> None:
+        """Skip the tests of a part whose `optional_feature` names an attribute that is false for this engine."""
+        for part in type(self).__mro__:
+            feature = vars(part).get("optional_feature")
+            if feature and is_part_of(part, request) and not getattr(scene.store, feature):
+                pytest.skip(f"this engine does not set `{feature}`")
+
     @pytest.fixture
     def store(self, tmp_path: Path) -> Iterator[MetadataStore]:
         """Provide an open, empty store, and close it afterwards. Concrete test classes override this fixture."""

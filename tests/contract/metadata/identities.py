@@ -6,7 +6,7 @@ import pytest
 
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
-from tests.contract.metadata.base import Contract, is_part_of
+from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import Scene, race, task
 
 # Sorted by UTF-8 bytes, which differs from both UTF-16 order and dictionary order.
@@ -18,10 +18,7 @@ def add(kind: str, name: str, text: str = "{}") -> IdentityEdit:
 
 
 class IdentityContract(Contract):
-    @pytest.fixture(autouse=True)
-    def keeps_identities(self, scene: Scene, request: pytest.FixtureRequest) -> None:
-        if not scene.store.keeps_identities and is_part_of(IdentityContract, request):
-            pytest.skip("this engine keeps no identities: keeps_identities = False")
+    optional_feature = "keeps_identities"
 
     def test_identities_change_together_or_not_at_all(self, scene: Scene) -> None:
         store = scene.store

@@ -7,7 +7,7 @@ import pytest
 from bleepstore.domain.errors import ConditionalRequestConflict, ObjectLocked
 from bleepstore.domain.object_lock import COMPLIANCE, GOVERNANCE, Lock, LockChange
 from bleepstore.domain.types import NewBucket, Upload, VersionChange, Versioning
-from tests.contract.metadata.base import Contract, is_part_of
+from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import OWNER, REGION, Scene, race, task
 
 HOLD = Lock(legal_hold=True)
@@ -26,10 +26,7 @@ def change(scene: Scene, bucket: str, key: str, version_id: str, seen: Lock | No
 
 
 class LockContract(Contract):
-    @pytest.fixture(autouse=True)
-    def locks(self, scene: Scene, request: pytest.FixtureRequest) -> None:
-        if not scene.store.locks and is_part_of(LockContract, request):
-            pytest.skip("this engine has no object lock: locks = False")
+    optional_feature = "locks"
 
     def test_a_bucket_can_begin_with_versioning(self, scene: Scene) -> None:
         new = NewBucket("begins", OWNER, REGION, scene.now_ms, {"a": "b"}, Versioning.ENABLED)

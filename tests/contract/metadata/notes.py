@@ -2,18 +2,13 @@
 
 from __future__ import annotations
 
-import pytest
-
 from bleepstore.domain.types import BlobRef, Content
-from tests.contract.metadata.base import Contract, is_part_of
+from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import Scene, race, task
 
 
 class NotesContract(Contract):
-    @pytest.fixture(autouse=True)
-    def keeps_notes(self, scene: Scene, request: pytest.FixtureRequest) -> None:
-        if not scene.store.keeps_notes and is_part_of(NotesContract, request):
-            pytest.skip("this engine keeps no notes: keeps_notes = False")
+    optional_feature = "keeps_notes"
 
     def test_a_note_is_replaced_only_by_who_knows_it(self, scene: Scene) -> None:
         store = scene.store

@@ -13,7 +13,7 @@ from bleepstore.domain.errors import ObjectLocked, PreconditionFailed
 from bleepstore.domain.object_lock import COMPLIANCE, Lock
 from bleepstore.domain.renames import Rename
 from bleepstore.domain.types import NULL_VERSION, Premise, Removal, Tags, VersionChange, Versioning
-from tests.contract.metadata.base import Contract, is_part_of
+from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import OWNER, Scene
 
 TAGS = (("temporary", "yes"), ("größe", "ü"))
@@ -47,10 +47,7 @@ def tag(scene: Scene, bucket: str, tags: Tags) -> None:
 
 
 class PremiseContract(Contract):
-    @pytest.fixture(autouse=True)
-    def checks_premises(self, scene: Scene, request: pytest.FixtureRequest) -> None:
-        if not scene.store.checks_premises and is_part_of(PremiseContract, request):
-            pytest.skip("this engine does not check what a verdict rests on: checks_premises = False")
+    optional_feature = "checks_premises"
 
     def test_an_object_that_took_the_id_of_a_judged_marker_stays(self, scene: Scene) -> None:
         bucket = scene.bucket(Versioning.SUSPENDED)

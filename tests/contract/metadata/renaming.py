@@ -30,7 +30,7 @@ from bleepstore.domain.types import (
 )
 from bleepstore.metadata.features.lifecycle import Reminder
 from tests.contract.metadata.annotations import annotate, names
-from tests.contract.metadata.base import Contract, is_part_of
+from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import OWNER, START_MS, Scene, inline, race
 
 STATES = list(Versioning)
@@ -62,10 +62,7 @@ def identity(version: Version | None) -> Any:
 
 
 class RenameContract(Contract):
-    @pytest.fixture(autouse=True)
-    def renames(self, scene: Scene, request: pytest.FixtureRequest) -> None:
-        if not scene.store.renames_max and is_part_of(RenameContract, request):
-            pytest.skip("this engine cannot rename: renames_max = 0")
+    optional_feature = "renames_max"
 
     @pytest.mark.parametrize("versioning", STATES)
     def test_everything_about_an_object_moves_to_its_new_key(self, scene: Scene, versioning: Versioning) -> None:

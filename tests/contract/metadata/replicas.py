@@ -29,7 +29,7 @@ from bleepstore.domain.types.objects import Replacement
 from bleepstore.metadata.base import BlobCondemned
 from bleepstore.metadata.engines.memory import MemoryStore
 from tests.contract.metadata.annotations import annotate, sweep
-from tests.contract.metadata.base import Contract, is_part_of
+from tests.contract.metadata.base import Contract
 from tests.contract.metadata.exchange import export, load
 from tests.contract.metadata.quotas import limit_bucket, quota_of, require_quotas
 from tests.contract.metadata.scene import OWNER, START_MS, Scene, inline, race
@@ -80,10 +80,7 @@ def assert_order(scene: Scene, newest_first: Sequence[NewVersion]) -> None:
 
 
 class ReplicaContract(Contract):
-    @pytest.fixture(autouse=True)
-    def takes_replicas(self, scene: Scene, request: pytest.FixtureRequest) -> None:
-        if is_part_of(ReplicaContract, request) and not scene.store.replicates:
-            pytest.skip("the engine does not set `replicates`")
+    optional_feature = "replicates"
 
     @pytest.mark.parametrize("seed", range(3))
     def test_replicas_have_one_order_however_they_arrive(self, scene: Scene, seed: int) -> None:

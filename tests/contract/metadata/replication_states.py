@@ -7,7 +7,7 @@ import pytest
 from bleepstore.domain.errors import ConditionalRequestConflict, MethodNotAllowed
 from bleepstore.domain.types import Attributes, ReplicationChange, Restored, VersionChange, Versioning
 from tests.contract.metadata.appending import appending, begin
-from tests.contract.metadata.base import Contract, is_part_of
+from tests.contract.metadata.base import Contract
 from tests.contract.metadata.renaming import rename
 from tests.contract.metadata.scene import Scene
 
@@ -27,10 +27,7 @@ def attributes_of(scene: Scene, bucket: str, key: str) -> list[Attributes]:
 
 
 class ReplicationStateContract(Contract):
-    @pytest.fixture(autouse=True)
-    def keeps_states(self, scene: Scene, request: pytest.FixtureRequest) -> None:
-        if is_part_of(ReplicationStateContract, request) and not scene.store.replicates:
-            pytest.skip("the engine does not set `replicates`")
+    optional_feature = "replicates"
 
     @pytest.mark.parametrize("attributes", [Attributes(), TYPED], ids=["bare", "typed"])
     def test_a_replication_state_changes_only_from_the_state_seen(self, scene: Scene, attributes: Attributes) -> None:

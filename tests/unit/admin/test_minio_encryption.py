@@ -20,9 +20,8 @@ class Answer(io.BytesIO):
 @pytest.mark.parametrize(
     "length",
     [
-        CHUNK_BYTES,
         CHUNK_BYTES + 1,
-        *(pytest.param(n, marks=pytest.mark.full) for n in (1, CHUNK_BYTES - 1, 2 * CHUNK_BYTES)),
+        *(pytest.param(n, marks=pytest.mark.full) for n in (1, CHUNK_BYTES - 1, CHUNK_BYTES, 2 * CHUNK_BYTES)),
     ],
 )
 def test_encryption_interoperates_with_minio_py_in_both_directions(length: int) -> None:
@@ -32,6 +31,7 @@ def test_encryption_interoperates_with_minio_py_in_both_directions(length: int) 
     assert crypto.decrypt(Answer(minio_sealing.seal(text, SECRET)), SECRET) == text
 
 
+@pytest.mark.ci
 def test_chacha20_body_is_decrypted() -> None:
     """Clients use ChaCha20 on machines without AES instructions."""
     body = bytearray(minio_sealing.seal(b"text", SECRET))
@@ -41,6 +41,7 @@ def test_chacha20_body_is_decrypted() -> None:
     assert crypto.decrypt(Answer(sealed), SECRET) == minio_sealing.unseal(sealed, SECRET) == b"text"
 
 
+@pytest.mark.ci
 def test_tampered_body_or_wrong_key_is_rejected() -> None:
     """Truncation at a chunk boundary is detected too, because the last chunk is marked as final."""
     sealed = minio_sealing.seal(b"x" * (CHUNK_BYTES + 1), SECRET)

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import pytest
 import yaml
-from openapi_spec_validator import validate
 
 from bleepstore.admin.minio.operations import OPERATIONS
 from tests import ROOT
+from tests.support.components import require_python
 
 SCHEMA = ROOT / "schemas" / "minio-admin-api.openapi.yaml"
 
 
+@pytest.mark.ci
 def test_the_schema_is_valid_and_lists_every_operation() -> None:
     document = yaml.safe_load(SCHEMA.read_text())
-    validate(document)
+    require_python("openapi_spec_validator", "openapi-spec-validator").validate(document)
     described = {
         path.removeprefix("/"): (each["operationId"], method.upper(), tuple(each["x-iam-action"]))
         for path, methods in document["paths"].items()

@@ -12,7 +12,8 @@ from tests.security.aws_rules import Question, Who
 from tests.security.decisions import check_decision, questions
 
 
-@pytest.mark.parametrize("examples", [150, pytest.param(max(1_000, settings().max_examples), marks=pytest.mark.full)])
+@pytest.mark.hypothesis
+@pytest.mark.parametrize("examples", [2 * settings().max_examples, pytest.param(1_000, marks=pytest.mark.full)])
 def test_authorisation_decisions_match_aws_evaluation_rules(examples: int) -> None:
     """S-09."""
 

@@ -40,7 +40,7 @@ parts = st.sampled_from(
 @example("3600", "604801")
 @example("20260401T120000Z", "20269901T120000Z")
 @example("us-east-1", "eu-west-1")
-@settings(max_examples=300)
+@settings(max_examples=3 * settings().max_examples)
 def test_the_cached_query_parser_agrees_with_the_general_parser(old: str, new: str) -> None:
     before = GOOD.replace(old, new)
     raw = f"{before}&X-Amz-Signature={SIGNATURE}"

@@ -217,6 +217,7 @@ def test_a_second_backup_copies_only_new_data(site: Site) -> None:
     assert len(site.files() - before) == 4
 
 
+@pytest.mark.ci
 def test_an_object_deleted_while_it_is_copied_is_in_the_backup(site: Site) -> None:
     """R-30. The sweep runs with no grace period."""
     for number in range(30):
@@ -233,6 +234,7 @@ def test_an_object_deleted_while_it_is_copied_is_in_the_backup(site: Site) -> No
     assert site.sweep() == 30  # the backup has finished
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("why", ["slow target", "mutant"])
 def test_a_backup_retries_when_its_gc_pin_expires_or_is_ignored(
     site: Site, monkeypatch: pytest.MonkeyPatch, why: str
@@ -460,6 +462,7 @@ def test_a_backup_suspended_for_too_long_cannot_renew_its_lock(site: Site) -> No
         repository_lock.renew()
 
 
+@pytest.mark.ci
 def test_two_concurrent_backups_are_both_complete(site: Site) -> None:
     """The runs' names have the same suffix, but their snapshot ids must differ.
 
@@ -631,6 +634,7 @@ def test_files_that_root_backs_up_or_restores_belong_to_the_directorys_owner(sit
     assert not [path for path in made if (path.stat().st_uid, path.stat().st_mode & 0o077) != (1234, 0)]
 
 
+@pytest.mark.ci
 def test_an_interrupted_restore_can_be_resumed(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     for number in range(40):
         site.world.put(f"k{number}", os.urandom(1_000))

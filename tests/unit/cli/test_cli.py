@@ -136,6 +136,7 @@ BACKEND = '{"cold": {"backend": "aws", "aws": {"bucket": "b", "secret_access_key
 USER = '[{"name": "ann", "access_key": "ann-key", "secret_key": "hush-hush"}]'
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("flag", "value"),
     [

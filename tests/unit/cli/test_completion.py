@@ -48,6 +48,7 @@ def test_bash_completes_commands_and_options(script: Path, words: tuple[str, ...
     assert done.stderr == ""
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("shell", ["zsh", "tcsh"])
 def test_completion_scripts_are_generated_for_zsh_and_tcsh(shell: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["completion", shell]) == 0

@@ -51,5 +51,6 @@ def refuse_far_too_many() -> None:
         buckets(",".join(f"bucket-{number}" for number in range(100_000)))
 
 
+@pytest.mark.ci
 def test_too_many_default_buckets_are_rejected() -> None:
     refuse_far_too_many()

@@ -194,6 +194,7 @@ def at_every_step(new_rig, scenario, before):
         yield rig, ref, spare
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_a_crash_at_any_step_costs_no_redundancy(new_rig, scenario) -> None:
     for rig, ref, spare in at_every_step(new_rig, scenario, lambda step, *_: killed_at(step)):

@@ -41,6 +41,7 @@ def test_blobs_written_during_an_outage_wait_for_the_disk_and_are_then_encoded(n
     assert (healer.report.blobs_healed, rig.status().waiting) == (5, 0)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("code", [(1, 1), (2, 1)])
 def test_one_missing_fragment_starts_a_survey_of_its_disk_once_an_hour(new_rig, code) -> None:
     rig = new_rig(*code)

@@ -24,6 +24,7 @@ def surveyed(rig):
     return healer
 
 
+@pytest.mark.ci
 def test_a_replaced_disk_is_rebuilt_and_the_status_follows(new_rig) -> None:
     rig = new_rig(2, 2)
     refs = [rig.put() for _ in range(4)]

@@ -83,6 +83,7 @@ def test_an_unknown_axis_is_rejected(capsys: pytest.CaptureFixture[str]) -> None
     assert "expected some of keys, buckets, users, clients" in capsys.readouterr().err
 
 
+@pytest.mark.ci
 def test_bulk_copied_rows_equal_published_rows(tmp_path: Path) -> None:
     database = tmp_path / "metadata.db"
     SqliteStore.from_path(database).migrate()

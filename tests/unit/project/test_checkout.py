@@ -6,6 +6,8 @@ import os
 import subprocess
 import sys
 
+import pytest
+
 from bleepstore.version import __version__
 from tests import ROOT
 
@@ -20,6 +22,7 @@ def run(*arguments: str) -> str:
     return done.stdout.strip()
 
 
+@pytest.mark.ci
 def test_the_command_line_runs_under_the_former_package_name() -> None:
     assert run("-m", "app", "version") == f"bleepstore {__version__}"
     assert run("-c", "from app.cli import main; main(['version'])") == f"bleepstore {__version__}"

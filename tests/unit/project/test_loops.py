@@ -83,6 +83,7 @@ def _shows_an_end(node: ast.AST) -> bool:
     return isinstance(node, ast.Yield | ast.YieldFrom)
 
 
+@pytest.mark.ci
 def test_every_loop_without_a_visible_bound_is_listed_with_its_exit_condition() -> None:
     found = [
         f"{path.relative_to(APP).with_suffix('')}.{function}"

@@ -15,8 +15,9 @@ from bleepstore.s3.routing.rule import Level, Rule
 from bleepstore.s3.routing.subresources import ARCHIVE
 from bleepstore.s3.views import BLUEPRINTS
 from bleepstore.version import __version__
+from tests.support.cases import for_each
 from tests.support.components import require_python
-from tests.unit.project.openapi import COPY_HEADER, Documented, at, document, errors, operations, references
+from tests.unit.project.openapi import COPY_HEADER, at, document, errors, operations, references
 
 RULES: dict[str, Rule] = {rule.operation: rule for blueprint in BLUEPRINTS for rule in blueprint.rules}
 OPERATIONS = operations()
@@ -25,18 +26,16 @@ STATUS = {error.code: error.status for error in errors(S3Error)}
 # Access requirements that no ACL can open to anonymous callers.
 OF_USERS = {Requirement.SIGNED_IN, Requirement.BUCKET_OWNER, Requirement.OBJECT_OWNER}
 
-BOTH = pytest.mark.parametrize(
-    ("rule", "operation"),
-    [pytest.param(RULES[name], OPERATIONS[name], id=name) for name in RULES if name in OPERATIONS],
-)
+EACH_OPERATION = for_each("name", [name for name in RULES if name in OPERATIONS])
 
 
 def test_documented_operations_match_the_routes() -> None:
     assert sorted(OPERATIONS) == sorted(RULES)
 
 
-@BOTH
-def test_an_operation_has_the_method_and_path_of_its_route(rule: Rule, operation: Documented) -> None:
+@EACH_OPERATION
+def test_an_operation_has_the_method_and_path_of_its_route(name: str) -> None:
+    rule, operation = RULES[name], OPERATIONS[name]
     selector = rule.subresource or ("=".join(rule.query) if rule.query else "")
     assert (operation.method, operation.path, operation.selector) == (rule.method, PATHS[rule.level], selector)
     assert operation.is_copy == rule.copies
@@ -44,8 +43,9 @@ def test_an_operation_has_the_method_and_path_of_its_route(rule: Rule, operation
     assert set(operation.named("path")) == set(re.findall(r"\{(\w+)\}", operation.path))
 
 
-@BOTH
-def test_an_operation_takes_the_query_parameters_of_its_route(rule: Rule, operation: Documented) -> None:
+@EACH_OPERATION
+def test_an_operation_takes_the_query_parameters_of_its_route(name: str) -> None:
+    rule, operation = RULES[name], OPERATIONS[name]
     expected = set(rule.parameters)
     if rule.subresource == "uploadId":
         expected |= {"uploadId"} | ({"partNumber"} if rule.method == "PUT" else set())
@@ -54,8 +54,9 @@ def test_an_operation_takes_the_query_parameters_of_its_route(rule: Rule, operat
     assert set(operation.named("query")) == expected
 
 
-@BOTH
-def test_an_operation_documents_the_permission_of_its_route(rule: Rule, operation: Documented) -> None:
+@EACH_OPERATION
+def test_an_operation_documents_the_permission_of_its_route(name: str) -> None:
+    rule, operation = RULES[name], OPERATIONS[name]
     assert operation.node["x-iam-action"] == rule.action
     assert operation.node.get("x-iam-version-action", "") == rule.version_action
     opens = {ACTIONS.get(action, Requirement.BUCKET_OWNER) for action in (rule.action, rule.version_action) if action}
@@ -64,14 +65,16 @@ def test_an_operation_documents_the_permission_of_its_route(rule: Rule, operatio
     assert operation.node.get("security", signed) == (signed if is_for_users else [*signed, {}])
 
 
-@BOTH
-def test_unimplemented_operations_are_flagged_as_unconfigured(rule: Rule, operation: Documented) -> None:
+@EACH_OPERATION
+def test_unimplemented_operations_are_flagged_as_unconfigured(name: str) -> None:
+    rule, operation = RULES[name], OPERATIONS[name]
     unconfigured = next(blueprint for blueprint in BLUEPRINTS if blueprint.name == "unconfigured")
     assert (operation.node.get("x-status") == "unconfigured") == (rule in unconfigured.rules)
 
 
-@BOTH
-def test_error_codes_exist_and_their_statuses_are_documented(rule: Rule, operation: Documented) -> None:
+@EACH_OPERATION
+def test_error_codes_exist_and_their_statuses_are_documented(name: str) -> None:
+    rule, operation = RULES[name], OPERATIONS[name]
     codes = operation.node.get("x-errors", [])
     assert codes == sorted(set(codes))
     assert set(codes) <= set(STATUS)
@@ -111,5 +114,6 @@ def test_every_operation_has_a_tag_that_exists_and_a_description() -> None:
         assert operation.node["description"].endswith(".")
 
 
+@pytest.mark.ci
 def test_the_document_is_valid_openapi() -> None:
     require_python("openapi_spec_validator", "openapi-spec-validator").validate(document())

@@ -35,6 +35,7 @@ from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.routed import Incoming
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.views import BLUEPRINTS
+from tests.support.cases import for_each
 from tests.unit.project.openapi import document, elements_documented, elements_sent, local, operations, resolved
 
 OPERATIONS = operations()
@@ -564,7 +565,7 @@ def test_the_scenario_calls_every_operation(world: World) -> None:
     assert set(world.answers) == set(OPERATIONS)
 
 
-@pytest.mark.parametrize("name", OPERATIONS)
+@for_each("name", OPERATIONS)
 def test_responses_have_documented_statuses_codes_and_headers(world: World, name: str) -> None:
     operation = OPERATIONS[name]
     for answer in world.answers[name]:
@@ -590,7 +591,7 @@ WITH_DOCUMENT = [
 ]
 
 
-@pytest.mark.parametrize("name", WITH_DOCUMENT)
+@for_each("name", WITH_DOCUMENT)
 def test_documents_have_exactly_the_documented_elements(world: World, name: str) -> None:
     response = OPERATIONS[name].response(200)
     assert response is not None

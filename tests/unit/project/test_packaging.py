@@ -35,12 +35,14 @@ def run(installed: Path, code: str) -> str:
     return done.stdout
 
 
+@pytest.mark.ci
 def test_the_wheel_declares_the_console_script(installed: Path) -> None:
     assert (installed.parent / f"bleepstore-{__version__}-py3-none-any.whl").is_file()
     entry_points = next(installed.glob("*.dist-info/entry_points.txt")).read_text()
     assert "bleepstore = bleepstore.cli:main" in entry_points
 
 
+@pytest.mark.ci
 def test_advice_on_an_extra_names_this_interpreter_and_never_our_package(installed: Path) -> None:
     wanted = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]["azure"]
     from_wheel = run(installed, "from bleepstore.util import extras; print(extras.needs('It', 'azure'))")
@@ -50,12 +52,14 @@ def test_advice_on_an_extra_names_this_interpreter_and_never_our_package(install
         assert set(map(Requirement, command[-len(wanted) :])) == set(map(Requirement, wanted))
 
 
+@pytest.mark.ci
 def test_the_wheel_includes_the_licences(installed: Path) -> None:
     licences = next(installed.glob("*.dist-info/licenses"))
     assert "MIT License" in (licences / "LICENSE").read_text()
     assert "Apache License" in (licences / "app/bleepstore/observe/assets/swagger-ui/LICENSE").read_text()
 
 
+@pytest.mark.ci
 def test_the_installed_package_serves_its_description_and_documentation(installed: Path) -> None:
     code = (
         "import flask, bleepstore\n"
@@ -72,11 +76,13 @@ def test_the_installed_package_serves_its_description_and_documentation(installe
     assert out.strip().endswith("[200, 200, 200, 200]")
 
 
+@pytest.mark.ci
 def test_the_packaged_openapi_document_matches_the_checkout(installed: Path) -> None:
     packaged = installed / "bleepstore/observe/assets/s3-api.openapi.yaml"
     assert packaged.read_bytes() == (ROOT / "schemas/s3-api.openapi.yaml").read_bytes()
 
 
+@pytest.mark.ci
 def test_the_wheel_contains_only_the_package_and_the_alias_for_its_former_name(installed: Path) -> None:
     (wheel,) = installed.parent.glob("*.whl")  # other tests leave bytecode in the unpacked copy
     with zipfile.ZipFile(wheel) as archive:
@@ -86,6 +92,7 @@ def test_the_wheel_contains_only_the_package_and_the_alias_for_its_former_name(i
 
 
 # The check reads the installed packages, and `make test` installs only those in the first two lock files.
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "name", [*locks.NAMES[:2], *(pytest.param(name, marks=pytest.mark.ci) for name in locks.NAMES[2:])]
 )

@@ -8,6 +8,8 @@ import sys
 from importlib import import_module
 from pathlib import Path
 
+import pytest
+
 from tests import ROOT
 from tests.support.waiting import PATIENCE_S
 
@@ -22,6 +24,7 @@ def test_every_public_name_exists() -> None:
         assert [name for name in re.findall(r"`(\w+)`", names) if not hasattr(module, name)] == [], path
 
 
+@pytest.mark.ci
 def test_the_example_builds_an_application(tmp_path: Path) -> None:
     (example,) = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
     code = f"{example}print(callable(app), app.lifecycle.store.region)"

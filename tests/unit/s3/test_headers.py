@@ -26,6 +26,7 @@ from bleepstore.s3.parsing.headers import (
     response_overrides,
 )
 from bleepstore.s3.request import Headers, Query
+from tests.support.cases import for_each
 
 
 class Users:
@@ -103,8 +104,8 @@ def test_user_metadata_is_limited_to_two_kilobytes() -> None:
         assert int(refusal.value.fields["Size"]) > 2048
 
 
-@pytest.mark.parametrize("bad", ["a\rb", "a\nb", "a\r\nSet-Cookie: x", "a\x00b", "a\x1bb", "a\x7fb", "snow\u2603"])
 @pytest.mark.parametrize("name", ["x-amz-meta-a", "content-type", "cache-control", "content-encoding", "expires"])
+@for_each("bad", ["a\rb", "a\nb", "a\r\nSet-Cookie: x", "a\x00b", "a\x1bb", "a\x7fb", "snow\u2603"])
 def test_values_that_are_invalid_in_a_response_header_are_rejected(name: str, bad: str) -> None:
     """S-18"""
     with pytest.raises(InvalidArgument):

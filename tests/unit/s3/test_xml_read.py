@@ -24,6 +24,7 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.types import Versioning
 from bleepstore.s3 import xml
 from bleepstore.s3.xml import BucketConfiguration, CompletePart, DeleteItem, tree
+from tests.support.cases import for_each
 
 NS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 XSI = 'xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"'
@@ -111,7 +112,7 @@ def hostile(trick: str, root: str, body: str) -> bytes:
 
 
 @every_reader
-@pytest.mark.parametrize("trick", HOSTILE)
+@for_each("trick", HOSTILE)
 def test_a_hostile_document_is_malformed(root: str, read: Callable[[bytes], object], body: str, trick: str) -> None:
     """S-03"""
     refuse(read, hostile(trick, root, body))
@@ -148,6 +149,7 @@ def without_end(root: str) -> Iterator[bytes]:
     yield b"<%b " % root.encode() + b"a='' " * 600_000 + b"/>"
 
 
+@pytest.mark.ci
 @every_reader
 def test_huge_documents_are_rejected(root: str, read: Callable[[bytes], object], body: str) -> None:
     """S-03, S-04"""
@@ -300,6 +302,7 @@ def test_the_number_of_children_per_element_is_limited() -> None:
         tree.parse(b"<a>" + few + b"<a/></a>", "a", 1 << 20, 1 << 20)
 
 
+@pytest.mark.ci
 def test_a_completion_request_has_one_to_ten_thousand_parts() -> None:
     """S-04"""
     assert len(complete(LONGEST_PART * 10_000)) == 10_000

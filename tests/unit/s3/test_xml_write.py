@@ -29,6 +29,7 @@ from bleepstore.domain.types import (
 )
 from bleepstore.s3 import xml
 from bleepstore.s3.xml.text import TOGETHER_MAX_BYTES, escape, key_text, key_texts, url_encoded
+from tests.support.cases import for_each
 
 NOON_MS = 1_771_761_600_000
 ETAG = "9b2cf535f27731c974343645a3985328"
@@ -121,7 +122,7 @@ def test_url_encoding_keeps_only_slashes_and_unreserved_characters(text: str, en
     assert url_encoded(text) == encoded
 
 
-@pytest.mark.parametrize("code_point", [*range(1, 0x300), 0x2028, 0xD7FF, 0xE000, 0xFFFD, 0xFFFE, 0x10FFFF])
+@for_each("code_point", [*range(1, 0x300), 0x2028, 0xD7FF, 0xE000, 0xFFFD, 0xFFFE, 0x10FFFF])
 def test_every_character_round_trips_or_is_written_as_a_character_reference(code_point: int) -> None:
     key = f"a{chr(code_point)}b"
     document = xml.delete_result([xml.Deleted(key)])

@@ -9,6 +9,7 @@ import pytest
 from tests.support.log_scan import PIECE_BYTES, leaks, secrets_in
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "text",
     [

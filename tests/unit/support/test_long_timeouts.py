@@ -7,10 +7,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 from tests import ROOT
 from tests.guard.long_timeouts import TIMEOUTS, real_timeouts
+from tests.support.cases import for_each
 from tests.support.servers import RunningServer
 from tests.support.waiting import NEVER_S
 
@@ -31,7 +30,7 @@ def test_timeouts_in_default_arguments_are_lengthened_unless_the_module_opts_out
     assert values_in_a_server(tmp_path, names, real_timeouts("runtime")) == [[10], NEVER_S * 1_000]
 
 
-@pytest.mark.parametrize("module", TIMEOUTS)
+@for_each("module", TIMEOUTS)
 def test_every_listed_timeout_exists_in_its_module(module: str) -> None:
     """The test reads the source, because some modules need packages that `make test` does not install."""
     path = ROOT / "app" / "bleepstore" / module.replace(".", "/")

@@ -17,6 +17,8 @@ from tests.support.waiting import PATIENCE_S
 
 Python = Callable[..., subprocess.CompletedProcess[str]]
 
+pytestmark = pytest.mark.ci  # installs the wheel in a new virtual environment
+
 
 @pytest.fixture(scope="module")
 def environment(tmp_path_factory: pytest.TempPathFactory) -> Path:

@@ -77,6 +77,7 @@ def test_the_modules_of_a_moved_package_are_loaded_only_once() -> None:
     )
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "statement",
     ["import bleepstore.nothing", "import app.core.nothing", "from bleepstore.storage.local import Nothing"],
@@ -93,6 +94,7 @@ def test_a_constructor_accepts_the_old_names_of_its_parameters() -> None:
     )
 
 
+@pytest.mark.ci
 def test_the_server_never_loads_the_table_of_legacy_paths() -> None:
     code = (
         "import bleepstore, bleepstore.cli, bleepstore.config, bleepstore.server.run\n"

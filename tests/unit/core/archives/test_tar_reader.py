@@ -93,6 +93,7 @@ LONG = {
 }
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("read", [_Groups.headers, _Groups.contents])
 @pytest.mark.parametrize("kind", LONG)
 def test_each_call_in_a_thread_reads_a_bounded_amount(kind: str, read: Callable[[_Groups], object]) -> None:

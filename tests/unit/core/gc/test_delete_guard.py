@@ -191,6 +191,7 @@ def test_temporary_files_are_kept_while_deletes_are_suspended(tmp_path: Path) ->
     world.storage.close()
 
 
+@pytest.mark.ci
 def test_a_suspension_is_logged_when_it_starts_hourly_and_when_it_ends(caplog: pytest.LogCaptureFixture) -> None:
     town = Town(MemoryStore())
     delete_gate = doubtful(town, "cold")

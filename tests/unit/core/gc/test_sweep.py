@@ -174,6 +174,7 @@ def test_garbage_that_cannot_be_deleted_does_not_hold_up_the_rest(world: World) 
 # -- uploads ---------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("after", [False, True], ids=["before the call", "after the call"])
 def test_week_old_uploads_are_removed_wherever_the_sweep_crashes(world: World, after: bool) -> None:
     """R-29."""
@@ -234,6 +235,7 @@ def test_a_stale_upload_completed_during_the_sweep_causes_no_error(world: World)
 # -- orphans ---------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.ci
 def test_orphans_are_deleted_while_slow_writers_lose_nothing(metadata: MetadataStore, tmp_path: Path) -> None:
     """R-27. Each writer pauses twice: when its blob is half written, and when it is written but not published."""
     storage = LocalStorage(str(tmp_path / "objects"), reserve_bytes=0)

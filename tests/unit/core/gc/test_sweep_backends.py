@@ -129,6 +129,7 @@ def test_named_backends_are_swept_while_the_main_backend_is_unavailable(town: To
     assert town.blobs() == set()
 
 
+@pytest.mark.ci
 def test_the_loop_keeps_sweeping_other_backends_while_one_is_unavailable(
     town: Town, caplog: pytest.LogCaptureFixture
 ) -> None:

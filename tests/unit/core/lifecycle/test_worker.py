@@ -205,6 +205,7 @@ def test_unfinished_uploads_are_aborted(world: World) -> None:
     assert [each.key for each in world.metadata.stale_uploads(world.clock_ms + 1, 10)] == ["b"]
 
 
+@pytest.mark.ci
 def test_a_rule_without_days_expires_excess_noncurrent_versions_immediately(world: World) -> None:
     """This follows MinIO's documentation of `mc ilm rule add --noncurrent-expire-newer`.
 
@@ -247,6 +248,7 @@ ALL_RULES = (
 )
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("versioning", Versioning)
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.full) for seed in (1, 2, 3))])
 def test_every_due_version_expires_and_other_keys_are_untouched(

@@ -100,7 +100,7 @@ PIECES: dict[str, Callable[[int], list[int]]] = {
 
 @pytest.mark.parametrize("declares", [True, False])
 @pytest.mark.parametrize("pieces", PIECES)
-@pytest.mark.parametrize("size", [1_001, MIB, len(DATA)])
+@pytest.mark.parametrize("size", [1_001, MIB, pytest.param(len(DATA), marks=pytest.mark.ci)])
 def test_a_body_is_stored_intact_regardless_of_chunk_sizes(
     world: World, size: int, pieces: str, declares: bool
 ) -> None:
@@ -164,6 +164,7 @@ def test_a_failing_writer_leaves_no_blob_or_temporary_file(world: World, fail_at
     assert [each for each in tmp_path.glob("objects/tmp/*/*") if each.name != "lock"] == []
 
 
+@pytest.mark.ci
 def test_the_body_of_a_request_killed_while_waiting_for_a_thread_is_not_read() -> None:
     """By then the client's socket is closed, and its file descriptor may belong to another client."""
     printed = in_gevent("""

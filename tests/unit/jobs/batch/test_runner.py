@@ -98,6 +98,7 @@ class Site(World):
         return Server(replace(self.store, metadata=metadata), ROUTER, lambda *_, **__: None, Principal(OWNER))
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("after", [pytest.param(False, marks=pytest.mark.full), True])
 @pytest.mark.parametrize(
     ("operation", "source", "expected"),

@@ -79,6 +79,7 @@ def story(scene: Scene) -> Iterator[Action]:
     yield scene.sweep
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("is_applied", [False, True], ids=["before the commit", "after the commit"])
 def test_a_crash_at_any_commit_leaves_the_store_consistent(is_applied: bool) -> None:
     """R-04: the next process repeats the step, and the scenario ends as if no process had died."""

@@ -336,6 +336,7 @@ def test_the_feed_has_every_publish_that_follows_a_consumers_registration() -> N
     cuts(run)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("is_patient", [True, False], ids=["at once", "after a long pause"])
 @pytest.mark.parametrize("has_claims", [True, False], ids=["with claims", "first writes"])
 def test_only_one_of_two_concurrent_writes_gets_the_last_byte_of_a_users_quota(

@@ -85,6 +85,7 @@ def test_endless_conflicts_end_with_slow_down() -> None:
     assert keyspace.commits == len(pauses) == ATTEMPTS_MAX
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("keys", [2_000, pytest.param(20_000, marks=pytest.mark.full)])
 def test_a_listing_with_a_delimiter_seeks_over_whole_prefixes(keys: int) -> None:
     """R-26, measured in rows read: the listing has 20 prefixes that cover many keys."""

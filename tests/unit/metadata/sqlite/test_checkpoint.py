@@ -53,6 +53,7 @@ def write(writer: Writer, size_bytes: int, name: str) -> None:
         writer.submit(put(f"{name}{number}", BODY))
 
 
+@pytest.mark.ci
 def test_the_wal_stays_near_its_bound_however_much_is_written(writer: Writer, path: str) -> None:
     write(writer, 40 * MIB, "k")
     assert wal_bytes(path) < 2 * MIB
@@ -79,6 +80,7 @@ def test_writes_continue_during_a_checkpoint_but_wait_if_it_falls_behind(path: s
         write(writer, 4 * MIB, "k")
 
 
+@pytest.mark.ci
 def test_a_writer_does_not_wait_for_a_checkpoint_in_another_process(path: str) -> None:
     slow = FaultyDisk()
     with running_writer(path, vfs=slow.vfs_name, bounds=BOUNDS) as other, running_writer(path, bounds=BOUNDS) as writer:

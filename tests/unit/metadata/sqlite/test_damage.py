@@ -54,6 +54,7 @@ def is_noticed(store: SqliteStore, bodies: dict[str, bytes]) -> bool:
     return failures > 0
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("places", [PLACES // 5, pytest.param(PLACES, marks=pytest.mark.full)])
 def test_a_flipped_bit_anywhere_in_the_file_is_noticed_and_never_served(tmp_path: Path, places: int) -> None:
     """R-15."""

@@ -38,6 +38,7 @@ store.change_identities([IdentityEdit("user", "ann", "{{}}", None)])
 """
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("step", "when", "left"), [("begin", True, "{}"), ("end", False, None)], ids=["before", "after"]
 )

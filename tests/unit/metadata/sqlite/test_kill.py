@@ -87,7 +87,9 @@ def write_until_killed(path: str, cycle: int, writes: int, checkpoint_bytes: int
         return keys + said.read().splitlines()
 
 
-@pytest.mark.parametrize(("cycles", "writes"), [(2, 100), pytest.param(4, 1_000, marks=pytest.mark.full)])
+@pytest.mark.parametrize(
+    ("cycles", "writes"), [pytest.param(2, 100, marks=pytest.mark.ci), pytest.param(4, 1_000, marks=pytest.mark.full)]
+)
 @pytest.mark.parametrize("checkpoint_bytes", [WAL_CHECKPOINT_BYTES, 65_536], ids=["seldom", "always checkpointing"])
 def test_acknowledged_writes_survive_when_the_writers_are_killed(
     checkpoint_bytes: int, cycles: int, writes: int, tmp_path: Path

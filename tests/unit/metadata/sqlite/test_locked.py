@@ -77,6 +77,7 @@ def serve_beside_a_lock(folder: Path, *, held_s: float = 0, reads: int = 0) -> d
         return json.loads(worker.stdout.read())
 
 
+@pytest.mark.ci
 def test_an_external_lock_delays_writes_but_not_reads(tmp_path: Path) -> None:
     """R-13: the hub serves reads, and writes wait and then succeed."""
     said = serve_beside_a_lock(tmp_path, reads=50)

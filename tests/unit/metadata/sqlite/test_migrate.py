@@ -144,6 +144,7 @@ def test_start_up_clears_the_leases_of_a_killed_server(tmp_path: Path) -> None:
     store.close()
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("stop_at", [0, 1, 2, 3])
 def test_a_killed_migration_is_rolled_back_and_succeeds_on_the_next_run(tmp_path: Path, stop_at: int) -> None:
     """The process is killed before each statement of a migration of an existing database, and before its COMMIT."""
@@ -159,6 +160,7 @@ def test_a_killed_migration_is_rolled_back_and_succeeds_on_the_next_run(tmp_path
     assert "extra" in tables(path)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("stop_at", [0, 7, len(MIGRATIONS[0]) - 1, len(MIGRATIONS[0])])
 def test_a_killed_database_creation_succeeds_on_the_next_run(tmp_path: Path, stop_at: int) -> None:
     path = str(tmp_path / "metadata.db")

@@ -51,6 +51,7 @@ def killed(tmp_path: Path) -> Path:
     return path
 
 
+@pytest.mark.ci
 def test_a_database_stays_usable_after_another_program_has_read_it(killed: Path) -> None:
     with closing(sqlite3.connect(killed)) as other:
         assert other.execute("SELECT count(*) FROM versions").fetchone() == (200,)
@@ -59,6 +60,7 @@ def test_a_database_stays_usable_after_another_program_has_read_it(killed: Path)
     assert objects_in(killed) == 200
 
 
+@pytest.mark.ci
 def test_a_copy_made_by_another_program_can_replace_the_database(killed: Path, tmp_path: Path) -> None:
     with closing(sqlite3.connect(killed)) as other, closing(sqlite3.connect(tmp_path / "copy")) as copy:
         other.backup(copy)
@@ -66,6 +68,7 @@ def test_a_copy_made_by_another_program_can_replace_the_database(killed: Path, t
     assert objects_in(killed) == 200
 
 
+@pytest.mark.ci
 def test_a_copy_without_a_state_file_is_accepted_only_with_renew_checksums(killed: Path, tmp_path: Path) -> None:
     elsewhere = tmp_path / "elsewhere" / "metadata.db"
     elsewhere.parent.mkdir()

@@ -138,8 +138,9 @@ def replicate_anything(store: SqliteStore, seed: int) -> list[object]:
     return answers
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("scenario", [do_anything, replicate_anything])
-@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(2, 8))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(1, 8))])
 def test_simple_and_general_writes_produce_the_same_rows_and_results(
     tmp_path: Path, seed: int, scenario: Callable[[SqliteStore, int], list[object]]
 ) -> None:

@@ -121,6 +121,7 @@ def test_a_copy_is_abandoned_when_the_wal_grows_past_its_limit(store: SqliteStor
     assert os.listdir(tmp_path) == ["live"]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("is_patient", [True, False], ids=["in turns", "mutant"])
 def test_a_copy_keeps_pace_with_writers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_patient: bool) -> None:
     """The log must not grow to its limit, however much is written. The mutant never takes the write lock."""

@@ -28,6 +28,7 @@ from bleepstore.metadata.sql.listing import successor
 from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Mutation
 from bleepstore.metadata.sql.schema import MIGRATIONS, REFUSALS
 from bleepstore.metadata.sqlite import connections, readers, simple_writes, store as sqlite
+from tests.support.cases import for_each
 from tests.unit.metadata.sqlite.scenarios import made_store, put
 
 MODULES: tuple[ModuleType, ...] = (
@@ -104,7 +105,7 @@ def test_statement_discovery_finds_the_engines_statements() -> None:
     assert len(statements()) >= 80
 
 
-@pytest.mark.parametrize("name", sorted(statements()))
+@for_each("name", sorted(statements()))
 def test_every_statement_finds_its_rows_by_an_index(planner: apsw.Connection, name: str) -> None:
     """I5: no statement scans a whole table."""
     plan = [row[3] for row in planner.execute(f"EXPLAIN QUERY PLAN {statements()[name]}", _Any())]
@@ -115,7 +116,7 @@ def test_every_statement_finds_its_rows_by_an_index(planner: apsw.Connection, na
         assert scanned is None or scanned[1] not in LARGE or in_order or _first_row(line, name), plan
 
 
-@pytest.mark.parametrize("name", sorted(name for name in statements() if ".listing." in name or ".scans." in name))
+@for_each("name", sorted(name for name in statements() if ".listing." in name or ".scans." in name))
 def test_listings_take_their_order_from_an_index(planner: apsw.Connection, name: str) -> None:
     plan = [row[3] for row in planner.execute(f"EXPLAIN QUERY PLAN {statements()[name]}", _Any())]
     assert not any("TEMP B-TREE" in line for line in plan), plan
@@ -133,7 +134,7 @@ def _first_row(line: str, name: str) -> bool:
     return name in ("bleepstore.metadata.sql.changes.HAS_CONSUMERS", "bleepstore.metadata.sql.changes.TRIM")
 
 
-@pytest.mark.parametrize("name", sorted(statements()))
+@for_each("name", sorted(statements()))
 def test_no_statement_uses_sql_that_other_engines_cannot_support(name: str) -> None:
     text = statements()[name].upper()
     assert not re.search(r"\b(LIKE|GLOB|ROLLBACK|RAISE|REPLACE INTO|INSERT OR|UPDATE OR)\b", text)

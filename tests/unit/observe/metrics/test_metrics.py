@@ -8,6 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from bleepstore.config import load_config
 from bleepstore.observe.metrics.registry import Metrics, NoMetrics, for_config
 from bleepstore.observe.metrics.worker_files import DIRECTORY_PREFIX
@@ -70,6 +72,7 @@ def test_any_worker_reports_the_totals_of_all_workers() -> None:
     assert len(re.findall(r'^bleepstore_build_info\{version="[0-9.]+"\} 1\.0$', text, re.MULTILINE)) == 1
 
 
+@pytest.mark.ci
 def test_requests_to_backends_are_counted_in_many_threads_of_many_workers() -> None:
     text = run("""
 import threading
@@ -104,11 +107,13 @@ reap(worker(show))
     assert value(text, 'bleepstore_s3_operations_total{operation="GetObject",status="200"}') == 6
 
 
+@pytest.mark.ci
 def test_a_killed_workers_counts_are_kept_and_its_successor_adds_to_them() -> None:
     text = run("for _ in range(10): reap(worker(killed))\nreap(worker(show))")
     assert value(text, 'bleepstore_s3_operations_total{operation="GetObject",status="200"}') == 50
 
 
+@pytest.mark.ci
 def test_a_worker_is_not_alive_before_it_has_cleared_its_predecessors_gauges() -> None:
     script = (
         "with slots.claim_index(slots.directory()): print(len(slots.live_workers()))\nprint(len(slots.live_workers()))"
@@ -116,11 +121,13 @@ def test_a_worker_is_not_alive_before_it_has_cleared_its_predecessors_gauges() -
     assert run(script).split() == ["0", "1"]
 
 
+@pytest.mark.ci
 def test_replacement_workers_reuse_their_predecessors_files() -> None:
     listing = run("for _ in range(10): reap(worker(killed))\nprint(sorted(os.listdir(slots.directory())))\n")
     assert listing.strip() == "['alive', 'buckets', 'slot-0.cells', 'slot-0.lock']"
 
 
+@pytest.mark.ci
 def test_concurrent_workers_use_separate_files() -> None:
     text = run(
         "import time\n"
@@ -136,6 +143,7 @@ def test_concurrent_workers_use_separate_files() -> None:
     assert value(text, 'bleepstore_s3_operations_total{operation="GetObject",status="200"}') == 9
 
 
+@pytest.mark.ci
 def test_start_up_removes_a_dead_servers_directory_but_not_a_live_servers() -> None:
     left = Path(run("print(slots.directory())").strip())
     assert left.name.startswith(DIRECTORY_PREFIX)
@@ -150,6 +158,7 @@ def test_start_up_removes_a_dead_servers_directory_but_not_a_live_servers() -> N
     assert eventually(lambda: not left.exists())  # another test's server may remove it
 
 
+@pytest.mark.ci
 def test_a_reload_keeps_the_directory() -> None:
     same = run("before = slots.directory(); metrics.setup(config); print(before == slots.directory())")
     assert same.strip() == "True"
@@ -179,6 +188,7 @@ def test_counting_imports_neither_flask_nor_gevent() -> None:
     assert done.strip() == "[]"
 
 
+@pytest.mark.ci
 def test_a_server_with_metrics_disabled_installs_no_counters(tmp_path: Path) -> None:
     code = (
         "import sys\nfrom app import create_app\nfrom bleepstore.config import load_config\n"

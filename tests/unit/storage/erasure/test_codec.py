@@ -65,6 +65,7 @@ def test_blocks_that_cannot_be_decoded_are_an_error(blocks: dict[int, bytes]) ->
         codec.decode(Code(2, 1), blocks, 4)
 
 
+@pytest.mark.ci
 def test_without_pyeclib_copies_work_and_a_code_names_the_extra() -> None:
     program = """
 import sys

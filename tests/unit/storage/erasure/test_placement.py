@@ -59,7 +59,8 @@ def assert_sound(layout: Layout) -> None:
             assert all(crowding(each) > share for each in candidates)
 
 
-@pytest.mark.parametrize("examples", [10, pytest.param(400, marks=pytest.mark.full)])
+@pytest.mark.hypothesis
+@pytest.mark.parametrize("examples", [settings().max_examples // 5, pytest.param(400, marks=pytest.mark.full)])
 def test_every_change_gives_sound_sets_in_which_disks_keep_their_positions(examples: int) -> None:
     @settings(max_examples=examples)
     @given(CODES, SHAPES, SHAPES, st.integers(0, 15))

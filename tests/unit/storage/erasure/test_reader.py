@@ -55,7 +55,7 @@ def damage(array: Array, ref: BlobRef, size_bytes: int, random: Random) -> dict[
 
 
 @pytest.mark.parametrize(("data", "parity"), CODES)
-@pytest.mark.parametrize("blobs", [3, pytest.param(150, marks=pytest.mark.full)])
+@pytest.mark.parametrize("blobs", [pytest.param(3, marks=pytest.mark.ci), pytest.param(150, marks=pytest.mark.full)])
 def test_random_damage_gives_the_right_bytes_or_an_error(arrays: Arrays, data: int, parity: int, blobs: int) -> None:
     """A range must be readable if each of its stripes has enough good blocks.
 
@@ -107,6 +107,7 @@ def blocks_read(array: Array, ref: BlobRef) -> Iterator[list[tuple[int, int]]]:
         yield seen
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("first", "last"), [(0, 0), (5, 5), (3, 4), (2, 29), (8, 15)])
 def test_a_range_reads_only_the_blocks_that_contain_it(arrays: Arrays, first: int, last: int) -> None:
     array = arrays(4, 2)

@@ -54,6 +54,7 @@ class FlakyService(Service):
             super().step(op)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("blobs", [30, pytest.param(150, marks=pytest.mark.full)])  # blobs per writer
 @pytest.mark.parametrize("flights_max", [1, 2])
 def test_acknowledged_blobs_are_intact_and_no_resources_leak(flights_max: int, blobs: int) -> None:

@@ -26,7 +26,7 @@ def content_of(size_bytes: int) -> bytes:
     return (PATTERN * (size_bytes // len(PATTERN) + 1))[:size_bytes]
 
 
-@pytest.mark.parametrize("hint", [None, "right", 0])
+@pytest.mark.parametrize("hint", [None, *(pytest.param(hint, marks=pytest.mark.ci) for hint in ("right", 0))])
 @pytest.mark.parametrize(
     ("size_bytes", "parts"),
     [
@@ -97,6 +97,7 @@ def test_released_buffers_are_not_kept_alive(monkeypatch: pytest.MonkeyPatch) ->
     assert memory.used_bytes == 0
 
 
+@pytest.mark.ci
 def test_transient_errors_do_not_affect_the_stored_blob() -> None:
     service = Service()
     for op in ("put", "begin", "put_part", "complete"):
@@ -176,6 +177,7 @@ def test_a_paused_writers_buffer_can_be_reclaimed_by_another_thread_without_data
     assert memory.used_bytes == 0
 
 
+@pytest.mark.ci
 def test_large_writers_spill_to_files_when_no_memory_is_free() -> None:
     """Writers spool to files instead of waiting for memory, and send the data once memory is available."""
     service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=PATIENCE_S)
