@@ -36,7 +36,12 @@ def is_in(case: pytest.Function, *parts: type) -> bool:
     return any(case.originalname in vars(part) for part in parts)
 
 
+def full_or_nightly(case: pytest.Function) -> str:
+    """Further random orders test code that the engine shares with `memory` or `sqlite`, which run all of them."""
+    return "nightly" if case.originalname == MANY_ORDERS and not is_first_order(case) else "full"
+
+
 class CheapCasesInCi:
     @staticmethod
     def suite_of(case: pytest.Function) -> str | None:
-        return "ci" if is_cheap(case) else "full"
+        return "ci" if is_cheap(case) else full_or_nightly(case)

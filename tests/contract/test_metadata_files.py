@@ -9,12 +9,14 @@ import pytest
 from tests.contract.keyed import KeyedContract, Make, copies
 from tests.contract.metadata.durable import DurableContract
 from tests.contract.patience import lift
-from tests.contract.suites import CheapCasesInCi, is_in
+from tests.contract.suites import CheapCasesInCi, full_or_nightly, is_in
 from tests.support.components import require_python
 
 
 @pytest.mark.full
 class TestRocksdb(KeyedContract):
+    suite_of = staticmethod(full_or_nightly)
+
     @pytest.fixture
     def make(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
         require_python("rocksdict", "rocksdict")

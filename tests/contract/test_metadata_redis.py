@@ -8,6 +8,7 @@ import pytest
 
 from tests.contract.keyed import KeyedContract, Make
 from tests.contract.patience import lift
+from tests.contract.suites import full_or_nightly
 from tests.support import databases
 
 pytestmark = pytest.mark.full
@@ -20,6 +21,8 @@ def redis_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 
 class TestRedis(KeyedContract):
+    suite_of = staticmethod(full_or_nightly)
+
     @pytest.fixture
     def make(self, redis_server: str, monkeypatch: pytest.MonkeyPatch) -> Make:
         import redis
