@@ -74,6 +74,7 @@ class MetadataStore(
     * `is_volatile`: the rows are lost when the process ends.
     * `keeps_notes`: the methods `note`, `put_note`, `progress` and `some_blobs` are implemented. The server needs them
       to check that the files in a storage backend belong to this metadata.
+    * `deletes_notes`: `list_notes` and `delete_note` are implemented. Otherwise a bucket's properties outlive it.
     * `doubts_copies`: `move_blob` and `move_part` accept a deadline, `sure_until_s` (see `move_blob`). This makes it
       safe for rows that share a blob to share one copy of it when their bucket moves to another backend. With other
       engines, each row gets its own copy.
@@ -90,6 +91,7 @@ class MetadataStore(
     inline_max_bytes: int
     is_volatile = False
     keeps_notes = False
+    deletes_notes = False
     doubts_copies = False
     lists_consumers = False
     locks = False
@@ -174,6 +176,14 @@ class MetadataStore(
 
         If `expected` is None, the property is set only if it has no value yet.
         """
+        return False
+
+    def list_notes(self, prefix: str, limit: int) -> Sequence[tuple[str, str]]:
+        """Return (name, text) for the first system properties whose names begin with `prefix`, in name order."""
+        return ()
+
+    def delete_note(self, name: str, expected: str) -> bool:
+        """Delete a system property if its value is `expected`, and return whether it was. It is then unset again."""
         return False
 
     def progress(self) -> int:

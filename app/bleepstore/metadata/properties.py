@@ -8,8 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from bleepstore.metadata.base import STORE_NOTE
+from bleepstore.metadata.base import STORE_NOTE, MetadataStore
 from bleepstore.metadata.system_property import Property, Transfer
+
+PER_BUCKET_MAX: Final = 200  # any further properties of a bucket outlive it
 
 _NEVER: Final = Transfer(0)
 _SAME_STORAGE: Final = Transfer.METADATA_RESTORE | Transfer.REBUILD
@@ -83,13 +85,21 @@ _declare("usage", _DATABASE, "the sign that a key-value engine has counted its u
 _declare("rename *", _DATABASE, "the client token of a rename")
 
 
-def is_kept(name: str, transfer: Transfer) -> bool:
-    """The first matching declaration decides. An unknown name, such as a plug-in's, stays with the database."""
-    return transfer in next((each.kept_by for each in DECLARED if each.covers(name)), _DATABASE)
+def of_bucket(metadata: MetadataStore, bucket: str) -> list[tuple[str, str]]:
+    """Return (name, text) for the properties that end with a bucket. Raises: NoSuchBucket."""
+    found = list(metadata.list_notes(REPLICATION.of(f"{metadata.bucket(bucket).id}:").name, PER_BUCKET_MAX))
+    if text := REPORTS.of(bucket).read(metadata):
+        found.append((REPORTS.of(bucket).name, text))
+    return found
 
 
 def kept(texts: Mapping[str, str], transfer: Transfer) -> dict[str, str]:
-    return {name: text for name, text in texts.items() if is_kept(name, transfer)}
+    """Return what a transfer keeps. The first matching declaration decides. Unknown names stay with the database."""
+    return {
+        name: text
+        for name, text in texts.items()
+        if transfer in next((each.kept_by for each in DECLARED if each.covers(name)), _DATABASE)
+    }
 
 
 def kept_by(transfers: Transfer) -> list[Property[str]]:

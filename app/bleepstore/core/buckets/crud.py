@@ -15,6 +15,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 
 from bleepstore.auth.authz import resource as access
@@ -41,11 +42,13 @@ from bleepstore.domain.errors import (
     NoSuchTagSet,
     OperationAborted,
     OwnershipControlsNotFoundError,
+    S3Error,
 )
 from bleepstore.domain.names import check_account_regional_name, check_bucket_name, new_op_id
 from bleepstore.domain.object_lock import DOCUMENT, Configuration, dump_configuration
 from bleepstore.domain.tags import BUCKET_TAGS_MAX, validate_tags
 from bleepstore.domain.types import Bucket, BucketQuery, NewBucket, Page, Tags, Versioning
+from bleepstore.metadata import properties
 
 TAGGING_DOCUMENT = "tagging"
 OWNERSHIPS = (access.BUCKET_OWNER_ENFORCED, access.BUCKET_OWNER_PREFERRED, access.OBJECT_WRITER)
@@ -167,7 +170,13 @@ def _region_for(server_region: str, location: str | None) -> str:
 
 def delete_bucket(store: Store, name: str) -> None:
     """Delete an empty bucket. Raises: NoSuchBucket, BucketNotEmpty (old versions and delete markers count too)."""
-    store.metadata.delete_bucket(name, op_id(store, name), store.now_ms())
+    metadata = store.metadata
+    # They are read first, so that those of a new bucket with the same name are safe.
+    owned = properties.of_bucket(metadata, name) if metadata.deletes_notes else []
+    metadata.delete_bucket(name, op_id(store, name), store.now_ms())
+    with suppress(S3Error):  # the bucket is gone, and a leftover property only takes space
+        for property_name, text in owned:
+            metadata.delete_note(property_name, text)
 
 
 def list_buckets(store: Store, query: BucketQuery) -> Page[Bucket]:

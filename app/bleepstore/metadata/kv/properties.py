@@ -21,12 +21,23 @@ _PAGE = 1_000
 
 class KeyedProperties(KeyValueBase, MetadataStore):
     keeps_notes = True
+    deletes_notes = True
 
     def note(self, name: str) -> str | None:
         value = self._value(layout.CATALOGUE, layout.NOTE + name.encode())
         return None if value is None else value.decode()
 
     def put_note(self, name: str, text: str, expected: str | None) -> bool:
+        return self._swap_note(name, text, expected)
+
+    def list_notes(self, prefix: str, limit: int) -> Sequence[tuple[str, str]]:
+        rows = islice(self._under(layout.CATALOGUE, layout.NOTE + prefix.encode()), limit)
+        return [(key.removeprefix(layout.NOTE).decode(), entry.value.decode()) for key, entry in rows]
+
+    def delete_note(self, name: str, expected: str) -> bool:
+        return self._swap_note(name, None, expected)
+
+    def _swap_note(self, name: str, text: str | None, expected: str | None) -> bool:
         row_key = layout.NOTE + name.encode()
 
         def attempt() -> bool:
@@ -34,7 +45,10 @@ class KeyedProperties(KeyValueBase, MetadataStore):
             value = tx.get(row_key)
             if (None if value is None else value.decode()) != expected:
                 return False
-            tx.put(row_key, text.encode())
+            if text is None:
+                tx.delete(row_key)
+            else:
+                tx.put(row_key, text.encode())
             tx.commit()
             return True
 

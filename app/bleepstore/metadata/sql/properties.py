@@ -20,6 +20,8 @@ PUT_NOTE: Final = Mutation(
     """,
     frees=True,  # ownership markers are written after this commit, so it must be durable
 )
+LIST_NOTES: Final = "SELECT name, body FROM notes WHERE name >= :prefix AND name < :end ORDER BY name LIMIT :limit"
+DELETE_NOTE: Final = Mutation("", None, result="DELETE FROM notes WHERE name = :name AND body = :expected RETURNING 1")
 SYNC: Final = Mutation("", None, frees=True)
 KEEP_NOTE: Final = "INSERT INTO notes (name, body) VALUES (:name, :body) ON CONFLICT (name) DO NOTHING"
 READ_PROGRESS: Final = "SELECT sequence FROM plan"

@@ -60,6 +60,7 @@ from bleepstore.metadata.sql.reads import Reads
 
 class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
     keeps_notes = True
+    deletes_notes = True
     lists_consumers = True
     doubts_copies = True
     locks = True
@@ -160,6 +161,13 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
 
     def put_note(self, name: str, text: str, expected: str | None) -> bool:
         return bool(self._write_rows(properties.PUT_NOTE, {"name": name, "body": text, "expected": expected}))
+
+    def list_notes(self, prefix: str, limit: int) -> Sequence[tuple[str, str]]:
+        found = self._read(properties.LIST_NOTES, {"prefix": prefix, "end": f"{prefix}\U0010ffff", "limit": limit})
+        return [(name, text) for name, text in found]
+
+    def delete_note(self, name: str, expected: str) -> bool:
+        return bool(self._write_rows(properties.DELETE_NOTE, {"name": name, "expected": expected}))
 
     def some_blobs(self, backend: str | None, limit: int) -> Sequence[BlobRef]:
         found = self._read(properties.SOME_BLOBS, properties.named_blobs(backend, limit))
