@@ -12,6 +12,7 @@ from bleepstore.config.state_file.file import StateFile
 from bleepstore.config.state_file.schema import BUCKET_MAX_CHARS, ENTRY_MAX_CHARS, Invalid, conformed
 from bleepstore.core import background
 from bleepstore.domain.types import Versioning
+from bleepstore.metadata import properties
 from tests.support.waiting import POLL_S, wait_until
 from tests.support.workspaces import declare_bucket, in_memory
 
@@ -59,5 +60,5 @@ def test_the_file_is_applied_once_a_fence_is_lifted(tmp_path, monkeypatch):
     with in_memory({}, why_read_only=lambda: fence) as space:
         worker_hooks._provision(space.store, state_file.Provisioner(str(file), space.store, unrecorded), waits=True)
         fence = ""
-        wait_until(lambda: space.store.metadata.note(state_file.NOTE), "the state file")
+        wait_until(lambda: space.store.metadata.note(properties.STATE_FILE.name), "the state file")
         assert space.store.metadata.bucket("abc")

@@ -48,6 +48,3 @@ def record(metadata: MetadataStore, run: str) -> str:
         properties.BACKUP_RUNS.update(metadata, lambda runs: " ".join([*runs.split(), run][-RUNS_MAX:]))
         return run
     return ""
-
-
-NOTE = properties.BACKUP_RUNS.name  # former name

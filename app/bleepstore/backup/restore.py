@@ -239,7 +239,3 @@ def _without_session(text: str) -> str:
         return json.dumps(json.loads(text) | {"session": "", "previous": ""}, indent=1)
     except (ValueError, TypeError):
         return text
-
-
-notes_for_full_restore = partial(restored_notes, Transfer.FULL_RESTORE)  # former name
-notes_for_metadata_restore = partial(restored_notes, Transfer.METADATA_RESTORE)  # former name

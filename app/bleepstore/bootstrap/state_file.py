@@ -30,11 +30,11 @@ from bleepstore.core.buckets import defaults
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identities import Actor
+from bleepstore.metadata import properties
 from bleepstore.runtime.back_off import pause_after
 from bleepstore.s3.outcome import Recorder
 from bleepstore.util.syscalls import anonymous_file
 
-NOTE: Final = "state_file"  # the digest of the last file that was applied
 START_WAIT_MAX_S: Final = 30.0  # half of the time after which the master kills a silent worker
 POLL_S: Final = 0.02
 RETRY_MAX_S: Final = 60
@@ -79,8 +79,8 @@ def stages(file: StateFile, store: Store, record: Recorder = unrecorded) -> list
             if (problem := (result.problems[0].at, result.problems[0].code)) in seen:
                 _raise_problems(file, result)
             seen.add(problem)
-        if (accepted := store.metadata.note(NOTE)) != _digest(file):
-            store.metadata.put_note(NOTE, _digest(file), accepted)
+        if not _was_accepted(file, store):
+            properties.STATE_FILE.offer(store.metadata, _digest(file))
 
     def apply_remote() -> None:
         if any(len(each) > 1 for each in remote):
@@ -115,7 +115,7 @@ def _seed(space: Workspace, bucket: str, paths: dict[str, Path]) -> None:
 
 def _was_accepted(file: StateFile, store: Store) -> bool:
     """Such a file was right, so it is not refused for what clients have changed since."""
-    return store.metadata.note(NOTE) == _digest(file)
+    return properties.STATE_FILE.text(store.metadata) == _digest(file)
 
 
 def _digest(file: StateFile) -> str:
@@ -178,7 +178,7 @@ class Provisioner:
             file = runtime.offload(StateFile, self._file.path)
             _rehearse(file, self._store)
         except (ConfigError, S3Error, OSError) as error:
-            is_lost = self._store.metadata.is_volatile and self._store.metadata.note(NOTE) is None
+            is_lost = self._store.metadata.is_volatile and properties.STATE_FILE.text(self._store.metadata) is None
             in_force = "no declared state" if is_lost else "the previous state"
             _log.error("reload.refused", extra={"reason": str(error), "in_force": in_force})
             self._shared.truncate(max(self._progress, _TRIED))

@@ -14,13 +14,13 @@ from bleepstore import runtime
 from bleepstore.core.clock.store_clock import Moment, boot_id
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
+from bleepstore.metadata import properties
 from bleepstore.util import file_modes
 
 LEASE_TTL_MS = 60_000
 LEASE_EVERY_S = 20.0
 HEARTBEAT_TTL_S: Final = 10.0
 HEARTBEAT_EVERY_S: Final = 3.0
-NOTE_PREFIX: Final = "feed.lease."
 ERROR_MAX_CHARS: Final = 500
 
 
@@ -89,7 +89,7 @@ class HeartbeatLease:
     def __init__(self, store: Store, name: str) -> None:
         self.error = ""  # published with the next renewal
         self._store = store
-        self._note = NOTE_PREFIX + name
+        self._stored = properties.LEASES.of(name)
         self._holder: list[object] = [_machine(), os.getpid(), secrets.token_hex(4)]
         self._seen: str | None = None
         self._seen_s = 0.0
@@ -111,7 +111,7 @@ class HeartbeatLease:
             return
         if started_s < self._abstains_until_s:
             return
-        text = self._store.metadata.note(self._note)
+        text = self._stored.text(self._store.metadata)
         if text != self._seen:
             self._seen, self._seen_s = text, self._store.monotonic()
         is_taken = False
@@ -122,14 +122,14 @@ class HeartbeatLease:
     def release(self, abstain_s: float = 0.0) -> None:
         """Give up the lease, and leave it to other processes for `abstain_s`."""
         self._renewed_s, self._abstains_until_s = None, self._store.monotonic() + abstain_s
-        text = self._store.metadata.note(self._note)
+        text = self._stored.text(self._store.metadata)
         if text and json.loads(text)["holder"] == self._holder:
             self._write(None, text)
 
     def _write(self, holder: list[object] | None, expected: str | None) -> bool:
         self._beat += 1
         text = json.dumps({"holder": holder, "beat": self._beat, "error": self.error[:ERROR_MAX_CHARS]})
-        return self._store.metadata.put_note(self._note, text, expected)
+        return self._stored.swap(self._store.metadata, text, expected)
 
     def _may_replace(self, holder: list[object] | None) -> bool:
         if holder is None or holder == self._holder:
@@ -159,7 +159,7 @@ def renewing(renew: Callable[[], object], every_s: float) -> Iterator[None]:
 
 def last_error(store: Store, name: str) -> str:
     """Return the reason why a consumer is failing, or "" if it is not. The reason can be a few seconds old."""
-    text = store.metadata.note(NOTE_PREFIX + name)
+    text = properties.LEASES.of(name).text(store.metadata)
     return str(json.loads(text)["error"]) if text else ""
 
 

@@ -72,6 +72,7 @@ LIFECYCLE_CURSORS = _declare("lifecycle", _DATABASE, "the progress of lifecycle 
 STATE_FILE = _declare("state_file", _DATABASE, "the digest of the last state file that was applied")
 
 JOB_EPOCH = _declare("batch_epoch", _NEVER, "the epoch of batch jobs")  # without it, running jobs are suspended
+JOBS_CHANGED = _declare("batch_changed", _DATABASE, "the generation of batch jobs")
 JOB_PROGRESS = _declare("batch_progress", _DATABASE, "the checkpoints of batch jobs")
 REPORTS = _declare("reports/bucket/*", _DATABASE, "the state of a bucket's reports")
 REPORTS_SUMMARY = _declare("reports/summary", _DATABASE, "the summary of all reports")

@@ -17,7 +17,7 @@ from bleepstore.core.ownership.marker import FORMAT, OwnershipMarker, dump, load
 from bleepstore.core.ownership.monitor import FIRST_CONTACT_MAX_S
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
-from bleepstore.metadata.base import STORE_NOTE
+from bleepstore.metadata import properties
 from bleepstore.metadata.sqlite.commit_log import Fenced
 from bleepstore.runtime.may_hang import Job, run_all
 from bleepstore.tiering.cold import READS_MAX, ColdTier
@@ -144,7 +144,7 @@ class Ownership:
         raise Fenced(fence)
 
     def _new_marker(self, timeline: str, history: Sequence[LogFile]) -> OwnershipMarker:
-        store, seen = self._log.metadata.note(STORE_NOTE) or "", iso_date(self._now_ms())
+        store, seen = properties.STORE_ID.read(self._log.metadata), iso_date(self._now_ms())
         marker = OwnershipMarker("", store, timeline, FORMAT + 1, metadata=self._seen_as, seen=seen, timeline=timeline)
         return marker._replace(newest_file=history[-1].name if history else "")
 

@@ -78,6 +78,15 @@ class IdentityContract(Contract):
             told.append(scene.store.identities_generation())
         assert all(number & 1 for number in told) or len(set(told)) == len(told)
 
+    def test_uncached_records_change_like_the_others(self, scene: Scene) -> None:
+        store = scene.store
+        assert store.change_identities([add("job", "j")])
+        assert not store.change_identities([add("ended job", "j"), add("job", "j")])
+        assert (store.identity("job", "j"), store.identity("ended job", "j")) == ("{}", None)
+        before = store.identities_generation()
+        assert store.change_identities([add("job", "k"), add("user", "ann")])
+        assert store.identities_generation() != before or before & 1
+
     def test_other_changes_leave_identities_in_memory(self, scene: Scene) -> None:
         before = scene.store.identities_generation()
         scene.put(scene.bucket(), "k")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from bleepstore.domain.types import BlobRef, Content
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import Scene, race, task
@@ -19,6 +21,20 @@ class NotesContract(Contract):
         assert store.note("place") == "a"
         assert store.put_note("place", "b", "a")
         assert (store.note("place"), store.note("other")) == ("b", None)
+
+    def test_notes_are_listed_and_deleted(self, scene: Scene) -> None:
+        store = scene.store
+        if not store.deletes_notes:
+            pytest.skip("this engine cannot delete notes: deletes_notes = False")
+        for name in ("x_1:é", "x_1:b", "x_1:a", "x_10:a", "x_1;", "xy1:a"):
+            assert store.put_note(name, "old", None)
+        assert list(store.list_notes("x_1:", 2)) == [("x_1:a", "old"), ("x_1:b", "old")]
+        assert not store.delete_note("x_1:a", "other")
+        assert sorted(race([task(store.delete_note, "x_1:a", "old") for _ in range(3)])) == [False, False, True]
+        assert list(store.list_notes("x_1:", 9)) == [("x_1:b", "old"), ("x_1:é", "old")]
+        assert store.note("x_1:a") is None
+        assert not store.put_note("x_1:a", "new", "old")
+        assert store.put_note("x_1:a", "new", None)
 
     def test_a_store_has_an_id_of_its_own(self, scene: Scene) -> None:
         store_id = scene.store.note("store")

@@ -28,6 +28,7 @@ from bleepstore.core.maintenance.fsck import fsck
 from bleepstore.core.store import Limits, Store
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
+from bleepstore.metadata import properties
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.local.backend import LocalStorage
@@ -296,7 +297,7 @@ def test_a_backup_follows_a_snapshot_whose_run_is_forgotten_or_not_recorded(site
     site.back_up()
     site.world.later(1)
     later = " ".join(f"{site.world.now_ms():x}-{number}" for number in range(lineage.RUNS_MAX))
-    site.metadata.put_note(lineage.NOTE, later, site.metadata.note(lineage.NOTE))
+    site.metadata.put_note(properties.BACKUP_RUNS.name, later, site.metadata.note(properties.BACKUP_RUNS.name))
     path = site.place / "snapshots" / site.back_up().id / "manifest.json"
     path.write_text(path.read_text().replace('"run"', '"unknown"'))
     site.check()

@@ -71,7 +71,9 @@ def open_loops(node: ast.AST, function: str = "") -> Iterator[str]:
 
 def _is_open(loop: ast.AST) -> bool:
     if isinstance(loop, ast.While):
-        is_endless = isinstance(loop.test, ast.Constant) or ".put_note(" in ast.unparse(loop)
+        is_endless = isinstance(loop.test, ast.Constant) or any(
+            each in ast.unparse(loop) for each in (".put_note(", ".swap(")
+        )
     else:
         is_endless = isinstance(loop, ast.For) and ast.unparse(loop.iter).startswith(("count(", "itertools.count("))
     return is_endless and not any(map(_shows_an_end, ast.walk(loop)))

@@ -1,6 +1,6 @@
 """The checkpoints of the jobs that have started, in one system property: {JOB ID: Progress}.
 
-Checkpoints are not in the job records, because each change to a record empties every worker's cache of identities.
+Checkpoints are not in the job records, because each change to a record wakes every worker's runner.
 """
 
 from __future__ import annotations
@@ -86,6 +86,3 @@ def pack(tasks: Collection[Task]) -> str:
 
 def unpack(claimed: str) -> list[Task]:
     return [Task(*each) for each in json.loads(claimed or "[]")]
-
-
-NOTE = properties.JOB_PROGRESS.name  # former name

@@ -13,14 +13,15 @@ from __future__ import annotations
 import json
 import secrets
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
 from bleepstore.domain.batch import ENDING, Job, JobStatus, NoSuchJob, TokenReused, TooManyJobs, WrongJobStatus
-from bleepstore.domain.errors import OperationAborted
+from bleepstore.domain.errors import OperationAborted, S3Error
 from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.metadata import properties
-from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.base import MetadataStore, attempts_at
 from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.runtime import paced
 
@@ -28,7 +29,6 @@ TASK: Final = "batch"  # the name of the runner's background task and of its lea
 UNFINISHED_MAX: Final = 100
 ENDED_MAX: Final = 1_000
 ENDED_KEEP_MS: Final = 90 * 86_400_000
-ATTEMPTS_MAX: Final = 20
 PAGE: Final = 100
 
 _UNFINISHED: Final = "job"
@@ -37,18 +37,18 @@ _ENDED: Final = "ended job"
 
 def create(metadata: MetadataStore, job: Job) -> None:
     """Store a new job, or do nothing if the same request has already created it. Raises: TokenReused, TooManyJobs."""
-    for _ in range(ATTEMPTS_MAX):
+    for _ in attempts_at("the job", OperationAborted()):
         if (existing := find(metadata, job.id)) is not None:
             if existing.fingerprint != job.fingerprint:
                 raise TokenReused
-            return
+            break
         if len(metadata.identities(_UNFINISHED, "", UNFINISHED_MAX)) >= UNFINISHED_MAX:
             raise TooManyJobs(f"There are {UNFINISHED_MAX} unfinished jobs. Wait for one to end, or cancel one.")
         text = _dump(replace(job, epoch=epoch(metadata)))
         edits = [IdentityEdit(_UNFINISHED, job.id, None, text), IdentityEdit(_ENDED, job.id, None, None)]
         if metadata.change_identities(edits):
-            return
-    raise OperationAborted
+            break
+    _wake_runners(metadata)
 
 
 def find(metadata: MetadataStore, job_id: str) -> Job | None:
@@ -69,7 +69,7 @@ def update(metadata: MetadataStore, job_id: str, edit: Callable[[Job], Job]) -> 
 
     Raises: NoSuchJob, OperationAborted, and the errors of `edit`.
     """
-    for _ in range(ATTEMPTS_MAX):
+    for _ in attempts_at("the job", OperationAborted()):
         text = _text(metadata, job_id)
         if text is None:
             raise NoSuchJob
@@ -81,8 +81,9 @@ def update(metadata: MetadataStore, job_id: str, edit: Callable[[Job], Job]) -> 
         if _kind(new) != _kind(old):
             edits = [edits[0]._replace(text=None), IdentityEdit(_kind(new), job_id, None, _dump(new))]
         if metadata.change_identities(edits):
-            return new
-    raise OperationAborted
+            break
+    _wake_runners(metadata)
+    return new
 
 
 def confirmed(metadata: MetadataStore, job: Job, reason: str) -> Job:
@@ -114,6 +115,11 @@ def epoch(metadata: MetadataStore) -> str:
     return properties.JOB_EPOCH.update(metadata, lambda old: old or secrets.token_hex(8))
 
 
+def _wake_runners(metadata: MetadataStore) -> None:
+    with suppress(S3Error):  # the change is committed, and runners also look once a minute
+        properties.JOBS_CHANGED.offer(metadata, secrets.token_hex(8))
+
+
 def _text(metadata: MetadataStore, job_id: str) -> str | None:
     # In this order, a job that ends between the two reads is still found.
     return metadata.identity(_UNFINISHED, job_id) or metadata.identity(_ENDED, job_id)
@@ -140,6 +146,3 @@ def _dump(job: Job) -> str:
 def _load(text: str) -> Job:
     job: Job = from_plain(Job, json.loads(text))
     return job
-
-
-EPOCH_NOTE = properties.JOB_EPOCH.name  # former name

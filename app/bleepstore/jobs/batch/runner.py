@@ -7,6 +7,7 @@ changes hands within seconds of a crash. Holding it costs writes, so it is relea
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
@@ -21,9 +22,10 @@ from bleepstore.jobs.batch import progress as checkpoints, records
 from bleepstore.jobs.batch.execution import Execution
 from bleepstore.jobs.batch.progress import Progress
 from bleepstore.jobs.batch.session import Session
+from bleepstore.metadata import properties
 
-POLL_S: Final = 0.1  # how often an idle runner looks at the identities' generation, which costs no read
-LOOK_EVERY_S: Final = 60.0
+POLL_S: Final = 0.25  # how often an idle runner reads the generation of jobs
+LOOK_EVERY_S: Final = 60.0  # for changes that left the generation as it was, such as those by nodes of release 0.14
 LEASE_POLL_S: Final = 1.0
 PRUNE_EVERY_S: Final = 600.0
 SUSPENDED_MAX_MS: Final = 30 * 86_400_000
@@ -55,7 +57,7 @@ class JobRunner(Background):
         self._work_lease = HeartbeatLease(store, records.TASK)
         self._work = Step("work", self._work_under_lease, LOOK_EVERY_S)
         self.steps = (self._work, Step("prune", self._prune, PRUNE_EVERY_S))
-        self._generation = -1
+        self._generation = ""
         self._executions: dict[str, Execution] = {}  # of the jobs that take turns
         self._previous_id = ""
         self._faults = "", 0, 0  # a job's id, its number of consecutive server errors, and the time of the first
@@ -98,7 +100,7 @@ class JobRunner(Background):
 
     def _work_under_lease(self, now: Moment) -> bool:
         metadata = self._store.metadata
-        self._generation = metadata.identities_generation()
+        self._generation = properties.JOBS_CHANGED.read(metadata)
         if not self._work_lease.is_held and not any(_is_due(job, now) for job in records.unfinished(metadata)):
             return False
         self._work_lease.keep()
@@ -196,11 +198,12 @@ class JobRunner(Background):
         """Sleep, but wake early if a job may have been created or changed."""
         until_s = self._monotonic() + seconds
         while (left_s := until_s - self._monotonic()) > 0:
-            # While the database is unreachable, the generation differs at every look.
+            # A failed attempt may itself have changed the generation.
             runtime.sleep(min(left_s, BACKOFF_MIN_S if self._work.failures else POLL_S))
-            if self._store.metadata.identities_generation() != self._generation:
-                self._work.due_s = min(self._work.due_s, self._monotonic())
-                return
+            with suppress(S3Error):  # the metadata may be unavailable
+                if properties.JOBS_CHANGED.read(self._store.metadata) != self._generation:
+                    self._work.due_s = min(self._work.due_s, self._monotonic())
+                    return
 
 
 def _urgency(job: Job, known: Mapping[str, Progress]) -> tuple[bool, bool, bool, int, int]:

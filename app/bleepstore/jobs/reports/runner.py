@@ -24,6 +24,7 @@ from bleepstore.jobs.reports.analytics import write_analysis
 from bleepstore.jobs.reports.inventory import write_inventory
 from bleepstore.jobs.reports.run import Run, Withdrawn
 from bleepstore.jobs.reports.status import ERROR_MAX, Status, Statuses, Summary
+from bleepstore.metadata import properties
 from bleepstore.runtime.back_off import pause_after
 
 POLL_EVERY_S: Final = 0.5  # a poll reads one system property
@@ -55,14 +56,14 @@ class ReportRunner(Background):
         self._day_ms = store.limits.lifecycle_day_s * 1_000
         self._round: Iterator[None] | None = None
         self._date_ms = 0
-        self._changed: str | None = None  # the value of `status.CHANGED` at the start of the last round
+        self._changed: str | None = None  # the value of REPORTS_CHANGED at the start of the last round
         self._next_round_ms = 0
 
     def run(self, now: Moment) -> bool:
         """Work on the reports that are due for about BATCH_S. Return whether more work remains."""
         self._date_ms = now.date_ms
         if self._round is None:
-            changed = self._store.metadata.note(status.CHANGED)
+            changed = properties.REPORTS_CHANGED.text(self._store.metadata)
             if changed == self._changed and 0 < self._next_round_ms - now.date_ms <= ROUND_EVERY_S * 1_000:
                 return False
             self._round, self._changed, self._next_round_ms = self._new_round(), changed, 0

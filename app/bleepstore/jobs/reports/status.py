@@ -125,6 +125,3 @@ def _status(records: Mapping[str, Any], kind: Kind, configuration: Configuration
         return Status(configuration.created_ms)
     found: Status = from_plain(Status, record)
     return found
-
-
-CHANGED = properties.REPORTS_CHANGED.name  # former name

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from bleepstore.domain.errors import S3NotImplemented
 
 IDENTITY_EDITS_MAX = 50  # records that one commit may change
+_UNCACHED_KINDS = ("job", "ended job", "dead_letter", "dead_letters")  # stored like IAM records, but grant nothing
 
 
 class IdentityEdit(NamedTuple):
@@ -20,6 +21,11 @@ class IdentityEdit(NamedTuple):
     name: str
     expected: str | None
     text: str | None
+
+    @property
+    def is_cached(self) -> bool:
+        """Whether workers may have cached the record. If not, the edit need not change `identities_generation`."""
+        return self.kind.partition("/")[0] not in _UNCACHED_KINDS
 
 
 class Identities:
@@ -49,7 +55,7 @@ class Identities:
     def identities_generation(self) -> int:
         """Return a counter with which callers can tell whether their cached IAM records are still valid. Never blocks.
 
-        Every change to a record changes the counter, and all processes see the new value before the change is
+        Every edit that `is_cached` changes the counter, and all processes see the new value before the change is
         acknowledged. While the counter is odd, a change may be in progress, and callers must not cache the records that
         they read.
         """

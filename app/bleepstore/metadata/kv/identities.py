@@ -35,8 +35,10 @@ class KeyedIdentities(KeyValueBase, MetadataStore):
         return [(key[len(_row_key(kind, "")) :].decode(), entry.value.decode()) for key, entry in rows]
 
     def change_identities(self, edits: Sequence[IdentityEdit]) -> bool:
+        if not any(edit.is_cached for edit in edits):
+            return self._retried(lambda: self._change(edits))
         if self._watched is not None:
-            return self._watched.change(lambda: self._retried(lambda: self._change(edits)))
+            return self._watched.change(lambda: self._retried(lambda: self._change(edits, is_counted=True)))
         self._count_change(ends=False)
         try:
             return self._retried(lambda: self._change(edits))
@@ -46,7 +48,7 @@ class KeyedIdentities(KeyValueBase, MetadataStore):
     def identities_generation(self) -> int:
         return self._identities_generation if self._watched is None else self._watched.value()
 
-    def _change(self, edits: Sequence[IdentityEdit]) -> bool:
+    def _change(self, edits: Sequence[IdentityEdit], *, is_counted: bool = False) -> bool:
         tx = self._in(layout.IDENTITIES)
         for kind, name, expected, text in edits:
             row_key = _row_key(kind, name)
@@ -57,7 +59,7 @@ class KeyedIdentities(KeyValueBase, MetadataStore):
                 tx.delete(row_key)
             else:
                 tx.put(row_key, text.encode())
-        if self._watched is not None:
+        if is_counted:
             value = tx.get(layout.CHANGES)
             tx.put(layout.CHANGES, dump(load(value) + 1 if value else 1))
         tx.commit()

@@ -46,9 +46,10 @@ class EditIdentity(Request):
     def __init__(self, edit: IdentityEdit) -> None:
         named: Named = {"kind": edit.kind, "name": edit.name, "expected": edit.expected, "body": edit.text}
         super().__init__(DROP_IDENTITY if edit.text is None else PUT_IDENTITY, named)
+        self._is_cached = edit.is_cached
 
-    def counter(self) -> int:
-        return IDENTITIES_COUNTER
+    def counter(self) -> int | None:
+        return IDENTITIES_COUNTER if self._is_cached else None
 
 
 class SqlIdentities(SqlWrites):
@@ -67,8 +68,11 @@ class SqlIdentities(SqlWrites):
         return self._opened.scan_rows(LIST_IDENTITIES, {"kind": kind, "after": after, "limit": limit})
 
     def change_identities(self, edits: Sequence[IdentityEdit]) -> bool:
+        return self._commit_edits(edits)
+
+    def _commit_edits(self, edits: Sequence[IdentityEdit], *others: Request) -> bool:
         try:
-            self.submit(Batch([EditIdentity(edit) for edit in edits]))
+            self.submit(Batch([*map(EditIdentity, edits), *others]))
         except ConditionalRequestConflict:
             return False
         return True

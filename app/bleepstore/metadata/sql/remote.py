@@ -24,7 +24,7 @@ from threading import Lock
 from typing import Any, Final, TypeVar
 
 from bleepstore import runtime
-from bleepstore.domain.errors import ConditionalRequestConflict, S3Error
+from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.metadata.base import after_commit
 from bleepstore.metadata.batching import Batcher
@@ -32,9 +32,8 @@ from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.metadata.polled_generation import PolledGeneration
 from bleepstore.metadata.sql import operations
 from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, s3_error
-from bleepstore.metadata.sql.execution import Batch, RemoveRequest, Request
+from bleepstore.metadata.sql.execution import RemoveRequest, Request
 from bleepstore.metadata.sql.group_commit import GroupWriter, attempt
-from bleepstore.metadata.sql.identities import EditIdentity
 from bleepstore.metadata.sql.look_ups import Wanted, look_up_all
 from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Mutation, Outcome, Params, Step
 from bleepstore.metadata.sql.operations import Done, Refused, Statement
@@ -226,18 +225,12 @@ class RemoteSqlStore(SqlStore):
         return Outcome(None, rows, rejection)
 
     def change_identities(self, edits: Sequence[IdentityEdit]) -> bool:
-        requests = [*(EditIdentity(edit) for edit in edits), Request(_COUNT_IDENTITIES, {})]
-        return self._watched.change(lambda: self._is_changed(requests))
+        if edits and not any(edit.is_cached for edit in edits):
+            return self._commit_edits(edits)
+        return self._watched.change(lambda: self._commit_edits(edits, Request(_COUNT_IDENTITIES, {})))
 
     def identities_generation(self) -> int:
         return self._watched.value()
-
-    def _is_changed(self, requests: Sequence[Request]) -> bool:
-        try:
-            self.submit(Batch(requests))
-        except ConditionalRequestConflict:
-            return False
-        return True
 
     def _statements(self, request: Request) -> Iterator[Statement]:
         op_id, now_ms = request.op_id, runtime.now_ms()

@@ -12,6 +12,7 @@ from bleepstore.core.feed.history import History
 from bleepstore.core.feed.subscriptions import HISTORY, drop_backlog, subscribe
 from bleepstore.core.objects import write
 from bleepstore.domain.payload import BytesPayload
+from bleepstore.metadata import properties
 from tests.unit.core.world import BUCKET, OWNER, World
 
 NAME = "test"
@@ -104,7 +105,7 @@ def test_a_second_worker_continues_only_after_the_first_has_fallen_silent(world)
 
 def test_the_lease_of_a_dead_process_on_this_machine_is_taken_at_once(world):
     leases.HeartbeatLease(world.store, NAME).keep()
-    note = leases.NOTE_PREFIX + NAME
+    note = properties.LEASES.of(NAME).name
     text = world.metadata.note(note)
     state = json.loads(text)
     state["holder"][1] = 1 << 30  # above the kernel's highest process id

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 from contextlib import suppress
 
 import pytest
@@ -19,7 +18,7 @@ pytestmark = pytest.mark.full
 
 
 def test_many_attempts_within_a_short_outage_do_not_fail_a_job() -> None:
-    """Every new job and every change of a user wakes the runner, so attempts can follow each other closely."""
+    """Every change of a job wakes the runner, so attempts can follow each other closely."""
     site = Site()
     site.create(site.job("j"))
     worker = site.runner(faulty(site.metadata, _Outage(2 * runner.FAULTS_MAX), ("publish",)))
@@ -30,11 +29,10 @@ def test_many_attempts_within_a_short_outage_do_not_fail_a_job() -> None:
     assert site.found("j").status is JobStatus.COMPLETE
 
 
-def test_a_failing_runner_pauses_although_the_generation_keeps_changing(monkeypatch: pytest.MonkeyPatch) -> None:
-    """An engine that has lost its database reports a new generation each time."""
+def test_a_failing_runner_pauses_before_a_new_job_wakes_it(monkeypatch: pytest.MonkeyPatch) -> None:
     site, slept = Site(), list[float]()
     worker = site.runner()
-    monkeypatch.setattr(type(site.metadata), "identities_generation", itertools.count().__next__)
+    site.create(site.job("j"))
     monkeypatch.setattr(runtime, "sleep", slept.append)
     worker.steps[0].postpone(0)
     worker._wait(60)

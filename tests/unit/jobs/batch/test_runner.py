@@ -12,7 +12,6 @@ from typing import Any
 
 import pytest
 
-from bleepstore.backup.restore import notes_for_full_restore, notes_for_metadata_restore
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.iterate import versions_of
 from bleepstore.domain.batch import Job, JobStatus, Location, Report
@@ -20,6 +19,7 @@ from bleepstore.domain.errors import OperationAborted, ServiceUnavailable
 from bleepstore.domain.principals import Principal
 from bleepstore.jobs.batch import execution, progress, records, runner
 from bleepstore.jobs.batch.runner import JobRunner
+from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.s3.batch.requests import RoleSession, Server
 from bleepstore.s3.routing.router import Router
@@ -200,13 +200,10 @@ class _Outage(Countdown):
 
 
 def test_a_job_from_a_backup_waits_for_confirmation() -> None:
-    for restored in (notes_for_full_restore, notes_for_metadata_restore):
-        kept = restored({records.EPOCH_NOTE: "a", progress.NOTE: "{}"})
-        assert (kept.get(records.EPOCH_NOTE), kept[progress.NOTE]) == (None, "{}")
     site = Site()
     site.create(site.job("j"))
     site.step(site.runner(), 2)
-    site.metadata.put_note(records.EPOCH_NOTE, "another", records.epoch(site.metadata))
+    site.metadata.put_note(properties.JOB_EPOCH.name, "another", records.epoch(site.metadata))
     site.step(site.runner())
     assert (site.found("j").status, site.found("j").suspended_cause) == (JobStatus.SUSPENDED, runner.RESTORED)
     records.update(site.metadata, "j", lambda job: records.confirmed(site.metadata, job, ""))
