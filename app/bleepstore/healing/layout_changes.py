@@ -17,10 +17,10 @@ from typing import Final
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.healing import survey_state
-from bleepstore.healing.parallel import in_parallel
 from bleepstore.healing.survey_state import SurveyState
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import RACES_MAX, MetadataStore
+from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.erasure.disk import LAYOUT, DiskUnavailable, PoolRefused
 from bleepstore.storage.erasure.layout import DISKS_MAX, Layout, Member, UnreadableLayout
 from bleepstore.storage.erasure.pool import Pool

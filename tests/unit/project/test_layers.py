@@ -163,6 +163,8 @@ def test_core_imports_the_interfaces_but_no_engine_or_backend() -> None:
     allowed = (
         "bleepstore.metadata.base",
         "bleepstore.metadata.features",
+        "bleepstore.metadata.properties",
+        "bleepstore.metadata.system_property",
         "bleepstore.storage.base",
         "bleepstore.storage.buffers",
     )
